@@ -15,9 +15,9 @@ use anyhow::{Context as _, bail};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::{process, wait};
 use tempfile::TempDir;
 
 /// The number of containers to start.
@@ -155,7 +155,7 @@ fn round(binary: &PathBuf) -> anyhow::Result<Vec<f64>> {
         for site in &sites {
             site.engine.control().run(container(number));
         }
-        process::pause(PAUSE);
+        wait::pause(PAUSE);
     }
     for (site, scheme) in sites.iter().zip(&SCHEMES) {
         site.await_name(&format!("service-{CONTAINERS}.{}", scheme.end))?;
@@ -169,7 +169,7 @@ fn round(binary: &PathBuf) -> anyhow::Result<Vec<f64>> {
 /// Starts a server while all containers are running, and returns the milliseconds until it serves
 /// all their names.
 fn start(binary: &PathBuf) -> anyhow::Result<f64> {
-    let started = process::clock();
+    let started = wait::clock();
     let site = MeasuredServer::start(binary, &INSPECTED, CONTAINERS)?;
     for number in 0..=CONTAINERS {
         site.await_name(&format!("service-{number}.{}", INSPECTED.end))?;
@@ -246,12 +246,12 @@ impl MeasuredServer {
             (!response.answers.is_empty()).then_some(())
         };
         // Avoid `eventually`, whose pauses would distort the measurement.
-        let begin = process::clock();
+        let begin = wait::clock();
         while is_known().is_none() {
             if begin.elapsed() > TEST_TIMEOUT {
                 bail!("{name} is not known: {}", self.process.lines().join("\n"));
             }
-            process::pause(Duration::from_millis(5));
+            wait::pause(Duration::from_millis(5));
         }
         Ok(())
     }

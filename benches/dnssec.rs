@@ -18,8 +18,8 @@ use keys::DnssecKeyFiles;
 use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
 /// A server with the zone `example.org`, and with `example.net` names that are in no zone.
 struct MeasuredServer {

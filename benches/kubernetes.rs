@@ -11,7 +11,8 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress, route, service};
-use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::wait::{clock, pause};
 use serde_json::{Value, json};
 
 const OBJECTS: u32 = 5_000;

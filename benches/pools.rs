@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{
-    ProcessBuilder, TestProcess, allow_open_files, clock, free_port, pause,
-};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, allow_open_files, free_port};
+use portolan_testkit::wait::{clock, pause};
 use tokio::net::TcpSocket;
 use tokio::runtime::{Builder, Handle};
 

@@ -18,7 +18,8 @@ use hickory_proto::rr::RecordType;
 use peer::{SECRET, UpdateServer, UpdateServerKind};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::wait::{clock, pause};
 
 /// The number of containers to start. Every tenth is also stopped.
 const STARTS: usize = 100;

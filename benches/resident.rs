@@ -14,9 +14,9 @@ use anyhow::{Context as _, bail};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
+use portolan_testkit::{process, wait};
 use tempfile::TempDir;
 
 #[expect(
@@ -167,7 +167,7 @@ impl MeasuredServer {
                 anyhow::ensure!(!response.answers.is_empty(), "{name} is not known");
             }
         }
-        process::pause(SETTLE_TIME);
+        wait::pause(SETTLE_TIME);
         let path = format!("/proc/{}/smaps_rollup", self.process.pid());
         let text = fs::read_to_string(path)?;
         let resident = kib(&text, "Rss:")?;

@@ -21,8 +21,7 @@ use anyhow::ensure;
 use clients::SoakClients;
 use events::{EVENTS, SoakEnvironment};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{clock, eventually, pause};
 use usage::ResourceUsage;
 
 use crate::dns::dnssec::keys::run;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use portolan_testkit::cluster::{ContainerChurn, TestCluster};
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{clock, pause};
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

@@ -6,7 +6,7 @@ use portolan_testkit::client::LoadPlan;
 use portolan_testkit::cluster::{
     AnswerBounds, TestCluster, send_datagrams, send_garbage, send_kill_payloads,
 };
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::pause;
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use portolan_testkit::cluster::{AnswerDiff, TestCluster};
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{clock, pause};
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::pause;
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_testkit::client::LoadPlan;
 use portolan_testkit::cluster::{AnswerBounds, TestCluster};
-use portolan_testkit::process::{Signal, pause};
+use portolan_testkit::process::Signal;
+use portolan_testkit::wait::pause;
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

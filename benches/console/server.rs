@@ -9,8 +9,8 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port};
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, eventually_within};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, eventually_within};
 use tempfile::TempDir;
 
 /// A running server with its fake Docker Engine and its console address.

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_testkit::process::{free_port, pause};
+use portolan_testkit::process::free_port;
+use portolan_testkit::wait::pause;
 
 use crate::quartiles;
 use crate::server::ConsoleBenchServer;

@@ -8,8 +8,7 @@ use std::os::unix::net::{SocketAddr, UnixStream};
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
 use crate::quartiles;
 use crate::server::{ConsoleBenchServer, get, request};

@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{clock, pause};
 
 use crate::question::QueryKind;
 use crate::tally::OutcomeCounts;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_testkit::client::stream_from;
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{clock, pause};
 
 use crate::client::address;
 use crate::question::QueryKind;

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{clock, pause};
 
 use crate::client::{address, datagrams_from, receive};
 use crate::question::QueryKind;

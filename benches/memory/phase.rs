@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::pause;
 
 use crate::client::{LocalNameMonitor, MonitorResults};
 use crate::connections::ClientGroup;

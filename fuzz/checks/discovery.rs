@@ -1,7 +1,7 @@
 //! Checks discovery packets: the sender has a printable name of bounded length, and encoding is
 //! lossless.
 
-use super::{DiscoveryPacket, MAX_PACKET_SIZE, PacketSender};
+use super::{DiscoveryPacket, DiscoveryPacketSender, MAX_PACKET_SIZE};
 use crate::member::{MAX_NAME, MemberId};
 
 /// Treats the input as a datagram, and as the name of a member that sends one. Returns
@@ -18,8 +18,8 @@ pub(crate) fn check(input: &[u8]) -> bool {
     );
     let name = match packet.sender() {
         None => return false,
-        Some(PacketSender::Joyride(name)) => name,
-        Some(PacketSender::Member(id)) => {
+        Some(DiscoveryPacketSender::Joyride(name)) => name,
+        Some(DiscoveryPacketSender::Member(id)) => {
             assert!(packet.has_same_sender(&packet));
             announce(&id, packet.port());
             id.name().to_owned()
@@ -34,6 +34,9 @@ fn announce(id: &MemberId, port: u16) {
     assert_eq!(MemberId::parse(id.as_str()).as_ref(), Some(id));
     let packet = DiscoveryPacket::parse(&DiscoveryPacket::new(id, port).encode());
     let packet = packet.expect("our own packet is valid");
-    assert_eq!(packet.sender(), Some(PacketSender::Member(id.clone())));
+    assert_eq!(
+        packet.sender(),
+        Some(DiscoveryPacketSender::Member(id.clone()))
+    );
     assert_eq!(packet.port(), port);
 }

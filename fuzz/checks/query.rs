@@ -1,14 +1,14 @@
 //! Checks client queries: each is parsed or rejected, and is answered within the size limit.
 
 use portolan_proto::{
-    Ede, EdnsReply, HEADER_LEN, Message, NegativeSoa, Qname, Query, QueryReadError, Rcode, Rdata,
-    ResponseHeader, ResponseWriter, Rrset, Section, SimpleQuery,
+    EdnsReply, ExtendedDnsError, FastPathQuery, HEADER_LEN, Message, NegativeSoa, Qname, Query,
+    QueryReadError, Rcode, Rdata, ResponseHeader, ResponseWriter, Rrset, Section,
 };
 
 /// Parses a client query and writes a response.
 pub(crate) fn check(octets: &[u8]) {
     let mut qname = Qname::default();
-    if let Some(simple) = SimpleQuery::read(octets, &mut qname) {
+    if let Some(simple) = FastPathQuery::read(octets, &mut qname) {
         agree(&simple, qname, octets);
     }
     let mut out = Vec::new();
@@ -25,7 +25,7 @@ pub(crate) fn check(octets: &[u8]) {
 }
 
 /// Checks that the fast path and the general path parse a query identically.
-fn agree(simple: &SimpleQuery<'_>, qname: Qname, octets: &[u8]) {
+fn agree(simple: &FastPathQuery<'_>, qname: Qname, octets: &[u8]) {
     let query = Query::read(octets).expect("what is ordinary is a query");
     assert_eq!(qname, query.qname);
     assert_eq!((simple.id, simple.flags), (query.id, query.flags));
@@ -46,7 +46,7 @@ fn answer(out: &mut Vec<u8>, query: &Query<'_>) {
     assert!((512..=1232).contains(&limit));
     let edns = EdnsReply {
         udp_payload: 1232,
-        ede: Some((Ede::NOT_READY, "the server is starting")),
+        ede: Some((ExtendedDnsError::NOT_READY, "the server is starting")),
         tcp_keepalive: Some(300),
         nsid: None,
         compact_ok: false,

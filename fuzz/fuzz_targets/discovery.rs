@@ -11,7 +11,7 @@ mod member;
 mod packet;
 
 use libfuzzer_sys::fuzz_target;
-use packet::{DiscoveryPacket, MAX_PACKET_SIZE, PacketSender};
+use packet::{DiscoveryPacket, DiscoveryPacketSender, MAX_PACKET_SIZE};
 
 fuzz_target!(|input: &[u8]| {
     discovery::check(input);

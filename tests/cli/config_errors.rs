@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 
 use anyhow::ensure;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::pause;
 
 use super::fixture::run;
 use crate::server::ServerPorts;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
-use portolan_testkit::process::{ProcessBuilder, Signal, free_port, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::wait::{eventually, pause};
 
 use super::fixture::BINARY;
 use crate::observe::http;

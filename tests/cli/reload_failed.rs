@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::ensure;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
-use portolan_testkit::process::{Signal, free_port, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::wait::{eventually, pause};
 
 use crate::server::TestServer;
 

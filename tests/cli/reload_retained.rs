@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process::{Signal, pause};
+use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use crate::server::{ServerPorts, TestServer};
 

@@ -10,9 +10,9 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::{Signal, clock, free_port, pause};
+use portolan_testkit::process::{Signal, free_port};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::fixture::ensure_rcode;
 use crate::server::TestServer;

@@ -6,8 +6,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, time_limit};
 use serde_json::Value;
 
 use super::for_this_build;

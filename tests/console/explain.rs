@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 use serde_json::Value;
 
 use super::fixture::EngineFixture;
@@ -162,7 +161,7 @@ fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
         "{taken:?}"
     );
     // The last container list is cached for two seconds.
-    portolan_testkit::process::pause(Duration::from_millis(2_100));
+    portolan_testkit::wait::pause(Duration::from_millis(2_100));
     engine.hang();
     let (taken, body) = explain("nobody")?;
     // One second of this is the timeout for the engine.

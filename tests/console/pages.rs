@@ -6,8 +6,8 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{clock, free_port};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::process::free_port;
+use portolan_testkit::wait::{clock, eventually, time_limit};
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -5,8 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::{eventually, median_limit};
+use portolan_testkit::wait::{clock, eventually, median_limit};
 
 use super::for_this_build;
 use crate::observe::http;

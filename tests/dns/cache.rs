@@ -6,9 +6,8 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Flags, Rcode, Rtype};
 use portolan_testkit::client::Query;
-use portolan_testkit::process::pause;
 use portolan_testkit::upstream::{ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use super::answer::{STALE_ANSWER, addresses, ede, ips, rcode, soa};
 use super::upstream::ScriptedUpstream;

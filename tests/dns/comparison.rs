@@ -26,7 +26,7 @@ use anyhow::Context as _;
 use cases::QueryCase;
 use parsed::{ParsedRecord, ParsedResponse, RecordContent, TRUNCATED};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::clock;
+use portolan_testkit::wait::clock;
 
 use super::named::BindResolver;
 use super::router::DnsmasqRouter;

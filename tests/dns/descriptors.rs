@@ -9,8 +9,8 @@ use anyhow::ensure;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, clock, free_port, pause};
-use portolan_testkit::wait::eventually_within;
+use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::wait::{clock, eventually_within, pause};
 
 use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;

@@ -6,9 +6,8 @@ use std::time::Duration;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{Record, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
-use portolan_testkit::process::clock;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 use tempfile::TempDir;
 
 use super::answer::{NETWORK_ERROR, ede, rcode};

@@ -9,9 +9,9 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{Signal, clock, pause};
+use portolan_testkit::process::Signal;
 use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, pause, time_limit};
 
 use super::encrypted::{NAME, TestCa};
 use super::knot::Knot;

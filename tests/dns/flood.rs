@@ -10,9 +10,9 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
 use portolan_testkit::client::{Query, stream_from};
-use portolan_testkit::process::{allow_open_files, clock};
+use portolan_testkit::process::allow_open_files;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, clock};
 
 use super::answer::{addresses, ips};
 use super::upstream::ScriptedUpstream;

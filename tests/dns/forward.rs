@@ -9,9 +9,9 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{clock, free_port, pause};
+use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{eventually, median_limit, time_limit};
+use portolan_testkit::wait::{clock, eventually, median_limit, pause, time_limit};
 
 use super::answer::{NO_REACHABLE_AUTHORITY, addresses, ede, ips, rcode};
 use super::upstream::ScriptedUpstream;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, clock, free_port, pause};
+use portolan_testkit::process::{ProcessBuilder, free_port};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
 use super::answer::{addresses, ips, rcode};
 use super::upstream::{ScriptedUpstream, after};

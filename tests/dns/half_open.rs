@@ -8,10 +8,9 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, Query};
-use portolan_testkit::process::clock;
 use portolan_testkit::tls::{CertificateValidity, TlsFront};
 use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 use tokio::runtime::Runtime;
 
 use super::answer::{NETWORK_ERROR, NO_REACHABLE_AUTHORITY, ede, rcode};

@@ -8,9 +8,8 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Name, Rcode, Rtype};
 use portolan_testkit::client::{LoadGenerator, LoadPlan, Query};
-use portolan_testkit::process::clock;
 use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::{median_limit, time_limit};
+use portolan_testkit::wait::{clock, median_limit, time_limit};
 
 use super::answer::{addresses, ips, rcode};
 use super::faults::{expect_one_address, print_report};

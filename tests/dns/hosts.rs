@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{RData, RecordType};
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use super::answer::{addresses, ips, rcode, soa, types};
 use super::upstream::ScriptedUpstream;

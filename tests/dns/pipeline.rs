@@ -7,9 +7,8 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::Query;
-use portolan_testkit::process::clock;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 
 use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;

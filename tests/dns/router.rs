@@ -7,8 +7,8 @@ use anyhow::Context as _;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::wait::{eventually, pause};
 
 use super::answer::{addresses, ips, rcode};
 use super::docker_names::{await_name, container};

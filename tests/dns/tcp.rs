@@ -7,8 +7,8 @@ use std::time::Duration;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::pause;
 
 use super::answer::rcode;
 use super::upstream::{ScriptedUpstream, after};

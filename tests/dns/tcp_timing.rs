@@ -7,9 +7,9 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::{allow_open_files, clock, pause};
+use portolan_testkit::process::allow_open_files;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{TEST_TIMEOUT, median_limit, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, median_limit, pause, time_limit};
 
 use super::answer::rcode;
 use super::upstream::{ScriptedUpstream, after};

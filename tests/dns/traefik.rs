@@ -8,8 +8,10 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::{ProcessBuilder, clock, pause};
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, eventually_within, time_limit};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::wait::{
+    TEST_TIMEOUT, clock, eventually, eventually_within, pause, time_limit,
+};
 
 use super::answer::{addresses, ips, soa};
 use super::upstream::ScriptedUpstream;

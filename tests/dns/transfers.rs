@@ -18,8 +18,8 @@ use hickory_proto::rr::RecordType;
 use peer::{PeerKind, SECRET, free_address};
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::{Signal, clock, free_port};
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
+use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, time_limit};
 
 use super::answer::rcode;
 use crate::observe::http::get;

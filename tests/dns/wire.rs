@@ -7,9 +7,8 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::{CapturedPacket, NetworkNamespace, PacketCapture};
-use portolan_testkit::process::{clock, pause};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::answer::{NETWORK_ERROR, ede, rcode};
 use super::encrypted::{NAME, TestCa};

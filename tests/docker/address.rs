@@ -9,8 +9,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::netns;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
@@ -113,7 +112,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
                link set tun0 up\naddr add 10.8.0.2/24 dev tun0\n\
                route replace default dev tun0\n";
     host.run(&["ip", "-batch", "-"], vpn)?;
-    portolan_testkit::process::pause(Duration::from_millis(2_500));
+    portolan_testkit::wait::pause(Duration::from_millis(2_500));
     let found = ask("app.example.org", RecordType::A)?;
     ensure!(found == [IpAddr::from([10, 93, 0, 10])], "{found:?}");
     Ok(())

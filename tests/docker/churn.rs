@@ -7,8 +7,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::docker::EngineControl;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
 use tempfile::TempDir;
 
 use super::fake::{FakeEngine, container};

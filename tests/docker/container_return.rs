@@ -7,9 +7,8 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{clock, pause};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, pause, time_limit};
 
 use super::engine::DockerEngine;
 use super::server::{HOST_IP, addresses, start_server};

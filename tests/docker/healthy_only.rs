@@ -69,7 +69,7 @@ fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
     }
     let server = start_server(COREFILE)?;
     server.await_host("well.example.org")?;
-    portolan_testkit::process::pause(Duration::from_millis(300));
+    portolan_testkit::wait::pause(Duration::from_millis(300));
     ensure!(
         server.addresses("sick.example.org")?.is_empty(),
         "it is not healthy"

@@ -9,8 +9,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{TEST_TIMEOUT, median_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, median_limit, pause};
 
 use super::engine::{DockerEngine, names_label, wall_clock};
 use super::names;

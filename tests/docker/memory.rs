@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 use tempfile::TempDir;
 
 use super::fake::{FakeEngine, container};

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 
 use super::engine::{DockerEngine, TestContainer};
 use super::server::{HOST_IP, addresses, ensure_no_data, start_server};

@@ -6,8 +6,8 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::{free_port, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::free_port;
+use portolan_testkit::wait::{eventually, pause};
 use tempfile::TempDir;
 
 use super::engine::{DockerEngine, names_label, test_label};

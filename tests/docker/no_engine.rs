@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 use tempfile::TempDir;
 
 use super::fake::{FakeEngine, container};

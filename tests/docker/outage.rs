@@ -5,8 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::client::{LoadGenerator, LoadPlan};
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 use tempfile::TempDir;
 
 use super::dockerd::{Dockerd, signal};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::pause;
 
 use super::engine::{DockerEngine, names_label};
 use super::server::{addresses, start_server};

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::{ProcessBuilder, pause};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::wait::pause;
 use tempfile::TempDir;
 
 use super::fake::{FakeEngine, container};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadResponse};
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::pause;
 
 use super::engine::{DockerEngine, TestContainer};
 use super::server::{HOST_IP, start_server};

@@ -10,8 +10,8 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
-use portolan_testkit::process::pause;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
+use portolan_testkit::wait::pause;
 
 use super::engine::{DockerEngine, TestContainer};
 use super::server::{HOST_IP, launch_server};

@@ -7,8 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 use tempfile::TempDir;
 
 use super::engine::{DockerEngine, wall_clock};

@@ -9,9 +9,9 @@ use std::{fs, thread};
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_testkit::process::{Signal, clock};
+use portolan_testkit::process::Signal;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 use serde_json::json;
 
 use super::fixture::{

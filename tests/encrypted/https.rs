@@ -9,9 +9,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hickory_proto::op::Message;
 use portolan_proto::Rcode;
-use portolan_testkit::process::{Signal, clock};
+use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 use tokio::runtime::Runtime;
 
 use super::fixture::{

@@ -9,9 +9,9 @@ use std::{fs, thread};
 
 use anyhow::{Context as _, bail, ensure};
 use portolan_testkit::client::stream_from;
-use portolan_testkit::process::{allow_open_files, clock, free_port, pause};
+use portolan_testkit::process::{allow_open_files, free_port};
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::wait::{eventually, median_limit, time_limit};
+use portolan_testkit::wait::{clock, eventually, median_limit, pause, time_limit};
 use tokio::runtime::Runtime;
 use tokio_rustls::rustls::HandshakeKind;
 

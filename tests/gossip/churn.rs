@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use portolan_testkit::cluster::{ContainerChurn, DurationSeries, TestCluster};
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 
 use super::fixture::{FULL_EXCHANGE_WAIT, on_hosts, on_loopback, report};
 

@@ -8,8 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::{AnswerDiff, ExpectedRecords, NodeHost, NodeProbe, ProbeReply};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 use serde_json::Value;
 use tempfile::TempDir;
 

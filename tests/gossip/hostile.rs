@@ -7,8 +7,7 @@ use portolan_testkit::client::LoadPlan;
 use portolan_testkit::cluster::{
     AnswerBounds, TestCluster, send_datagrams, send_garbage, send_kill_payloads,
 };
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 
 use super::fixture::on_loopback;
 

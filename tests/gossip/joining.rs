@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::{DurationSeries, MemberEntry, TestCluster, TestNode};
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause, time_limit};
 
 use super::fixture::{on_hosts, on_loopback, report};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::{TestCluster, TestNode};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::pause;
 
 use super::fixture::on_hosts;
 

@@ -8,8 +8,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::cluster::{NodeSettings, TestCluster};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::fixture::on_hosts;
 

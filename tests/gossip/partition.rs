@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use portolan_testkit::cluster::{DurationSeries, TestCluster};
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
 use super::fixture::{on_hosts, report};
 

@@ -2,8 +2,7 @@
 
 use anyhow::ensure;
 use portolan_testkit::cluster::{TestCluster, TestNode};
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
 use super::fixture::{on_hosts, on_loopback};
 use crate::publish::fixture::{container, soak_time};

@@ -9,8 +9,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
 use portolan_testkit::cluster::{AnswerBounds, TestCluster};
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause};
 use tempfile::TempDir;
 
 use super::fixture::on_loopback;

@@ -5,8 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_testkit::client::LoadPlan;
 use portolan_testkit::cluster::{AnswerBounds, TestCluster};
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 
 use super::fixture::{FULL_EXCHANGE_WAIT, on_loopback};
 

@@ -6,8 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
 use super::fixture::on_loopback;
 use crate::publish::fixture::soak_time;

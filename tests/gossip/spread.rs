@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::cluster::{DurationSeries, ExpectedRecords, TestCluster};
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{TEST_TIMEOUT, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause, time_limit};
 
 use super::fixture::{on_loopback, report};
 

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause};
 
 use super::fixture::{on_hosts, on_loopback};
 

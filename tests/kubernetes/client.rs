@@ -7,7 +7,7 @@ use portolan_testkit::kubernetes::ApiFault;
 use portolan_testkit::kubernetes::objects::{
     ObjectEditExt as _, gateway, headless, ingress, object, route, service,
 };
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{clock, pause};
 use serde_json::json;
 
 use super::fixture::{A1, A2, ALL, KubernetesFixture, UPSTREAM, api, directive, start, until};

@@ -5,8 +5,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use portolan_testkit::kubernetes::ApiFault;
 use portolan_testkit::kubernetes::objects::{dns_endpoint, service};
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, pause, time_limit};
 
 use super::fixture::{A1, A2, ALL, KubernetesFixture, api, directive, start, until};
 use crate::publish::fixture::soak_time;

@@ -6,7 +6,7 @@ use portolan_testkit::kubernetes::objects::{
     ObjectEditExt as _, dns_endpoint, gateway, ingress, node, object, route, service, slice,
 };
 use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
-use portolan_testkit::process::clock;
+use portolan_testkit::wait::clock;
 use serde_json::{Value, json};
 
 use super::fixture::{A1, A2, BOTH, KubernetesFixture, UPSTREAM, api, directive, until};

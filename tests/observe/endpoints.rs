@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use super::http;
 use crate::cli::fixture::{BINARY, run_to_completion};

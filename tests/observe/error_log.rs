@@ -7,8 +7,8 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
-use portolan_testkit::process::pause;
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
+use portolan_testkit::wait::pause;
 
 use crate::cli::fixture::ensure_rcode;
 use crate::server::TestServer;

@@ -6,9 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
-use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use crate::server::TestServer;
 

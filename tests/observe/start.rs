@@ -6,8 +6,7 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 
 use crate::server::ServerPorts;
 use crate::support::portolan;

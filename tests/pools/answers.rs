@@ -6,7 +6,8 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::{free_port, pause};
+use portolan_testkit::process::free_port;
+use portolan_testkit::wait::pause;
 
 use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_described};
 use super::service::FakeHttpService;

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::netns::VirtualNetwork;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::fixture::{addresses, await_addresses, corefile};
 use super::service::FakeHttpService;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{ProcessBuilder, clock, free_port};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 use serde_json::json;
 
 use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_described, json};

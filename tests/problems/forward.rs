@@ -12,10 +12,10 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, Signal, free_port, pause};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 use tokio::runtime::Runtime;
 
 use super::{await_cleared, await_raised};

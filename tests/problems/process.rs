@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{ProcessBuilder, Signal, clock, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::{await_cleared, await_raised};
 use crate::cli::fixture::{BINARY, CommandOutput, run, run_to_completion};

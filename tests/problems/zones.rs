@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::{ProcessBuilder, Signal, clock, free_port};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::wait::{clock, eventually};
 
 use super::files::{await_healthy, corefile, serve, write};
 use super::{await_cleared, await_raised};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::clock;
+use portolan_testkit::wait::clock;
 
 use super::fixture::{PublisherFixture, container, soak_time};
 use super::peer::UpdateServerKind;

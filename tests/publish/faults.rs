@@ -191,7 +191,7 @@ fn unreachable_engine_deletes_nothing() -> anyhow::Result<()> {
     let site = TestServer::start_with(&corefile, |launch, _| super::fixture::with_key(launch))?;
     // Wait until the failed connection attempt has been logged.
     eventually(|| site.line("docker.sock")).with_context(|| site.output())?;
-    portolan_testkit::process::pause(std::time::Duration::from_secs(3));
+    portolan_testkit::wait::pause(std::time::Duration::from_secs(3));
     let updates = proxy.stats.updates.load(Ordering::Relaxed);
     ensure!(updates == 0, "{}", site.output());
     ensure!(peer.look_up("example.org", "SOA")? == serial);

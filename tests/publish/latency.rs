@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{clock, time_limit};
 
 use super::fixture::{PublisherFixture, container};
 use super::peer::UpdateServerKind;

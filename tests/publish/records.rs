@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use super::fixture::{PublisherFixture, container};
 use super::peer::{UpdateServer, UpdateServerKind};

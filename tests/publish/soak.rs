@@ -11,8 +11,7 @@ use std::{io, thread};
 use anyhow::ensure;
 use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::faults::{receive, send};
 use super::fixture::{PublisherFixture, container, soak_time};

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use super::fixture::{PublisherFixture, app, container};
 use super::mock::{MockProviders, PROVIDERS, TOKEN};

@@ -12,8 +12,7 @@ use anyhow::{anyhow, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{DnsClient, Query};
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
 use super::member::{NUMBERS, addr};
 use crate::dns::answer::{addresses, rcode};

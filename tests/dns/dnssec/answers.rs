@@ -6,7 +6,8 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::{ProcessBuilder, pause};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::wait::pause;
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{ProcessBuilder, clock, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, ZONE, check_contains};
 use super::keys::{DnssecKeyFiles, run};

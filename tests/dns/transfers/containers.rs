@@ -7,9 +7,9 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Flags, Rtype};
-use portolan_testkit::process::{clock, free_port, pause};
+use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::metric_sum;
 use super::peer::{PeerKind, SECRET, free_address};

@@ -15,8 +15,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{TestProcess, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::{eventually, pause};
 use tempfile::TempDir;
 
 use super::peer::{NOTIFY, PeerKind, TransferPeer, free_address, transfer};

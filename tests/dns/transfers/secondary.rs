@@ -7,8 +7,8 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{Signal, TestProcess, clock, free_port, pause};
-use portolan_testkit::wait::{eventually, eventually_within, time_limit};
+use portolan_testkit::process::{Signal, TestProcess, free_port};
+use portolan_testkit::wait::{clock, eventually, eventually_within, pause, time_limit};
 
 use super::metric_sum;
 use super::peer::{NOTIFY, PeerKind, SECRET, free_address, transfer};

@@ -7,8 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, OpCode};
 use hickory_proto::rr::RData;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::peer::{PeerKind, free_address};
 use super::serve;

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::{clock, pause};
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::{ZONE_HEADER, await_addresses, summarize};
 use crate::dns::answer::{addresses, ips};

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::{eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 use tempfile::TempDir;
 
 use super::super::engine::TestContainer;

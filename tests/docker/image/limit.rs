@@ -10,8 +10,9 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Name, Rtype};
 use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan, Query};
-use portolan_testkit::process::{clock, free_port, pause};
+use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
+use portolan_testkit::wait::{clock, pause};
 use tokio::runtime::Runtime;
 
 use super::project::ImageProject;

@@ -11,8 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::clock;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{clock, eventually};
 use tempfile::TempDir;
 
 use super::super::engine::DockerEngine;

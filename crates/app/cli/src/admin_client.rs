@@ -25,7 +25,7 @@ const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The address at which commands reach the admin API of a running server.
 #[derive(Debug)]
-pub(crate) enum AdminTarget {
+pub(crate) enum AdminApiAddress {
     /// An abstract Unix socket on this host, by name.
     Socket(String),
     /// A TCP endpoint.
@@ -54,7 +54,7 @@ pub(crate) struct HealthAddressArgs {
 /// The error for a failed connection to a running server's admin endpoint.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct UnreachableError(String);
+pub(crate) struct ServerUnreachableError(String);
 
 impl HealthAddressArgs {
     /// Returns the address given with `--at` or as the positional argument.
@@ -63,7 +63,7 @@ impl HealthAddressArgs {
     }
 }
 
-impl AdminTarget {
+impl AdminApiAddress {
     /// Selects the server to contact: the one given by `at` or `PORTOLAN_AT`, otherwise the one
     /// running on this host, otherwise the health endpoint in the configuration.
     pub(crate) fn find(options: &ServerOptions, at: Option<&str>) -> anyhow::Result<Self> {
@@ -103,7 +103,7 @@ impl AdminTarget {
         match self {
             Self::Socket(name) => {
                 let stream = socket::connect(name).map_err(|error| {
-                    UnreachableError(format!("cannot connect to {name}: {error}"))
+                    ServerUnreachableError(format!("cannot connect to {name}: {error}"))
                 })?;
                 stream.set_read_timeout(Some(COMMAND_READ_TIMEOUT))?;
                 stream.set_write_timeout(Some(IO_TIMEOUT))?;
@@ -131,7 +131,7 @@ pub(crate) fn send_request(
 ) -> anyhow::Result<String> {
     let (address, hint) = match address {
         Some(name) if name.starts_with(SOCKET_PREFIX) => {
-            return AdminTarget::Socket(name.to_owned()).request(method, path);
+            return AdminApiAddress::Socket(name.to_owned()).request(method, path);
         }
         Some(address) => (address.to_owned(), String::new()),
         None => configured_endpoint(options),
@@ -151,13 +151,15 @@ pub(crate) fn send_request_with_fallback(
 ) -> anyhow::Result<String> {
     let result = send_request(options, address, method, path);
     let is_unreachable = |result: &anyhow::Result<String>| {
-        result.as_ref().is_err_and(|it| it.is::<UnreachableError>())
+        result
+            .as_ref()
+            .is_err_and(|it| it.is::<ServerUnreachableError>())
     };
     if address.is_none()
         && is_unreachable(&result)
         && let Some(port) = first_port(options)
     {
-        let again = AdminTarget::Socket(format!("{SOCKET_PREFIX}{port}")).request(method, path);
+        let again = AdminApiAddress::Socket(format!("{SOCKET_PREFIX}{port}")).request(method, path);
         if !is_unreachable(&again) {
             return again;
         }
@@ -166,7 +168,7 @@ pub(crate) fn send_request_with_fallback(
 }
 
 /// Explains a failed connection. `hint` is empty if the user named the address.
-fn unreachable(error: &anyhow::Error, hint: &str) -> UnreachableError {
+fn unreachable(error: &anyhow::Error, hint: &str) -> ServerUnreachableError {
     let summary = match hint.is_empty() || socket::is_any() {
         true => "",
         false => {
@@ -174,7 +176,7 @@ fn unreachable(error: &anyhow::Error, hint: &str) -> UnreachableError {
              there: docker exec CONTAINER portolan ...\n"
         }
     };
-    UnreachableError(format!("{summary}{error:#}{hint}"))
+    ServerUnreachableError(format!("{summary}{error:#}{hint}"))
 }
 
 /// Returns the port of the configuration's first server block.

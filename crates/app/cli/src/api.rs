@@ -8,12 +8,12 @@ use portolan_daemon::ServerOptions;
 use portolan_telemetry::log;
 use serde::de::DeserializeOwned;
 
-use crate::admin_client::AdminTarget;
+use crate::admin_client::AdminApiAddress;
 use crate::terminal::{is_plain, print};
 
 /// The arguments that select a running server and the output format.
 #[derive(Debug, clap::Args)]
-pub(crate) struct ServerArgs {
+pub(crate) struct ServerConnectionArgs {
     /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
     /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
     #[arg(long, value_name = "SERVER")]
@@ -26,10 +26,10 @@ pub(crate) struct ServerArgs {
 /// Sends a `GET` request for `path` to the selected server, and returns the body.
 pub(crate) fn fetch(
     options: &ServerOptions,
-    server: &ServerArgs,
+    server: &ServerConnectionArgs,
     path: &str,
 ) -> anyhow::Result<String> {
-    AdminTarget::find(options, server.at.as_deref())?.get(path)
+    AdminApiAddress::find(options, server.at.as_deref())?.get(path)
 }
 
 /// Parses a JSON response from the server.
@@ -52,7 +52,7 @@ pub(crate) fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -
 
 /// Prints the raw JSON `body` if `--json` is given, otherwise `lines` with the first one in bold.
 /// Control characters in the lines are escaped, because they may come from untrusted sources.
-pub(crate) fn show(server: &ServerArgs, body: &str, lines: Vec<String>) {
+pub(crate) fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
     if server.json {
         return print(body);
     }

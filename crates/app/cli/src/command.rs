@@ -24,7 +24,7 @@ use std::process::ExitCode;
 use clap::{Arg, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use portolan_daemon::ServerOptions;
 
-use crate::api::ServerArgs;
+use crate::api::ServerConnectionArgs;
 use crate::exit::{fail, finish, report};
 use crate::go_flags;
 use crate::terminal::{print, print_error};
@@ -52,32 +52,32 @@ enum Command {
     /// Run the DNS server (the default)
     Serve,
     /// Validate a configuration and show the order in which its directives run
-    Check(check::CheckArgs),
+    Check(check::CheckConfigArgs),
     /// Convert a Corefile to TOML, or TOML to a Corefile
-    Convert(convert::ConvertArgs),
+    Convert(convert::ConvertConfigArgs),
     /// Check that the server is alive (exit code 1 if it is not)
     Health(health::HealthArgs),
     /// List the members of the cluster
-    Members(members::MembersArgs),
+    Members(members::ClusterMembersArgs),
     /// Remove a name from the server's cache
-    Flush(flush::FlushArgs),
+    Flush(flush::FlushCacheArgs),
     /// Explain how a name is answered (exit code 5 if the client gets no records)
-    Explain(explain::ExplainArgs),
+    Explain(explain::ExplainQueryArgs),
     /// List local records and where they come from (exit code 5 if there are none)
     Records(records::RecordsArgs),
     /// List the upstream servers and their state (exit code 4 if one is down)
-    Upstreams(ServerArgs),
+    Upstreams(ServerConnectionArgs),
     /// List the pool targets and their health (exit code 4 if one is down)
-    Pools(ServerArgs),
+    Pools(ServerConnectionArgs),
     /// Show the public IP address (exit code 4 if it is unknown or unconfirmed)
-    Wan(ServerArgs),
+    Wan(ServerConnectionArgs),
     /// Generate a Corefile from another server's configuration
     #[command(subcommand)]
     Import(import::ImportCommand),
     /// Show the server's status (exit code 3 if it is not running, 4 if it has a problem)
     Status(status::StatusArgs),
     /// Show a live overview of the server; press `q` to quit
-    Top(top::TopArgs),
+    Top(top::TopCommandArgs),
     /// Print a shell completion script
     Completions(completions::CompletionsArgs),
     /// List or synchronize the names that are published to external DNS providers

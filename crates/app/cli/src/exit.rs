@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use crate::admin_client::UnreachableError;
+use crate::admin_client::ServerUnreachableError;
 use crate::terminal::print_error;
 
 /// The exit code when no server is reachable.
@@ -21,7 +21,7 @@ pub(crate) fn finish(result: anyhow::Result<u8>) -> ExitCode {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
             print_error(&format!("{error:#}"));
-            match error.is::<UnreachableError>() {
+            match error.is::<ServerUnreachableError>() {
                 true => ExitCode::from(EXIT_NO_SERVER),
                 false => ExitCode::FAILURE,
             }

@@ -8,9 +8,9 @@ use portolan_corefile::environment::Env;
 use portolan_corefile::key;
 use portolan_corefile::key::{ServerBlockKey, root_key};
 use portolan_corefile::position::{Located, SourcePosition};
-use portolan_corefile::scope::BlockSetup;
+use portolan_corefile::scope::ServerBlockSetup;
 use portolan_corefile::suggestion::suggestion;
-use portolan_corefile::token::{RawBlock, RawDirective, Token};
+use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
 use portolan_corefile::words::is_true;
 use portolan_corefile::zone::{ZoneSpec, is_preferred_syntax};
 use portolan_proto::Name;
@@ -23,7 +23,7 @@ use crate::{catalog, misplaced};
 /// Builds a typed server block. Errors go to `sink`, and the result is valid only if there were
 /// none.
 pub(crate) fn build(
-    raw: &RawBlock,
+    raw: &RawServerBlock,
     default_port: u16,
     env: Env<'_>,
     sink: &mut Diagnostics,
@@ -38,7 +38,7 @@ pub(crate) fn build(
         })
         .collect();
     let zones: Vec<Name> = keys.iter().flat_map(|key| key.zones.clone()).collect();
-    let mut setup = BlockSetup {
+    let mut setup = ServerBlockSetup {
         raw,
         is_directive: catalog::is_directive,
         zones: &zones,
@@ -100,7 +100,7 @@ fn warn_about(token: &Token, key: &ServerBlockKey, sink: &mut Diagnostics) {
 
 /// Enables the logging that is requested through the environment variables of Joyride 1, the DNS
 /// server that Portolan replaces.
-fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
+fn apply_environment(block: &mut ServerBlock, raw: &RawServerBlock, env: Env<'_>) {
     let is_enabled = |name: &str| env.value(name).is_some_and(|value| is_true(&value));
     if is_enabled("JOYRIDE_LOG_QUERIES") && block.log.is_empty() {
         block.log = vec![Located::new(log::everything(), &raw.position)];
@@ -111,9 +111,9 @@ fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
 }
 
 /// Reports an error for each unsupported directive, once per name.
-pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Diagnostics) {
+pub(crate) fn refuse_unknown(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
     let mut uses: BTreeMap<&str, Vec<(&RawDirective, &[RawDirective])>> = BTreeMap::new();
-    for RawBlock { directives, .. } in blocks {
+    for RawServerBlock { directives, .. } in blocks {
         for (index, directive) in directives.iter().enumerate() {
             let name = directive.name.text.as_str();
             if !catalog::is_supported(name) {

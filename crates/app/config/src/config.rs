@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::position::Located;
-use portolan_wan::directive::WanAddress;
+use portolan_wan::directive::WanAddressConfig;
 
 use crate::directive::ServerBlock;
 use crate::directive::console::ConsoleSettings;
-use crate::directive::errors::ReportLevel;
-use crate::directive::reload::Reload;
+use crate::directive::errors::ConfiguredLogLevel;
+use crate::directive::reload::ReloadSettings;
 
 /// A complete configuration that has passed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,17 +18,17 @@ pub struct ValidatedConfig {
     pub blocks: Vec<Located<ServerBlock>>,
     /// The settings for reloading the configuration file automatically, or `None` without a
     /// `reload` directive. They apply to the whole process, whichever block has the directive.
-    pub reload: Option<Located<Reload>>,
+    pub reload: Option<Located<ReloadSettings>>,
     /// The address and access rules of the console and the API. Process-wide, from the last block
     /// that has the directive.
     pub console: Option<Located<ConsoleSettings>>,
     /// The settings of public address discovery. Process-wide, from the first block that has the
     /// directive.
-    pub wan_address: Option<Located<WanAddress>>,
+    pub wan_address: Option<Located<WanAddressConfig>>,
     /// The address of the `/version` endpoint, from `COREDNS_VERSION_PORT`. Default `:8081`.
     pub version: ListenAddress,
     /// The least severe level that is logged, from `EXTERNAL_DNS_LOG_LEVEL`.
-    pub log_level: Option<ReportLevel>,
+    pub log_level: Option<ConfiguredLogLevel>,
     /// The time limit for a graceful shutdown, from `EXTERNAL_DNS_SHUTDOWN_TIMEOUT`.
     pub shutdown_timeout: Option<Duration>,
     /// The hexadecimal SHA-512 of all words after expanding imports and variables. Comments and

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use portolan_corefile::diagnostic::{ConfigError, ConfigErrors, Diagnostics};
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawServerBlock;
 
 use crate::config::ValidatedConfig;
 use crate::convert::group::{DirectiveGroup, comparable};
@@ -58,14 +58,14 @@ pub fn corefile_to_toml(
     let mut servers = Vec::new();
     for (written, replaced) in written.iter().zip(&replaced) {
         let groups = DirectiveGroup::from_block(written, replaced, options);
-        let mut server = toml::TomlServer::new(&written.keys);
+        let mut server = toml::TomlServerBlock::new(&written.keys);
         for group in groups {
             let entry = group.entry().map_err(redacted)?;
             if !entry.is_for_process() {
                 server.entries.push(entry);
                 continue;
             }
-            let others = |it: &toml::TomlEntry| it.name() != entry.name();
+            let others = |it: &toml::TomlDirective| it.name() != entry.name();
             if entry.name() == console::FORM.name() {
                 // If there are several, the last one wins.
                 process.retain(others);
@@ -145,7 +145,7 @@ fn is_equal(one: &ValidatedConfig, other: &ValidatedConfig) -> bool {
 
 /// Normalizes server blocks as the loader does: removes commas from lists and replaces obsolete
 /// directive names.
-fn normalize(mut blocks: Vec<RawBlock>) -> Vec<RawBlock> {
+fn normalize(mut blocks: Vec<RawServerBlock>) -> Vec<RawServerBlock> {
     // The warnings were already reported when the text was loaded.
     let mut sink = Diagnostics::default();
     proxy::translate_to_forward(&mut blocks, &mut sink);

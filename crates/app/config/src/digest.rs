@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
 use portolan_corefile::position::Located;
-use portolan_corefile::token::{RawBlock, Token};
+use portolan_corefile::token::{RawServerBlock, Token};
 use portolan_server::tsig;
 use sha2::{Digest as _, Sha512};
 
@@ -15,7 +15,7 @@ use crate::directive::docker_cluster::ClusterSecret;
 /// Returns the hexadecimal SHA-512 of the blocks' words. Positions and comments do not affect it,
 /// but the boundaries of lines and blocks do. Secrets are included, even those that come from
 /// outside the text.
-pub(crate) fn digest(raw: &[RawBlock], blocks: &[Located<ServerBlock>]) -> String {
+pub(crate) fn digest(raw: &[RawServerBlock], blocks: &[Located<ServerBlock>]) -> String {
     let mut hash = ConfigHasher(Sha512::new());
     for block in raw {
         hash.mark(b'B');

@@ -25,26 +25,26 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use console::ConsoleSettings;
-use docker_cluster::DockerCluster;
-use errors::ErrorLog;
+use docker_cluster::DockerClusterSettings;
+use errors::ErrorLogSettings;
 use health::HealthSettings;
-use log::LogRule;
+use log::QueryLoggingRule;
 use portolan_authority::auto::ZoneDirectory;
-use portolan_authority::dnssec::Dnssec;
+use portolan_authority::dnssec::DnssecSettings;
 use portolan_authority::file::ZoneFile;
 use portolan_authority::secondary::SecondaryZones;
-use portolan_authority::transfer::Transfer;
+use portolan_authority::transfer::TransferSettings;
 use portolan_authority::zone::SynthesizedZone;
 use portolan_authority::{auto, dnssec, file, secondary, transfer, zone};
 use portolan_basic::{BasicDirectives, DirectiveGroup};
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::{Located, SourcePosition};
-use portolan_corefile::scope::BlockSetup;
+use portolan_corefile::scope::ServerBlockSetup;
 use portolan_dnstap::directive as dnstap;
-use portolan_dnstap::directive::Dnstap;
+use portolan_dnstap::directive::DnstapSettings;
 use portolan_files::hosts::directive as hosts;
-use portolan_files::hosts::directive::Hosts;
+use portolan_files::hosts::directive::HostsFileConfig;
 use portolan_files::traefik::directive as traefik_externals;
 use portolan_files::traefik::directive::TraefikExternals;
 use portolan_forward::{
@@ -54,26 +54,26 @@ use portolan_kubernetes::directive as k8s_gateway;
 use portolan_kubernetes::directive::K8sGateway;
 use portolan_pool::directive as pool;
 use portolan_proto::Name;
-use portolan_publish::{Publish, setup as publish};
-use portolan_server::bind::Bind;
+use portolan_publish::{PublisherConfig, setup as publish};
+use portolan_server::bind::BindDirective;
 use portolan_server::https::HttpsLimits;
 use portolan_server::multisocket::SocketOptions;
 use portolan_server::proxyproto::TrustedProxies;
 use portolan_server::quic::QuicLimits;
 use portolan_server::rrl::RateLimits;
-use portolan_server::timeouts::Timeouts;
-use portolan_server::tls::Tls;
-use portolan_server::tsig::Tsig;
-use portolan_server::view::View;
+use portolan_server::timeouts::ConnectionTimeouts;
+use portolan_server::tls::TlsDirective;
+use portolan_server::tsig::TsigDirective;
+use portolan_server::view::ViewDirective;
 use portolan_server::{
     bind, cancel, https, multisocket, proxyproto, quic, rrl, timeouts, tls, tsig, view,
 };
 use portolan_target::PoolDefinition;
 use portolan_wan::directive as wan_address;
-use portolan_wan::directive::WanAddress;
-use prometheus::Prometheus;
-use ready::Ready;
-use reload::Reload;
+use portolan_wan::directive::WanAddressConfig;
+use prometheus::PrometheusSettings;
+use ready::ReadinessSettings;
+use reload::ReloadSettings;
 
 /// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,13 +125,13 @@ macro_rules! directives {
         }
 
         /// The syntax description of every directive.
-        pub(crate) static FORMS: LazyLock<Vec<&DirectiveForm>> = LazyLock::new(|| {
+        pub(crate) static FORMS: LazyLock<Vec<&DirectiveSyntax>> = LazyLock::new(|| {
             [$(&[&$module::FORM][..], $(DirectiveGroup::$group.forms(),)?)+].concat()
         });
 
         impl ServerBlock {
             /// Builds a block by running the `setup` of every directive.
-            pub(crate) fn read(keys: Vec<Located<ServerBlockKey>>, setup: &mut BlockSetup<'_>) -> Self {
+            pub(crate) fn read(keys: Vec<Located<ServerBlockKey>>, setup: &mut ServerBlockSetup<'_>) -> Self {
                 let mut block = Self { keys, ..Self::default() };
                 $(
                     block.$module = setup.run(&$module::FORM, $module::setup);
@@ -167,30 +167,30 @@ macro_rules! directives {
 directives! {
     // The directives that every query passes through, in this order.
     /// The condition that selects the queries for this block.
-    view: Option<Located<View>> => Around,
+    view: Option<Located<ViewDirective>> => Around,
     /// The maximum time that a client waits for a response.
     cancel: Option<Located<Duration>> => Around,
     /// The TSIG keys and the messages that must be signed.
-    tsig: Option<Located<Tsig>> => Around,
+    tsig: Option<Located<TsigDirective>> => Around,
     ..QueryFilters => Around,
     /// The zones that may be transferred, and the clients that may transfer them.
-    transfer: Vec<Located<Transfer>> => Around,
+    transfer: Vec<Located<TransferSettings>> => Around,
     /// The zones to sign and their keys.
-    dnssec: Option<Located<Dnssec>> => Around,
+    dnssec: Option<Located<DnssecSettings>> => Around,
     ..ResponseFilters => Around,
     /// The rules for logging queries. The first one that matches the name applies.
-    log: Vec<Located<LogRule>> => Around,
+    log: Vec<Located<QueryLoggingRule>> => Around,
     /// The dnstap destinations for queries and responses.
-    dnstap: Vec<Located<Dnstap>> => Around,
+    dnstap: Vec<Located<DnstapSettings>> => Around,
     /// Logging of failed queries.
-    errors: Option<Located<ErrorLog>> => Around,
+    errors: Option<Located<ErrorLogSettings>> => Around,
     /// The metrics endpoint.
-    prometheus: Option<Located<Prometheus>> => Around,
+    prometheus: Option<Located<PrometheusSettings>> => Around,
 
     // The directives that answer queries, in this order.
     ..EarlyStages => First,
     /// Names from hosts files.
-    hosts: Option<Located<Hosts>> => Fixed,
+    hosts: Option<Located<HostsFileConfig>> => Fixed,
     /// Names that resolve to the addresses that pass their health checks.
     pool: Vec<Located<Arc<PoolDefinition>>> => Fixed,
     /// Names from Kubernetes, searched in this order.
@@ -205,7 +205,7 @@ directives! {
     /// Zones transferred from other servers.
     secondary: Vec<Located<SecondaryZones>> => Fixed,
     /// Names from containers.
-    docker_cluster: Option<Located<DockerCluster>> => Fixed,
+    docker_cluster: Option<Located<DockerClusterSettings>> => Fixed,
     /// Names from Traefik's files.
     traefik_externals: Option<Located<TraefikExternals>> => Fixed,
     /// The cache of forwarded answers.
@@ -216,7 +216,7 @@ directives! {
 
     // The directives that configure the listener or the process.
     /// Addresses to listen on; empty for every local address.
-    bind: Vec<Located<Bind>> => Setting,
+    bind: Vec<Located<BindDirective>> => Setting,
     /// The web console and the API.
     console: Option<Located<ConsoleSettings>> => Setting,
     /// `debug`: log messages of the debug level.
@@ -230,17 +230,17 @@ directives! {
     /// always available.
     metadata: Option<Located<()>> => Setting,
     /// The publishers that write names to external DNS servers.
-    publish: Vec<Located<Publish>> => Setting,
+    publish: Vec<Located<PublisherConfig>> => Setting,
     /// The `multisocket` settings for the UDP sockets opened on each listen address.
     multisocket: Option<Located<SocketOptions>> => Setting,
     /// The readiness endpoint.
-    ready: Option<Located<Ready>> => Setting,
+    ready: Option<Located<ReadinessSettings>> => Setting,
     /// The base directory of relative paths.
     root: Option<Located<PathBuf>> => Setting,
     /// Automatic reloading of the configuration.
-    reload: Option<Located<Reload>> => Setting,
+    reload: Option<Located<ReloadSettings>> => Setting,
     /// The timeouts of TCP connections.
-    timeouts: Option<Located<Timeouts>> => Setting,
+    timeouts: Option<Located<ConnectionTimeouts>> => Setting,
     /// Limits for DNS over HTTPS.
     https: Option<Located<HttpsLimits>> => Setting,
     /// Limits for DNS over QUIC.
@@ -250,13 +250,13 @@ directives! {
     /// Response rate limits; the one with the closest zone applies.
     rrl: Vec<Located<RateLimits>> => Setting,
     /// The certificates of encrypted listeners.
-    tls: Option<Located<Tls>> => Setting,
+    tls: Option<Located<TlsDirective>> => Setting,
     /// The settings of public address discovery.
-    wan_address: Option<Located<WanAddress>> => Setting,
+    wan_address: Option<Located<WanAddressConfig>> => Setting,
 }
 
 /// Returns the syntax description of the directive `name`, or `None` if it is not supported.
-pub(crate) fn form_of(name: &str) -> Option<&'static DirectiveForm> {
+pub(crate) fn form_of(name: &str) -> Option<&'static DirectiveSyntax> {
     FORMS.iter().find(|form| form.name() == name).copied()
 }
 

@@ -46,15 +46,15 @@ pub use load::{
     BUILTIN_COREFILE, LoadOptions, LoadedConfig, decode_config_text, load_builtin, load_corefile,
     load_toml,
 };
-pub use portolan_corefile::address::{AddressError, ListenAddress};
+pub use portolan_corefile::address::{ListenAddress, ListenAddressParseError};
 pub use portolan_corefile::diagnostic::{
-    ConfigError, ConfigErrors, ConfigWarning, IgnoredDirective, IgnoredExtent,
+    ConfigError, ConfigErrors, ConfigWarning, IgnoredDirective, IgnoredDirectiveExtent,
 };
 pub use portolan_corefile::environment::{Env, Environment};
 pub use portolan_corefile::fallthrough::Fallthrough;
 pub use portolan_corefile::host_ip::HostAddresses;
-pub use portolan_corefile::key::{DEFAULT_PORT, Scheme, ServerBlockKey};
+pub use portolan_corefile::key::{DEFAULT_PORT, ServerBlockKey, ServerBlockScheme};
 pub use portolan_corefile::position::{Located, SourcePosition};
-pub use portolan_corefile::secrets::Secrets;
-pub use portolan_corefile::unknown_action::UnknownAction;
-pub use reachability::StageInfo;
+pub use portolan_corefile::secrets::ConfigSecrets;
+pub use portolan_corefile::unknown_action::UnknownNameAction;
+pub use reachability::StageReachability;

@@ -9,13 +9,13 @@ use std::net::Ipv6Addr;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
 use portolan_corefile::normalize;
-use portolan_corefile::token::{RawBlock, RawDirective, Token};
+use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
 
 use crate::directive::form_of;
 
 /// The type of the items in an argument list, which determines the checks that apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ListKind {
+enum ArgumentListKind {
     /// Zone names.
     Zones,
     /// Zone names, where an empty list means all names.
@@ -31,7 +31,7 @@ enum ListKind {
 }
 
 /// Splits comma-separated lists and warns about probable syntax slips in all server blocks.
-pub(crate) fn lint_blocks(blocks: &mut [RawBlock], sink: &mut Diagnostics) {
+pub(crate) fn lint_blocks(blocks: &mut [RawServerBlock], sink: &mut Diagnostics) {
     for block in blocks {
         for key in &block.keys {
             warn_of_wildcard(key, sink);
@@ -49,7 +49,8 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
     let name = directive.name.text.as_str();
     let warns = !NON_COREDNS_DIRECTIVES.contains(&name);
     let kind_of = |property: &str| {
-        let list = |(of, list, _): &&(&str, &str, ListKind)| (*of, *list) == (name, property);
+        let list =
+            |(of, list, _): &&(&str, &str, ArgumentListKind)| (*of, *list) == (name, property);
         LISTS.iter().find(list).map(|(_, _, kind)| *kind)
     };
     if let Some(kind) = kind_of("") {
@@ -74,27 +75,27 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
     }
 }
 
-fn lint_list(words: &mut Vec<Token>, kind: ListKind, warns: bool, sink: &mut Diagnostics) {
+fn lint_list(words: &mut Vec<Token>, kind: ArgumentListKind, warns: bool, sink: &mut Diagnostics) {
     // An environment variable may expand to a list, which is a single token in TOML.
-    let has_blanks = !matches!(kind, ListKind::Files | ListKind::Words);
+    let has_blanks = !matches!(kind, ArgumentListKind::Files | ArgumentListKind::Words);
     let is_separator = move |c: char| c == ',' || has_blanks && c.is_whitespace();
     if words.iter().any(|word| word.text.contains(is_separator)) {
         *words = std::mem::take(words)
             .into_iter()
             .flat_map(|word| match kind {
-                ListKind::Files if word.literal => vec![word],
+                ArgumentListKind::Files if word.literal => vec![word],
                 _ => split_token(word, is_separator, warns, sink),
             })
             .collect();
     }
     for word in words {
         match kind {
-            ListKind::Zones | ListKind::AllOrZones => warn_of_wildcard(word, sink),
-            ListKind::Upstreams => {
+            ArgumentListKind::Zones | ArgumentListKind::AllOrZones => warn_of_wildcard(word, sink),
+            ArgumentListKind::Upstreams => {
                 warn_of_wildcard(word, sink);
                 warn_of_port(word, sink);
             }
-            ListKind::Addresses | ListKind::Files | ListKind::Words => {}
+            ArgumentListKind::Addresses | ArgumentListKind::Files | ArgumentListKind::Words => {}
         }
     }
 }
@@ -193,9 +194,9 @@ fn warn_of_property(directive: &RawDirective, sink: &mut Diagnostics) {
 }
 
 /// Warns about a boolean such as `true` where zones are expected.
-fn warn_of_boolean(name: &Token, words: &[Token], kind: ListKind, sink: &mut Diagnostics) {
+fn warn_of_boolean(name: &Token, words: &[Token], kind: ArgumentListKind, sink: &mut Diagnostics) {
     let [word] = words else { return };
-    if kind != ListKind::AllOrZones {
+    if kind != ArgumentListKind::AllOrZones {
         return;
     }
     let is_one_of = |list: &[&str]| list.iter().any(|one| word.text.eq_ignore_ascii_case(one));
@@ -253,56 +254,68 @@ const COMMON_DNS_PORTS: [&str; 6] = ["53", "443", "853", "5053", "5335", "5353"]
 
 /// The argument lists to check, as directive, property and kind. An empty property means the
 /// directive's own arguments.
-const LISTS: &[(&str, &str, ListKind)] = &[
-    ("acl", "", ListKind::Zones),
-    ("acl", "allow", ListKind::Words),
-    ("acl", "block", ListKind::Words),
-    ("acl", "drop", ListKind::Words),
-    ("acl", "filter", ListKind::Words),
-    ("bind", "", ListKind::Addresses),
-    ("bind", "except", ListKind::Addresses),
-    ("cache", "", ListKind::AllOrZones),
-    ("cache", "disable", ListKind::Zones),
-    ("docker-cluster", "docker_socket", ListKind::Words),
-    ("docker-cluster", "fallthrough", ListKind::AllOrZones),
-    ("docker-cluster", "host_ip", ListKind::Addresses),
-    ("docker-cluster", "label", ListKind::Words),
-    ("docker-cluster", "localise_queries", ListKind::Addresses),
-    ("docker-cluster", "names", ListKind::Words),
-    ("docker-cluster", "names_of", ListKind::Words),
-    ("docker-cluster", "target", ListKind::Words),
-    ("forward", "", ListKind::Upstreams),
-    ("forward", "allow_from", ListKind::Addresses),
-    ("forward", "except", ListKind::Zones),
-    ("forward", "failover", ListKind::Words),
-    ("forward", "next", ListKind::Words),
-    ("forward", "resolver", ListKind::Upstreams),
-    ("hosts", "", ListKind::Files),
-    ("hosts", "fallthrough", ListKind::AllOrZones),
-    ("hosts", "localise_queries", ListKind::Addresses),
-    ("k8s_gateway", "", ListKind::Zones),
-    ("k8s_gateway", "annotation_prefix", ListKind::Words),
-    ("k8s_gateway", "fallthrough", ListKind::AllOrZones),
-    ("k8s_gateway", "gatewayClasses", ListKind::Words),
-    ("k8s_gateway", "gateway_namespaces", ListKind::Words),
-    ("k8s_gateway", "gateways", ListKind::Words),
-    ("k8s_gateway", "ingressClasses", ListKind::Words),
-    ("k8s_gateway", "namespaces", ListKind::Words),
-    ("k8s_gateway", "resources", ListKind::Words),
-    ("k8s_gateway", "service_types", ListKind::Words),
-    ("k8s_gateway", "target", ListKind::Words),
-    ("loadbalance", "prefer", ListKind::Addresses),
-    ("log", "", ListKind::AllOrZones),
-    ("log", "class", ListKind::Words),
-    ("pool", "", ListKind::Addresses),
-    ("pool", "all_down", ListKind::Addresses),
-    ("pool", "backup", ListKind::Addresses),
-    ("pool", "target", ListKind::Addresses),
-    ("template", "fallthrough", ListKind::AllOrZones),
-    ("traefik-externals", "env_file", ListKind::Words),
-    ("traefik-externals", "fallthrough", ListKind::AllOrZones),
-    ("traefik-externals", "host_ip", ListKind::Addresses),
-    ("wan-address", "http", ListKind::Addresses),
-    ("wan-address", "stun", ListKind::Addresses),
-    ("wan-address", "stun_tcp", ListKind::Addresses),
+const LISTS: &[(&str, &str, ArgumentListKind)] = &[
+    ("acl", "", ArgumentListKind::Zones),
+    ("acl", "allow", ArgumentListKind::Words),
+    ("acl", "block", ArgumentListKind::Words),
+    ("acl", "drop", ArgumentListKind::Words),
+    ("acl", "filter", ArgumentListKind::Words),
+    ("bind", "", ArgumentListKind::Addresses),
+    ("bind", "except", ArgumentListKind::Addresses),
+    ("cache", "", ArgumentListKind::AllOrZones),
+    ("cache", "disable", ArgumentListKind::Zones),
+    ("docker-cluster", "docker_socket", ArgumentListKind::Words),
+    (
+        "docker-cluster",
+        "fallthrough",
+        ArgumentListKind::AllOrZones,
+    ),
+    ("docker-cluster", "host_ip", ArgumentListKind::Addresses),
+    ("docker-cluster", "label", ArgumentListKind::Words),
+    (
+        "docker-cluster",
+        "localise_queries",
+        ArgumentListKind::Addresses,
+    ),
+    ("docker-cluster", "names", ArgumentListKind::Words),
+    ("docker-cluster", "names_of", ArgumentListKind::Words),
+    ("docker-cluster", "target", ArgumentListKind::Words),
+    ("forward", "", ArgumentListKind::Upstreams),
+    ("forward", "allow_from", ArgumentListKind::Addresses),
+    ("forward", "except", ArgumentListKind::Zones),
+    ("forward", "failover", ArgumentListKind::Words),
+    ("forward", "next", ArgumentListKind::Words),
+    ("forward", "resolver", ArgumentListKind::Upstreams),
+    ("hosts", "", ArgumentListKind::Files),
+    ("hosts", "fallthrough", ArgumentListKind::AllOrZones),
+    ("hosts", "localise_queries", ArgumentListKind::Addresses),
+    ("k8s_gateway", "", ArgumentListKind::Zones),
+    ("k8s_gateway", "annotation_prefix", ArgumentListKind::Words),
+    ("k8s_gateway", "fallthrough", ArgumentListKind::AllOrZones),
+    ("k8s_gateway", "gatewayClasses", ArgumentListKind::Words),
+    ("k8s_gateway", "gateway_namespaces", ArgumentListKind::Words),
+    ("k8s_gateway", "gateways", ArgumentListKind::Words),
+    ("k8s_gateway", "ingressClasses", ArgumentListKind::Words),
+    ("k8s_gateway", "namespaces", ArgumentListKind::Words),
+    ("k8s_gateway", "resources", ArgumentListKind::Words),
+    ("k8s_gateway", "service_types", ArgumentListKind::Words),
+    ("k8s_gateway", "target", ArgumentListKind::Words),
+    ("loadbalance", "prefer", ArgumentListKind::Addresses),
+    ("log", "", ArgumentListKind::AllOrZones),
+    ("log", "class", ArgumentListKind::Words),
+    ("pool", "", ArgumentListKind::Addresses),
+    ("pool", "all_down", ArgumentListKind::Addresses),
+    ("pool", "backup", ArgumentListKind::Addresses),
+    ("pool", "target", ArgumentListKind::Addresses),
+    ("template", "fallthrough", ArgumentListKind::AllOrZones),
+    ("traefik-externals", "env_file", ArgumentListKind::Words),
+    (
+        "traefik-externals",
+        "fallthrough",
+        ArgumentListKind::AllOrZones,
+    ),
+    ("traefik-externals", "host_ip", ArgumentListKind::Addresses),
+    ("wan-address", "http", ArgumentListKind::Addresses),
+    ("wan-address", "stun", ArgumentListKind::Addresses),
+    ("wan-address", "stun_tcp", ArgumentListKind::Addresses),
 ];

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::budget;
 use portolan_corefile::diagnostic::{
-    ConfigError, ConfigErrors, ConfigWarning, Diagnostics, IgnoredDirective, IgnoredExtent,
+    ConfigError, ConfigErrors, ConfigWarning, Diagnostics, IgnoredDirective, IgnoredDirectiveExtent,
 };
 use portolan_corefile::environment::Env;
 use portolan_corefile::key::DEFAULT_PORT;
 use portolan_corefile::position::{Located, SourcePosition};
-use portolan_corefile::secrets::{SecretScanningEnv, Secrets};
-use portolan_corefile::token::RawBlock;
+use portolan_corefile::secrets::{ConfigSecrets, SecretScanningEnv};
+use portolan_corefile::token::RawServerBlock;
 
 use crate::build::{build, refuse_unknown};
 use crate::config::ValidatedConfig;
@@ -44,7 +44,7 @@ pub struct LoadedConfig {
     /// The directives and properties that have no effect.
     pub ignored: Vec<IgnoredDirective>,
     /// The secret values to redact from later messages about this configuration.
-    pub secrets: Secrets,
+    pub secrets: ConfigSecrets,
 }
 
 /// The built-in configuration, which is the text of `Corefile.example`.
@@ -115,7 +115,7 @@ pub fn load_builtin(options: &LoadOptions<'_>) -> Result<LoadedConfig, ConfigErr
 /// Interprets the parsed blocks and validates the configuration as a whole.
 fn build_and_validate(
     file: &str,
-    mut raw: Vec<RawBlock>,
+    mut raw: Vec<RawServerBlock>,
     options: &LoadOptions<'_>,
     mut sink: Diagnostics,
 ) -> Result<LoadedConfig, ConfigErrors> {
@@ -251,7 +251,7 @@ fn warn_if_overridden<T: PartialEq>(
         let message = format!("'{name}' is global; only the one at {at} is used");
         match own == effective {
             true => sink.warn(&own.position, message),
-            false => sink.warn_ignored(name, IgnoredExtent::Whole, &own.position, message),
+            false => sink.warn_ignored(name, IgnoredDirectiveExtent::Whole, &own.position, message),
         }
     }
 }

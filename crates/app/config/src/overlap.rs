@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
-use portolan_corefile::key::{Scheme, ServerBlockKey};
+use portolan_corefile::key::{ServerBlockKey, ServerBlockScheme};
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::Name;
 use portolan_server::bind::BindTarget;
@@ -20,7 +20,7 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mixed = check_schemes(blocks, sink);
     let mut conflicts = mixed.clone();
     // The zones served by blocks without `view` conditions.
-    let mut served: BTreeMap<(Scheme, u16, &Name), ZoneListeners<'_>> = BTreeMap::new();
+    let mut served: BTreeMap<(ServerBlockScheme, u16, &Name), ZoneListeners<'_>> = BTreeMap::new();
     for block in blocks {
         let targets = bind_targets(block);
         for key in block.keys.iter().filter(|key| !mixed.contains(&key.port)) {
@@ -132,10 +132,12 @@ fn listener(key: &ServerBlockKey, zone: &Name, target: Option<&BindTarget>) -> S
 /// and returns those ports.
 fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) -> BTreeSet<u16> {
     let mut mixed = BTreeSet::new();
-    let mut schemes: BTreeMap<(u16, Scheme), &Located<ServerBlockKey>> = BTreeMap::new();
+    let mut schemes: BTreeMap<(u16, ServerBlockScheme), &Located<ServerBlockKey>> = BTreeMap::new();
     for key in blocks.iter().flat_map(|block| &block.keys) {
         schemes.entry((key.port, key.scheme)).or_insert(key);
-        let others = schemes.range((key.port, Scheme::Dns)..).map(|(_, it)| it);
+        let others = schemes
+            .range((key.port, ServerBlockScheme::Dns)..)
+            .map(|(_, it)| it);
         let mut others = others.take_while(|it| it.port == key.port);
         let first = others.find(|it| !it.scheme.shares_port(key.scheme));
         if let Some(first) = first

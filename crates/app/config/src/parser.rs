@@ -21,12 +21,17 @@ use portolan_corefile::env::{EnvExpansion, expand_all};
 use portolan_corefile::environment::Env;
 use portolan_corefile::lexer::lex;
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::token::{RawBlock, RawDirective, Token};
+use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
 
 use crate::parser::stream::TokenStream;
 
 /// Parses the server blocks of a Corefile, expanding environment variable references.
-pub(crate) fn parse(file: &str, text: &str, env: Env<'_>, sink: &mut Diagnostics) -> Vec<RawBlock> {
+pub(crate) fn parse(
+    file: &str,
+    text: &str,
+    env: Env<'_>,
+    sink: &mut Diagnostics,
+) -> Vec<RawServerBlock> {
     read(file, text, EnvExpansion::Replaced, env, sink)
 }
 
@@ -37,7 +42,7 @@ pub(crate) fn parse_as_written(
     text: &str,
     env: Env<'_>,
     sink: &mut Diagnostics,
-) -> Vec<RawBlock> {
+) -> Vec<RawServerBlock> {
     read(file, text, EnvExpansion::Kept, env, sink)
 }
 
@@ -47,7 +52,7 @@ fn read(
     references: EnvExpansion,
     env: Env<'_>,
     sink: &mut Diagnostics,
-) -> Vec<RawBlock> {
+) -> Vec<RawServerBlock> {
     let file: Arc<str> = Arc::from(file);
     let mut tokens = lex(&file, text, sink);
     if references == EnvExpansion::Replaced {
@@ -86,7 +91,7 @@ struct CorefileParser<'a> {
     /// Whether the remaining input was abandoned after a fatal error.
     gave_up: bool,
     sink: &'a mut Diagnostics,
-    blocks: Vec<RawBlock>,
+    blocks: Vec<RawServerBlock>,
 }
 
 /// The way a server block's body starts after its keys.
@@ -122,7 +127,7 @@ impl CorefileParser<'_> {
         }
         let mut directives = Vec::new();
         self.body(body, &position, &mut directives);
-        self.blocks.push(RawBlock {
+        self.blocks.push(RawServerBlock {
             keys,
             directives,
             position,

@@ -1,10 +1,10 @@
 //! Translates CoreDNS's obsolete `proxy` directive to `forward`.
 
 use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::token::{RawBlock, RawDirective, RawProperty};
+use portolan_corefile::token::{RawDirective, RawProperty, RawServerBlock};
 
 /// Rewrites every `proxy` directive to `forward`, with a warning.
-pub(crate) fn translate_to_forward(blocks: &mut [RawBlock], sink: &mut Diagnostics) {
+pub(crate) fn translate_to_forward(blocks: &mut [RawServerBlock], sink: &mut Diagnostics) {
     let directives = blocks.iter_mut().flat_map(|block| &mut block.directives);
     for directive in directives.filter(|directive| directive.name.text == "proxy") {
         "forward".clone_into(&mut directive.name.text);
@@ -23,8 +23,8 @@ fn translate_properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
         return;
     };
     block.retain_mut(|property| match replacement_for(property) {
-        PropertyReplacement::Unchanged => true,
-        PropertyReplacement::Replaced(name, argument) => {
+        ProxyPropertyReplacement::Unchanged => true,
+        ProxyPropertyReplacement::Replaced(name, argument) => {
             name.clone_into(&mut property.name.text);
             property.arguments.truncate(argument.map_or(0, |_| 1));
             if let (Some(word), Some(text)) = (property.arguments.first_mut(), argument) {
@@ -32,7 +32,7 @@ fn translate_properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
             }
             true
         }
-        PropertyReplacement::Dropped(why) => {
+        ProxyPropertyReplacement::Dropped(why) => {
             let name = &property.name;
             let message = format!("'{}' of 'proxy' is ignored: {why}", name.text);
             sink.warn(&name.position, message);
@@ -42,7 +42,7 @@ fn translate_properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
 }
 
 /// The `forward` equivalent of a `proxy` property.
-enum PropertyReplacement {
+enum ProxyPropertyReplacement {
     /// The `proxy` property is left as it is, for `forward` to accept or reject.
     Unchanged,
     /// Replaced by this property name and optional argument.
@@ -51,28 +51,28 @@ enum PropertyReplacement {
     Dropped(&'static str),
 }
 
-fn replacement_for(property: &RawProperty) -> PropertyReplacement {
+fn replacement_for(property: &RawProperty) -> ProxyPropertyReplacement {
     let words: Vec<&str> = property
         .arguments
         .iter()
         .map(|word| word.text.as_str())
         .collect();
     match (property.name.text.as_str(), &words[..]) {
-        ("policy", ["first"]) => PropertyReplacement::Replaced("policy", Some("sequential")),
-        ("policy", ["least_conn"]) => PropertyReplacement::Replaced("policy", Some("random")),
-        ("protocol", ["dns", "force_tcp"]) => PropertyReplacement::Replaced("force_tcp", None),
+        ("policy", ["first"]) => ProxyPropertyReplacement::Replaced("policy", Some("sequential")),
+        ("policy", ["least_conn"]) => ProxyPropertyReplacement::Replaced("policy", Some("random")),
+        ("protocol", ["dns", "force_tcp"]) => ProxyPropertyReplacement::Replaced("force_tcp", None),
         ("protocol", ["dns"]) => {
-            PropertyReplacement::Dropped("this is how upstreams are always queried")
+            ProxyPropertyReplacement::Dropped("this is how upstreams are always queried")
         }
         ("spray", _) => {
-            PropertyReplacement::Dropped("if all upstreams are down, one is still tried")
+            ProxyPropertyReplacement::Dropped("if all upstreams are down, one is still tried")
         }
-        ("fail_timeout", _) => PropertyReplacement::Dropped(
+        ("fail_timeout", _) => ProxyPropertyReplacement::Dropped(
             "an upstream that failed is used again as soon as it answers a probe",
         ),
         ("health_check", _) => {
-            PropertyReplacement::Dropped("upstreams are probed over DNS, not over HTTP")
+            ProxyPropertyReplacement::Dropped("upstreams are probed over DNS, not over HTTP")
         }
-        _ => PropertyReplacement::Unchanged,
+        _ => ProxyPropertyReplacement::Unchanged,
     }
 }

@@ -19,14 +19,14 @@ use portolan_corefile::position::SourcePosition;
 use portolan_corefile::zone::list;
 use portolan_proto::Name;
 
-use self::reach::ReachabilityModel;
+use self::reach::StageReachabilityModel;
 pub(crate) use self::shadow::find_shadowed;
 use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
 
 /// A description of one stage (a directive that answers a query or passes it on), including whether
 /// queries can reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StageInfo {
+pub struct StageReachability {
     /// The name of the directive.
     pub name: &'static str,
     /// The directive's position in the configuration.
@@ -45,7 +45,7 @@ impl ServerBlock {
     /// Returns whether any directive of the block answers queries. If none does, queries are
     /// refused.
     pub fn answers(&self) -> bool {
-        let has_names = !ReachabilityModel::new(self, &[]).locals.is_empty();
+        let has_names = !StageReachabilityModel::new(self, &[]).locals.is_empty();
         let answers = |found: &DirectiveOccurrence<'_>| {
             matches!(found.role, DirectiveRole::First | DirectiveRole::Last)
         };
@@ -63,9 +63,9 @@ impl ServerBlock {
 
     /// Describes the server block's stages (the directives that answer queries), in the order in
     /// which they run.
-    pub fn stages(&self) -> Vec<StageInfo> {
+    pub fn stages(&self) -> Vec<StageReachability> {
         let root = Name::root();
-        let route = ReachabilityModel::new(self, slice::from_ref(&root));
+        let route = StageReachabilityModel::new(self, slice::from_ref(&root));
         let occurrences = self.occurrences();
         let with = |role| occurrences.iter().filter(move |found| found.role == role);
         let mut stages = Vec::new();
@@ -89,13 +89,13 @@ impl ServerBlock {
 
     /// Appends to `stages` the descriptions of the directives that answer from local data, then of
     /// `cache` and `forward`.
-    fn push_fixed(&self, route: &ReachabilityModel<'_>, stages: &mut Vec<StageInfo>) {
+    fn push_fixed(&self, route: &StageReachabilityModel<'_>, stages: &mut Vec<StageReachability>) {
         stages.extend(route.locals.iter().map(|local| route.check_local(local)));
         if let Some(traefik) = &self.traefik_externals
             && !traefik.enabled
         {
             let note = "disabled by TRAEFIK_EXTERNALS_ENABLED".to_owned();
-            stages.push(StageInfo {
+            stages.push(StageReachability {
                 reached: false,
                 ..reached("traefik-externals", &traefik.position, note)
             });
@@ -114,7 +114,7 @@ impl ServerBlock {
             };
             let stage = route.check_stage("cache", &cache.position, note, covers);
             // An unreachable cache changes no response, so it needs no fix.
-            stages.push(StageInfo {
+            stages.push(StageReachability {
                 remedy: None,
                 ..stage
             });
@@ -182,8 +182,8 @@ impl ServerBlock {
 }
 
 /// Creates the description of a reachable stage.
-fn reached(name: &'static str, position: &SourcePosition, note: String) -> StageInfo {
-    StageInfo {
+fn reached(name: &'static str, position: &SourcePosition, note: String) -> StageReachability {
+    StageReachability {
         name,
         position: position.clone(),
         note,

@@ -16,8 +16,8 @@ pub(crate) use directive::property_keys;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::env::EnvExpansion;
 use portolan_corefile::environment::Env;
-use portolan_corefile::form::TomlShape;
-use portolan_corefile::token::RawBlock;
+use portolan_corefile::form::DirectiveTomlShape;
+use portolan_corefile::token::RawServerBlock;
 use toml_parser::lexer::TokenKind;
 
 use crate::directive::form_of;
@@ -29,7 +29,7 @@ pub(crate) fn parse(
     text: &str,
     env: Env<'_>,
     sink: &mut Diagnostics,
-) -> Vec<RawBlock> {
+) -> Vec<RawServerBlock> {
     read(
         text,
         TomlSource::new(file, text, EnvExpansion::Replaced, env, sink),
@@ -42,7 +42,7 @@ pub(crate) fn parse_as_written(
     text: &str,
     env: Env<'_>,
     sink: &mut Diagnostics,
-) -> Vec<RawBlock> {
+) -> Vec<RawServerBlock> {
     sink.count_comments(count_comments(text));
     read(
         text,
@@ -56,7 +56,7 @@ fn count_comments(text: &str) -> usize {
     tokens.filter(is_comment).count()
 }
 
-fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawBlock> {
+fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawServerBlock> {
     let file = match DeTable::parse(text) {
         Ok(file) => file.into_inner(),
         Err(error) => {
@@ -77,7 +77,7 @@ fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawBlock> {
                 source.error(at, "`server` must be an array of tables: write [[server]]");
                 blocks.extend(server::block(node, &mut source));
             }
-            _ => match form_of(name).filter(|form| form.shape == TomlShape::Process) {
+            _ => match form_of(name).filter(|form| form.shape == DirectiveTomlShape::Process) {
                 Some(form) => directives.extend(server::occurrences(form, node, at, &mut source)),
                 None => shape::explain_key(name, node, at, &mut source),
             },

@@ -11,30 +11,30 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::{ArcSwap, Guard};
 use portolan_problems::ProblemReporter;
-use portolan_server::RuntimeBlock;
-use portolan_table::LayerId;
+use portolan_server::RuntimeServerBlock;
+use portolan_table::TableLayerId;
 use portolan_table::change_history::now;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use self::block::ActiveBlock;
-use self::inspector::{EngineHandle, SourceInfo, SourceInspector};
+use self::block::ActiveServerBlock;
+use self::inspector::{ContainerEngineHandle, RecordSourceInfo, RecordSourceInspector};
 
 /// A shared handle to the active configuration, which each reload replaces.
 #[derive(Clone, Default)]
 pub struct ActiveConfig {
-    layout: Arc<ArcSwap<ConfigLayout>>,
+    layout: Arc<ArcSwap<ActiveConfigSnapshot>>,
     reporter: Arc<ProblemReporter>,
     replaced: Arc<Notify>,
 }
 
 /// A snapshot of the active configuration's server blocks and sources, for the console and the API.
 #[derive(Default)]
-pub struct ConfigLayout {
+pub struct ActiveConfigSnapshot {
     /// The server blocks, in configuration order.
-    pub blocks: Vec<ActiveBlock>,
+    pub blocks: Vec<ActiveServerBlock>,
     /// The sources that supply records, such as Docker engines and hosts files.
-    pub sources: Vec<SourceInfo>,
+    pub sources: Vec<RecordSourceInfo>,
     /// The time at which the configuration was loaded.
     pub(crate) loaded: Option<SystemTime>,
     /// The name under which the host is displayed.
@@ -44,7 +44,7 @@ pub struct ConfigLayout {
 impl ActiveConfig {
     /// Records a newly applied configuration, and raises or clears the problem reports about its
     /// parts that no query can reach.
-    pub fn replace(&self, blocks: Vec<ActiveBlock>, sources: Vec<SourceInfo>) {
+    pub fn replace(&self, blocks: Vec<ActiveServerBlock>, sources: Vec<RecordSourceInfo>) {
         let address = blocks.iter().find_map(|block| block.address.clone());
         let name = portolan_server::host_name();
         // In a container the host name is the container's ID, which means nothing to users.
@@ -52,7 +52,7 @@ impl ActiveConfig {
         let host = address.filter(|_| is_id).unwrap_or(name);
         let problems = blocks.iter().flat_map(|block| &block.problems);
         problems::replace(&self.reporter, &problems);
-        self.layout.store(Arc::new(ConfigLayout {
+        self.layout.store(Arc::new(ActiveConfigSnapshot {
             blocks,
             sources,
             loaded: Some(now()),
@@ -67,32 +67,32 @@ impl ActiveConfig {
     }
 
     /// Returns a snapshot of the active configuration.
-    pub fn load(&self) -> Guard<Arc<ConfigLayout>> {
+    pub fn load(&self) -> Guard<Arc<ActiveConfigSnapshot>> {
         self.layout.load()
     }
 }
 
-impl ConfigLayout {
+impl ActiveConfigSnapshot {
     /// Returns the configured block that the running `instance` belongs to.
-    pub(crate) fn block(&self, instance: &Arc<RuntimeBlock>) -> Option<&ActiveBlock> {
+    pub(crate) fn block(&self, instance: &Arc<RuntimeServerBlock>) -> Option<&ActiveServerBlock> {
         let is_match =
-            |block: &&ActiveBlock| block.instances.iter().any(|it| Arc::ptr_eq(it, instance));
+            |block: &&ActiveServerBlock| block.instances.iter().any(|it| Arc::ptr_eq(it, instance));
         self.blocks.iter().find(is_match)
     }
 
     /// Returns the handle for inspecting the record source that owns a record table layer, or
     /// `None` if the layer is unknown.
-    pub(crate) fn inspector(&self, layer: LayerId) -> Option<&SourceInspector> {
+    pub(crate) fn inspector(&self, layer: TableLayerId) -> Option<&RecordSourceInspector> {
         self.source(layer).map(|source| &source.inspector)
     }
 
-    fn source(&self, layer: LayerId) -> Option<&SourceInfo> {
+    fn source(&self, layer: TableLayerId) -> Option<&RecordSourceInfo> {
         self.sources.iter().find(|source| source.owns_layer(layer))
     }
 
     /// Returns the name of the directive that owns a record table layer, or an empty string if the
     /// layer is unknown.
-    pub(crate) fn plugin(&self, layer: LayerId) -> &'static str {
+    pub(crate) fn plugin(&self, layer: TableLayerId) -> &'static str {
         self.source(layer).map_or("", |source| source.plugin)
     }
 
@@ -111,7 +111,7 @@ impl ConfigLayout {
     pub(crate) fn broken_files(&self) -> BTreeSet<Arc<str>> {
         let mut files = BTreeSet::new();
         for source in &self.sources {
-            if let SourceInspector::Traefik(_, task) = &source.inspector {
+            if let RecordSourceInspector::Traefik(_, task) = &source.inspector {
                 files.extend(task.broken.borrow().iter().cloned());
             }
         }
@@ -130,14 +130,14 @@ impl ConfigLayout {
     }
 
     /// Iterates over the Docker engines of all sources.
-    pub(crate) fn engines(&self) -> impl Iterator<Item = &EngineHandle> {
+    pub(crate) fn engines(&self) -> impl Iterator<Item = &ContainerEngineHandle> {
         let sources = self.sources.iter();
         sources.flat_map(|source| engines(&source.inspector))
     }
 
     /// Returns the time at which a Docker engine of `block` became unreachable, or `None` if all
     /// are reachable.
-    pub(crate) fn docker_unreachable_since(&self, block: &ActiveBlock) -> Option<SystemTime> {
+    pub(crate) fn docker_unreachable_since(&self, block: &ActiveServerBlock) -> Option<SystemTime> {
         let sources = self.sources.iter().filter(|it| block.has_layer(it.layer));
         let mut engines = sources.flat_map(|source| engines(&source.inspector));
         engines.find_map(|engine| *engine.unreachable_since.borrow())
@@ -145,9 +145,9 @@ impl ConfigLayout {
 }
 
 /// Returns the Docker engines of a source; empty for other kinds of source.
-fn engines(inspector: &SourceInspector) -> &[EngineHandle] {
+fn engines(inspector: &RecordSourceInspector) -> &[ContainerEngineHandle] {
     match inspector {
-        SourceInspector::Engines(engines) => engines,
+        RecordSourceInspector::Engines(engines) => engines,
         _ => &[],
     }
 }

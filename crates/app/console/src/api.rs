@@ -1,13 +1,13 @@
 //! The JSON types of the API. Fields are only ever added.
 
-use portolan_publish::PublicationItem;
+use portolan_publish::NamePublishExplanation;
 use serde::{Deserialize, Serialize};
 
-use crate::status::problems::item::ProblemItem;
+use crate::status::problems::item::ServerProblemItem;
 
 /// The explanation of a query's answer, as returned by the API and `portolan explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Explanation {
+pub struct QueryExplanation {
     /// The query that is explained.
     pub question: ExplainedQuery,
     /// The response code; `None` if there is no response or it is not known yet.
@@ -26,16 +26,16 @@ pub struct Explanation {
     /// The suggested fix, if any.
     pub remedy: Option<String>,
     /// Secondary causes and similar names.
-    pub near: Vec<SecondaryCause>,
+    pub near: Vec<SecondaryAnswerCause>,
     /// The effect that each directive of the server block had on the query, in execution order.
     pub steps: Vec<ExplanationStep>,
     /// The publishing state of the queried name for each `publish` directive, which writes names to
     /// an external DNS server.
     #[serde(default)]
-    pub publications: Vec<PublicationItem>,
+    pub publications: Vec<NamePublishExplanation>,
     /// The current problems that can affect the answer.
     #[serde(default)]
-    pub problems: Vec<ProblemItem>,
+    pub problems: Vec<ServerProblemItem>,
 }
 
 /// The query that an explanation is about.
@@ -54,7 +54,7 @@ pub struct ExplainedQuery {
 
 /// A secondary cause or a hint in an explanation, such as a similar name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SecondaryCause {
+pub struct SecondaryAnswerCause {
     /// The stable identifier of the cause.
     pub cause: String,
     /// A sentence that describes the cause, or the similar name.
@@ -98,12 +98,12 @@ pub struct RecordItem {
     /// The identifier of the reason why the record is hidden, if it is.
     pub reason: Option<String>,
     /// The source of the record.
-    pub owner: RecordOwner,
+    pub owner: RecordProvenance,
 }
 
 /// The source of a record, such as a container, a line of a file or a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecordOwner {
+pub struct RecordProvenance {
     /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone`
     /// or `config`.
     pub kind: String,
@@ -143,7 +143,7 @@ pub struct NameChangeItem {
     /// The name that was added or removed.
     pub name: String,
     /// The source that provides or provided the name.
-    pub owner: RecordOwner,
+    pub owner: RecordProvenance,
 }
 
 /// An upstream server and its health, as listed in the API.
@@ -169,7 +169,7 @@ pub struct UpstreamItem {
 
 /// A source of names, such as a Docker engine, a file or the configuration, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct SourceItem {
+pub struct RecordSourceItem {
     /// The kind of source: `docker`, `hosts`, `traefik`, `kubernetes`, `config` or `zone`.
     pub kind: String,
     /// URL of the engine, path of the file, or name of the zone.
@@ -187,7 +187,7 @@ pub struct SourceItem {
 
 /// A frequently queried name and its count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TopName {
+pub struct TopQueriedName {
     /// The queried name.
     pub name: String,
     /// The number of sampled queries for the name. Not every query is sampled.

@@ -11,15 +11,15 @@ mod unsigned;
 use std::net::{IpAddr, Ipv4Addr};
 
 use portolan_proto::Rtype;
-use portolan_server::{ListenAddr, QueryTrace, TraceRequest, TraceResult};
+use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 use portolan_telemetry::admin::AdminRequest;
 
 use self::diagnose::diagnose;
-use self::facts::collect::CollectedFacts;
+use self::facts::collect::CollectedQueryFacts;
 use crate::Console;
-use crate::api::{ExplainedQuery, Explanation};
+use crate::api::{ExplainedQuery, QueryExplanation};
 use crate::http::parameters;
-use crate::http::parameters::{ExplainParams, ParameterError};
+use crate::http::parameters::{ExplainQueryParams, UrlParameterError};
 use crate::status::problems;
 
 /// The client address assumed for requests over the local socket.
@@ -30,7 +30,7 @@ impl Console {
     pub(crate) async fn explain(
         &self,
         request: &AdminRequest,
-    ) -> Result<Explanation, ParameterError> {
+    ) -> Result<QueryExplanation, UrlParameterError> {
         let params = parameters::explain_params(&request.query)?;
         let client = params.client.or(request.client).unwrap_or(LOCALHOST);
         let to = params
@@ -38,8 +38,8 @@ impl Console {
             .as_deref()
             .map(|to| self.listener(to))
             .transpose()?;
-        let ExplainParams { name, rtype, .. } = &params;
-        let trace_request = TraceRequest {
+        let ExplainQueryParams { name, rtype, .. } = &params;
+        let trace_request = QueryTraceRequest {
             qname: name.clone(),
             qtype: *rtype,
             client: client.to_canonical(),
@@ -47,7 +47,7 @@ impl Console {
         // A foreign page must not be able to make this server send queries.
         let resolve = params.resolve && !request.is_cross_origin;
         let trace = self.trace(&trace_request, to, resolve).await;
-        let trace = trace.ok_or_else(|| ParameterError {
+        let trace = trace.ok_or_else(|| UrlParameterError {
             parameter: None,
             detail: "no listener is open yet".to_owned(),
         })?;
@@ -57,9 +57,10 @@ impl Console {
             let detail = format!(
                 "transfer ({written}) controls zone transfers, which explain does not simulate"
             );
-            return Err(ParameterError::new("type", detail));
+            return Err(UrlParameterError::new("type", detail));
         }
-        let collected = CollectedFacts::collect(&self.0, self.host(), &trace_request, &trace).await;
+        let collected =
+            CollectedQueryFacts::collect(&self.0, self.host(), &trace_request, &trace).await;
         let (diagnosis, mut near) = diagnose(&collected.facts);
         near.extend(collected.incomplete_note());
         near.extend(collected.facts.dnssec_note());
@@ -68,7 +69,7 @@ impl Console {
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
         });
         let steps = steps::steps(&collected, &trace);
-        let explanation = Explanation {
+        let explanation = QueryExplanation {
             question: ExplainedQuery {
                 name: name.to_string(),
                 rtype: rtype.to_string(),
@@ -77,7 +78,7 @@ impl Console {
             },
             rcode: trace.rcode().map(|rcode| rcode.to_string()),
             records: records.collect(),
-            pending: matches!(trace.result, TraceResult::Upstreams),
+            pending: matches!(trace.result, QueryTraceResult::Upstreams),
             cause: diagnosis.cause.to_owned(),
             title: diagnosis.title,
             text: diagnosis.text,
@@ -102,7 +103,7 @@ impl Console {
     fn required_tsig_location(
         &self,
         trace: &QueryTrace,
-        trace_request: &TraceRequest,
+        trace_request: &QueryTraceRequest,
     ) -> Option<String> {
         let layout = self.0.active_config.load();
         let block = layout.block(trace.block.as_ref()?)?;
@@ -114,7 +115,7 @@ impl Console {
     /// `None` if no listener is open.
     async fn trace(
         &self,
-        trace_request: &TraceRequest,
+        trace_request: &QueryTraceRequest,
         to: Option<ListenAddr>,
         resolve: bool,
     ) -> Option<QueryTrace> {
@@ -134,7 +135,7 @@ impl Console {
     }
 
     /// Finds the listener that `text` names: `:54`, `54` or `192.0.2.1:54`.
-    fn listener(&self, text: &str) -> Result<ListenAddr, ParameterError> {
+    fn listener(&self, text: &str) -> Result<ListenAddr, UrlParameterError> {
         let listeners = self.0.server.listeners();
         let is_match = |listener: &&ListenAddr| {
             let port = text.strip_prefix(':').unwrap_or(text);
@@ -142,7 +143,7 @@ impl Console {
         };
         listeners.iter().find(is_match).copied().ok_or_else(|| {
             let known: Vec<String> = listeners.iter().map(ToString::to_string).collect();
-            ParameterError::new("to", format!("{text:?} is not one of {}", known.join(", ")))
+            UrlParameterError::new("to", format!("{text:?} is not one of {}", known.join(", ")))
         })
     }
 }

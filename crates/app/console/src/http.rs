@@ -11,11 +11,12 @@ use std::future::ready;
 use std::pin::Pin;
 
 use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+    AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler,
+    RouteMethod,
 };
 use serde::Serialize;
 
-use self::parameters::ParameterError;
+use self::parameters::UrlParameterError;
 use crate::Console;
 use crate::page::{HEALTHY_ICON, OPENAPI, SCRIPT, STYLE, UNHEALTHY_ICON};
 use crate::status::wan;
@@ -81,14 +82,14 @@ impl Console {
             }),
             AdminRoute {
                 method: RouteMethod::Post,
-                access: RouteAccess::Local,
+                access: RouteAccessLevel::Local,
                 ..endpoint("/api/v1/publish/confirm", |console, request| {
                     Box::pin(ready(respond(console.confirm(&request.query))))
                 })
             },
             AdminRoute {
                 method: RouteMethod::Post,
-                access: RouteAccess::Local,
+                access: RouteAccessLevel::Local,
                 ..endpoint("/api/v1/publish/take-over", |console, request| {
                     Box::pin(async move { respond(console.take_over(&request.query).await) })
                 })
@@ -97,18 +98,18 @@ impl Console {
                 Box::pin(ready(
                     console
                         .events(&request)
-                        .unwrap_or_else(ParameterError::into_response),
+                        .unwrap_or_else(UrlParameterError::into_response),
                 ))
             }),
             AdminRoute {
-                access: RouteAccess::Owner,
+                access: RouteAccessLevel::Owner,
                 ..endpoint("/api/v1/top", |console, _| {
                     Box::pin(async move { AdminResponse::Json(json(&console.top_names())) })
                 })
             },
             AdminRoute {
                 method: RouteMethod::Post,
-                access: RouteAccess::Local,
+                access: RouteAccessLevel::Local,
                 ..endpoint("/api/v1/flush", |console, request| {
                     Box::pin(ready(console.flush(&request.query)))
                 })
@@ -131,7 +132,7 @@ impl Console {
     }
 }
 
-impl ParameterError {
+impl UrlParameterError {
     /// Converts the error to the API's "bad parameter" response.
     pub(crate) fn into_response(self) -> AdminResponse {
         let Self { parameter, detail } = self;
@@ -148,7 +149,7 @@ fn route(path: &'static str, handler: RouteHandler) -> AdminRoute {
         serves: EndpointKind::Console,
         path,
         method: RouteMethod::Get,
-        access: RouteAccess::AllowedNetworks,
+        access: RouteAccessLevel::AllowedNetworks,
         method_hint: None,
         handler,
     }
@@ -161,7 +162,7 @@ fn asset(path: &'static str, kind: &'static str, text: &'static str) -> AdminRou
 }
 
 /// Converts a handler's result to a JSON response or an error response.
-fn respond(result: Result<impl Serialize, ParameterError>) -> AdminResponse {
+fn respond(result: Result<impl Serialize, UrlParameterError>) -> AdminResponse {
     match result {
         Ok(result) => AdminResponse::Json(json(&result)),
         Err(error) => error.into_response(),

@@ -33,29 +33,31 @@ use std::time::SystemTime;
 
 use portolan_cluster::ActiveClusters;
 use portolan_pool::PoolRegistry;
-pub use portolan_publish::PublicationItem;
-use portolan_publish::Publishers;
+pub use portolan_publish::NamePublishExplanation;
+use portolan_publish::PublisherManager;
 use portolan_server::Server;
-use portolan_table::writer::BuilderHandle;
+use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::active::block::ActiveBlock;
-pub use self::active::inspector::{EngineHandle, SourceInfo, SourceInspector, derived};
-pub use self::active::{ActiveConfig, ConfigLayout};
+pub use self::active::block::ActiveServerBlock;
+pub use self::active::inspector::{
+    ContainerEngineHandle, RecordSourceInfo, RecordSourceInspector, derived,
+};
+pub use self::active::{ActiveConfig, ActiveConfigSnapshot};
 pub use self::api::{
-    ExplainedQuery, Explanation, ExplanationStep, NameChangeItem, RecordItem, RecordOwner,
-    SecondaryCause, SourceItem, TopName, UpstreamItem,
+    ExplainedQuery, ExplanationStep, NameChangeItem, QueryExplanation, RecordItem,
+    RecordProvenance, RecordSourceItem, SecondaryAnswerCause, TopQueriedName, UpstreamItem,
 };
 pub use self::http::access::ConsoleAccess;
-pub use self::http::flush::{ActiveCaches, FlushReport, flush_path, flush_route};
+pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path, flush_route};
 pub use self::http::list::ListPage;
 pub use self::http::url::escaped;
-pub use self::status::pools::item::{PoolHostItem, PoolItem, PoolTargetItem, show_pools};
-pub use self::status::problems::item::ProblemItem;
+pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};
+pub use self::status::problems::item::ServerProblemItem;
 pub use self::status::summary::ServerStatus;
 pub use self::status::traffic::TrafficHistory;
 pub use self::status::wan::{wan_page_route, wan_raw_route};
@@ -71,13 +73,13 @@ pub struct ConsoleHandles {
     /// The DNS server, which traces queries and holds the record table.
     pub server: Arc<Server>,
     /// The handle to the task that writes the record table, which knows the source of each record.
-    pub builder: BuilderHandle,
+    pub builder: TableBuilderHandle,
     /// The active configuration.
     pub active_config: ActiveConfig,
     /// The running clusters.
     pub clusters: ActiveClusters,
     /// The running publishers, which write names to external DNS servers.
-    pub publishers: Publishers,
+    pub publishers: PublisherManager,
     /// The response caches, for flush requests.
     pub caches: ActiveCaches,
     /// The running `pool` directives, whose answers follow health checks.

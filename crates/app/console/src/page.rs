@@ -7,12 +7,12 @@ mod view;
 use std::net::IpAddr;
 
 use askama::Template;
-use portolan_publish::{PublicationItem, PublisherZoneStatus};
+use portolan_publish::{NamePublishExplanation, PublisherZoneStatus};
 
 use self::chart::{ChartMarker, ChartSample, chart};
-pub(crate) use self::view::{ChangeLine, UpstreamLine};
-use self::view::{Headline, LegendEntry, PageLayout, RecordLine, StepLine, link};
-use crate::api::{Explanation, RecordItem};
+use self::view::{ExplanationStepLine, LegendEntry, PageHeadline, PageLayout, RecordLine, link};
+pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
+use crate::api::{QueryExplanation, RecordItem};
 use crate::http::list::ListPage;
 use crate::status::summary::{NO_NAMES, ServerStatus};
 use crate::text::count;
@@ -45,7 +45,7 @@ pub(crate) struct HomePageData {
     /// The chart markers for added and removed names, newest first.
     pub(crate) markers: Vec<ChartMarker>,
     /// The recently added and removed names, as lines of text.
-    pub(crate) changes: Vec<ChangeLine>,
+    pub(crate) changes: Vec<NameChangeLine>,
     /// Each source of names, with its number of names or its error.
     pub(crate) sources: Vec<(String, String)>,
     /// The total of the name counts of all sources. A name that several sources provide counts once
@@ -54,7 +54,7 @@ pub(crate) struct HomePageData {
     /// Whether the sources include zones, whose names are not counted.
     pub(crate) has_zones: bool,
     /// The upstreams and their states.
-    pub(crate) upstreams: Vec<UpstreamLine>,
+    pub(crate) upstreams: Vec<UpstreamStatusLine>,
     /// The state of each publisher in each of its zones.
     pub(crate) publishing: Vec<PublisherZoneStatus>,
 }
@@ -65,7 +65,7 @@ pub(crate) struct HomePageData {
 struct HomePage<'a> {
     frame: PageLayout,
     /// The headline with the server's state.
-    headline: Headline,
+    headline: PageHeadline,
     /// The name that prefills the query field.
     question: &'a str,
     /// The container label to suggest if there are no names yet.
@@ -75,12 +75,12 @@ struct HomePage<'a> {
     /// The chart's legend with its numbers.
     legend: Vec<LegendEntry>,
     /// The recently added and removed names.
-    changes: &'a [ChangeLine],
+    changes: &'a [NameChangeLine],
     /// Each source of names, with its number of names or its error.
     sources: &'a [(String, String)],
     /// The text below the list of sources, which explains the total number of names.
     total: String,
-    upstreams: &'a [UpstreamLine],
+    upstreams: &'a [UpstreamStatusLine],
     publishing: &'a [PublisherZoneStatus],
 }
 
@@ -90,13 +90,13 @@ struct HomePage<'a> {
 struct ExplainPage<'a> {
     frame: PageLayout,
     /// The headline with the cause of the answer.
-    headline: Headline,
+    headline: PageHeadline,
     /// The name that prefills the query field.
     question: &'a str,
     /// The effect of each directive on the query, in execution order.
-    steps: Vec<StepLine>,
+    steps: Vec<ExplanationStepLine>,
     /// The publishing state of the queried name for each `publish` directive.
-    publications: &'a [PublicationItem],
+    publications: &'a [NamePublishExplanation],
     /// The lines of the answer that the client gets.
     answer: Vec<String>,
     /// The URL that repeats the explanation with a real query to the upstreams; empty if that is
@@ -125,7 +125,7 @@ pub(crate) fn home_page(status: &ServerStatus, home: &HomePageData) -> String {
     let last = home.changes.iter().find(|change| change.came);
     render(&HomePage {
         frame: PageLayout::new(&status.host, &status.title, !status.has_malfunctions()),
-        headline: Headline::from_status(status),
+        headline: PageHeadline::from_status(status),
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
         chart: chart(&home.samples, &home.markers),
@@ -156,7 +156,7 @@ fn total(names: usize, home: &HomePageData) -> String {
 }
 
 /// Renders the page that explains a query as HTML.
-pub(crate) fn explain_page(host: &str, explanation: &Explanation) -> String {
+pub(crate) fn explain_page(host: &str, explanation: &QueryExplanation) -> String {
     let name = explanation.question.name.trim_end_matches('.');
     let rtype = &explanation.question.rtype;
     let of = |rtype: &str| link("explain", &[("name", name), ("type", rtype)]);
@@ -202,14 +202,18 @@ pub(crate) fn explain_page(host: &str, explanation: &Explanation) -> String {
     let is_usual = rtype == "A";
     render(&ExplainPage {
         frame: PageLayout::new(host, &explanation.title, true),
-        headline: Headline::new(
+        headline: PageHeadline::new(
             &explanation.title,
             &explanation.text,
             explanation.remedy.as_deref(),
         )
         .with_problems(&explanation.problems),
         question: name,
-        steps: explanation.steps.iter().map(StepLine::new).collect(),
+        steps: explanation
+            .steps
+            .iter()
+            .map(ExplanationStepLine::new)
+            .collect(),
         publications: &explanation.publications,
         answer,
         resolve: match explanation.pending {
@@ -265,8 +269,8 @@ pub(crate) const MAX_CHANGES: usize = 5;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ProblemItem;
-    use crate::api::{ExplainedQuery, ExplanationStep, RecordOwner, SecondaryCause};
+    use crate::ServerProblemItem;
+    use crate::api::{ExplainedQuery, ExplanationStep, RecordProvenance, SecondaryAnswerCause};
 
     #[test]
     fn the_total_accounts_for_duplicates_and_zones() {
@@ -283,10 +287,10 @@ mod tests {
     #[test]
     fn untrusted_text_is_escaped_on_every_page() {
         let evil = "<script>alert(1)</script>\"'";
-        let owner = RecordOwner {
+        let owner = RecordProvenance {
             kind: "container".to_owned(),
             name: Some(evil.to_owned()),
-            ..RecordOwner::default()
+            ..RecordProvenance::default()
         };
         let row = RecordItem {
             name: evil.to_owned(),
@@ -298,7 +302,7 @@ mod tests {
             reason: None,
             owner,
         };
-        let explanation = Explanation {
+        let explanation = QueryExplanation {
             question: ExplainedQuery {
                 name: evil.to_owned(),
                 rtype: "A".to_owned(),
@@ -312,13 +316,13 @@ mod tests {
             title: evil.to_owned(),
             text: evil.to_owned(),
             remedy: Some(evil.to_owned()),
-            near: vec![SecondaryCause {
+            near: vec![SecondaryAnswerCause {
                 cause: "misspelled".to_owned(),
                 text: evil.to_owned(),
                 remedy: None,
             }],
-            publications: vec![portolan_publish::PublishState::Unwanted.describe(evil, evil)],
-            problems: vec![ProblemItem {
+            publications: vec![portolan_publish::NamePublishState::Unwanted.describe(evil, evil)],
+            problems: vec![ServerProblemItem {
                 title: evil.to_owned(),
                 text: evil.to_owned(),
                 remedy: evil.to_owned(),
@@ -338,7 +342,12 @@ mod tests {
             next: Some(evil.to_owned()),
         };
         let home = HomePageData {
-            changes: vec![ChangeLine::new(evil, true, evil.to_owned(), String::new())],
+            changes: vec![NameChangeLine::new(
+                evil,
+                true,
+                evil.to_owned(),
+                String::new(),
+            )],
             sources: vec![(evil.to_owned(), evil.to_owned())],
             ..HomePageData::default()
         };

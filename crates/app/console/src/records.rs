@@ -11,17 +11,17 @@ mod zones;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{RowExplanation, RowListing, TableSnapshot};
+use portolan_table::{RecordServingStatus, TableRecordListing, TableSnapshot};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use self::filter::{RecordFilter, RecordPageBuilder};
-use self::hidden::RowsOfName;
+use self::hidden::TableRecordsOfName;
 use self::owner::owner;
-use self::search::RowMatcher;
+use self::search::RecordFilterMatcher;
 use self::zones::ZoneRecords;
 use crate::Console;
-use crate::active::ConfigLayout;
-use crate::api::{RecordItem, RecordOwner};
+use crate::active::ActiveConfigSnapshot;
+use crate::api::{RecordItem, RecordProvenance};
 use crate::http::list::ListPage;
 use crate::http::{json, parameters};
 
@@ -80,19 +80,19 @@ impl Console {
 
 /// Builds the page of table rows and zone records that match `filter`.
 fn build_page(
-    listing: &RowListing,
+    listing: &TableRecordListing,
     snapshot: &TableSnapshot,
     filter: &RecordFilter,
-    layout: &ConfigLayout,
+    layout: &ActiveConfigSnapshot,
     host: &str,
 ) -> ListPage<RecordItem> {
     let (mut records, mut search) = (
         RecordPageBuilder::new(filter),
-        RowMatcher::new(filter, listing, host),
+        RecordFilterMatcher::new(filter, listing, host),
     );
     let mut matches = Vec::new();
-    let reason = |owner: &Name, row: &RowExplanation, all: &[RowExplanation]| {
-        RowsOfName {
+    let reason = |owner: &Name, row: &RecordServingStatus, all: &[RecordServingStatus]| {
+        TableRecordsOfName {
             snapshot,
             owner,
             all,
@@ -129,10 +129,10 @@ fn build_page(
 /// Converts a table row to its API form.
 pub(crate) fn api_row(
     name: &Name,
-    row: &RowExplanation,
+    row: &RecordServingStatus,
     stage: &str,
     reason: Option<&str>,
-    owner: RecordOwner,
+    owner: RecordProvenance,
 ) -> RecordItem {
     let (rtype, value) = type_and_value(&row.rdata);
     RecordItem {

@@ -7,24 +7,24 @@ pub(crate) mod zones;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_table::{NameCounts, SourceGroup};
+use portolan_table::{NameCounts, RecordSourceGroup};
 
 use crate::Console;
-use crate::api::SourceItem;
+use crate::api::RecordSourceItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::ParameterError;
+use crate::http::parameters::UrlParameterError;
 use crate::text::format_timestamp;
 
 /// The kind and name that identify a source.
-type SourceKey = (&'static str, Arc<str>);
+type RecordSourceKey = (&'static str, Arc<str>);
 
 impl Console {
     /// Returns the requested page of the API's list of record sources.
     pub(crate) async fn sources(
         &self,
         query: &str,
-    ) -> Result<ListPage<SourceItem>, ParameterError> {
+    ) -> Result<ListPage<RecordSourceItem>, UrlParameterError> {
         let page = parameters::pagination(query)?;
         let (name_counts, _) = self.0.builder.counts().await;
         let mut items = self.all_sources(&name_counts);
@@ -38,17 +38,17 @@ impl Console {
     }
 
     /// Returns all sources except zones: engines first, then files and the configuration itself.
-    pub(crate) fn all_sources(&self, name_counts: &NameCounts) -> Vec<SourceItem> {
+    pub(crate) fn all_sources(&self, name_counts: &NameCounts) -> Vec<RecordSourceItem> {
         let layout = self.0.active_config.load();
         let mut names = names_by_source(name_counts);
-        let mut items: Vec<SourceItem> = Vec::new();
+        let mut items: Vec<RecordSourceItem> = Vec::new();
         for engine in layout.engines() {
             let unreachable_since = *engine.unreachable_since.borrow();
             let name = engine.name.to_string();
             if items.iter().any(|item| item.name == name) {
                 continue;
             }
-            items.push(SourceItem {
+            items.push(RecordSourceItem {
                 kind: DOCKER.to_owned(),
                 state: if unreachable_since.is_some() {
                     "away"
@@ -87,7 +87,7 @@ impl Console {
                 1 => "1 invalid line is ignored".to_owned(),
                 _ => format!("{lines} invalid lines are ignored"),
             });
-            SourceItem {
+            RecordSourceItem {
                 kind: kind.to_owned(),
                 name: name.to_string(),
                 state: "read".to_owned(),
@@ -102,15 +102,15 @@ impl Console {
 }
 
 /// Counts the names of each local source. Cluster members and Kubernetes clusters are left out.
-fn names_by_source(name_counts: &NameCounts) -> BTreeMap<SourceKey, usize> {
-    let mut names: BTreeMap<SourceKey, usize> = BTreeMap::new();
+fn names_by_source(name_counts: &NameCounts) -> BTreeMap<RecordSourceKey, usize> {
+    let mut names: BTreeMap<RecordSourceKey, usize> = BTreeMap::new();
     for (origin, count) in &name_counts.origins {
         let key = match origin {
-            SourceGroup::Engine(endpoint) => (DOCKER, Arc::clone(endpoint)),
-            SourceGroup::HostsFile(path) => ("hosts", Arc::clone(path)),
-            SourceGroup::TraefikFile(path) => ("traefik", Arc::clone(path)),
-            SourceGroup::Member(_) | SourceGroup::Kubernetes(_) => continue,
-            SourceGroup::Inline => ("config", "the configuration".into()),
+            RecordSourceGroup::Engine(endpoint) => (DOCKER, Arc::clone(endpoint)),
+            RecordSourceGroup::HostsFile(path) => ("hosts", Arc::clone(path)),
+            RecordSourceGroup::TraefikFile(path) => ("traefik", Arc::clone(path)),
+            RecordSourceGroup::Member(_) | RecordSourceGroup::Kubernetes(_) => continue,
+            RecordSourceGroup::Inline => ("config", "the configuration".into()),
         };
         *names.entry(key).or_default() += count;
     }

@@ -15,11 +15,11 @@ pub(crate) mod wan;
 
 use portolan_cluster::MemberStatus;
 use portolan_forward::UpstreamStatus;
-use portolan_table::{NameCounts, SourceGroup};
+use portolan_table::{NameCounts, RecordSourceGroup};
 use portolan_telemetry::readiness::ReadinessStatus as Readiness;
 
 use self::series::series;
-use self::summary::{ServerStatus, StatusOverview};
+use self::summary::{ServerStatus, ServerStatusOverview};
 use self::traffic::TrafficHistory;
 use self::upstreams::upstreams;
 use crate::Console;
@@ -57,21 +57,31 @@ impl Console {
         ]);
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
-        let overview = StatusOverview {
+        let overview = ServerStatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
             is_starting: matches!(readiness, Readiness::Unready(_)) && unreachable_since.is_none(),
             problems: problems::all(handles.redact),
             names: name_counts.names,
             files: origins()
-                .filter(|it| matches!(it, SourceGroup::HostsFile(_) | SourceGroup::TraefikFile(_)))
+                .filter(|it| {
+                    matches!(
+                        it,
+                        RecordSourceGroup::HostsFile(_) | RecordSourceGroup::TraefikFile(_)
+                    )
+                })
                 .count(),
             hosts: origins()
-                .filter(|it| matches!(it, SourceGroup::Engine(_) | SourceGroup::Member(_)))
+                .filter(|it| {
+                    matches!(
+                        it,
+                        RecordSourceGroup::Engine(_) | RecordSourceGroup::Member(_)
+                    )
+                })
                 .count(),
             clusters: origins()
-                .filter(|it| matches!(it, SourceGroup::Kubernetes(_)))
+                .filter(|it| matches!(it, RecordSourceGroup::Kubernetes(_)))
                 .count(),
-            has_inline_names: name_counts.origins.contains_key(&SourceGroup::Inline),
+            has_inline_names: name_counts.origins.contains_key(&RecordSourceGroup::Inline),
             zones: layout.blocks.iter().map(|it| it.zones.all().len()).sum(),
             is_publishing: !handles.publishers.summaries().is_empty(),
             upstreams: upstreams.len(),

@@ -10,7 +10,7 @@ use portolan_proto::Name;
 use portolan_table::change_history::now;
 use portolan_table::is_reverse;
 
-use crate::api::{RecordItem, RecordOwner};
+use crate::api::{RecordItem, RecordProvenance};
 
 /// Joins items into an English list such as `a, b and c`.
 pub(crate) fn join_list(parts: &[String]) -> String {
@@ -102,7 +102,7 @@ impl RecordItem {
     }
 }
 
-impl RecordOwner {
+impl RecordProvenance {
     /// Describes the record's source, including its host, for use in a sentence.
     pub fn phrase(&self) -> String {
         let file = self.file.as_deref().unwrap_or_default();
@@ -157,7 +157,7 @@ mod tests {
                 stage: "hosts".to_owned(),
                 state: state.to_owned(),
                 reason: reason.map(str::to_owned),
-                owner: RecordOwner::default(),
+                owner: RecordProvenance::default(),
             };
             row.state_phrase()
         };

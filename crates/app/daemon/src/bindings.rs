@@ -14,7 +14,7 @@ use std::time::Duration;
 use portolan_config::{Located, ValidatedConfig};
 use portolan_forward::HostInterfaceAddress;
 use portolan_problems::{Problem, ProblemReporter};
-use portolan_server::bind::{Bind, BindTarget};
+use portolan_server::bind::{BindDirective, BindTarget};
 use portolan_server::{Server, bind};
 use tokio::time::{Instant, sleep_until};
 
@@ -26,14 +26,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Watches the host's addresses for the `bind` directives of the active configuration, and reports
 /// missing ones.
-pub(crate) struct BindWatcher {
+pub(crate) struct BindAddressWatcher {
     /// The active configuration; `None` if it has no `bind`.
     config: Option<Arc<ValidatedConfig>>,
     due: Instant,
     reporter: ProblemReporter,
 }
 
-impl BindWatcher {
+impl BindAddressWatcher {
     /// Creates a watcher that has no `bind` directives to follow yet.
     pub(crate) fn new() -> Self {
         Self {
@@ -103,7 +103,7 @@ impl BindWatcher {
 }
 
 /// Returns the `portolan check` warnings about `bind` addresses that this host does not have.
-pub(crate) fn warnings(bind: &[Located<Bind>]) -> Vec<String> {
+pub(crate) fn warnings(bind: &[Located<BindDirective>]) -> Vec<String> {
     let interfaces = bind::interfaces().unwrap_or_default();
     let problems = inspect(bind, &interfaces).into_iter();
     let missing = problems.filter(|problem| problem.kind != problems::NO_LISTENER);
@@ -113,7 +113,7 @@ pub(crate) fn warnings(bind: &[Located<Bind>]) -> Vec<String> {
 }
 
 /// Returns the problems of the `bind` directives of one block.
-fn inspect(bind: &[Located<Bind>], interfaces: &[HostInterfaceAddress]) -> Vec<Problem> {
+fn inspect(bind: &[Located<BindDirective>], interfaces: &[HostInterfaceAddress]) -> Vec<Problem> {
     let (mut found, mut is_reachable) = (Vec::new(), false);
     for directive in bind {
         let position = &directive.position;

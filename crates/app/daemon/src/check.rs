@@ -10,25 +10,31 @@ use std::collections::BTreeSet;
 
 use anyhow::Context as _;
 use portolan_authority::{dnssec, file};
-use portolan_config::{ConfigWarning, LoadedConfig, Scheme, SourcePosition, ValidatedConfig};
+use portolan_config::{
+    ConfigWarning, LoadedConfig, ServerBlockScheme, SourcePosition, ValidatedConfig,
+};
 use portolan_forward::{ForwardConfig, UpstreamConfig};
 use portolan_server::bind;
 use prometheus::Registry;
 
-pub use self::finding::CheckFinding;
+pub use self::finding::ConfigCheckFinding;
 use crate::bindings;
-use crate::source::SourceDirectives;
+use crate::source::RecordSourceDirectives;
 
 /// The message for a configuration that is invalid only in this environment.
 pub const WOULD_NOT_START: &str = "the server would not start here";
 
 /// Returns the warnings and zone file errors for a configuration that loaded successfully.
-pub fn check(loaded: &LoadedConfig) -> Vec<CheckFinding> {
-    let mut findings: Vec<CheckFinding> = loaded.warnings.iter().map(CheckFinding::from).collect();
+pub fn check(loaded: &LoadedConfig) -> Vec<ConfigCheckFinding> {
+    let mut findings: Vec<ConfigCheckFinding> = loaded
+        .warnings
+        .iter()
+        .map(ConfigCheckFinding::from)
+        .collect();
     let refused = startup_errors(&loaded.config);
     findings.extend(refused.into_iter().map(|(position, error)| {
         let message = format!("{WOULD_NOT_START}: {error:#}");
-        CheckFinding::from(&ConfigWarning { position, message })
+        ConfigCheckFinding::from(&ConfigWarning { position, message })
     }));
     // Several zones may share a file, so report each finding only once.
     let mut reported = BTreeSet::new();
@@ -36,19 +42,19 @@ pub fn check(loaded: &LoadedConfig) -> Vec<CheckFinding> {
         if let Some(bind) = block.bind.first() {
             findings.extend(bindings::warnings(&block.bind).into_iter().map(|message| {
                 let position = bind.position.clone();
-                CheckFinding::from(&ConfigWarning { position, message })
+                ConfigCheckFinding::from(&ConfigWarning { position, message })
             }));
         }
         for forward in &block.forward {
             findings.extend(unreadable_upstreams(forward).map(|message| {
                 let position = forward.position.clone();
-                CheckFinding::from(&ConfigWarning { position, message })
+                ConfigCheckFinding::from(&ConfigWarning { position, message })
             }));
         }
         if let Some(tls) = &block.tls {
             findings.extend(certificates::warnings(tls).into_iter().map(|message| {
                 let position = tls.position.clone();
-                CheckFinding::from(&ConfigWarning { position, message })
+                ConfigCheckFinding::from(&ConfigWarning { position, message })
             }));
         }
         let keys = dnssec::check(block.dnssec.as_ref(), &block.file)
@@ -58,7 +64,7 @@ pub fn check(loaded: &LoadedConfig) -> Vec<CheckFinding> {
             .into_iter()
             .chain(keys)
         {
-            let finding = CheckFinding::from_zone_finding(&finding, directive_position);
+            let finding = ConfigCheckFinding::from_zone_finding(&finding, directive_position);
             if reported.insert(finding.line.clone()) {
                 findings.push(finding);
             }
@@ -70,13 +76,13 @@ pub fn check(loaded: &LoadedConfig) -> Vec<CheckFinding> {
 /// Returns the errors that would prevent the server from starting in this environment, each with
 /// the position of its directive.
 fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Error)> {
-    let directives = SourceDirectives::register(&Registry::new())
+    let directives = RecordSourceDirectives::register(&Registry::new())
         .expect("the metrics of sources have distinct names");
     let mut refused = Vec::new();
     for block in &config.blocks {
         // This fails if `except` leaves no address.
         if let Some(first) = block.bind.first()
-            && let Err(error) = bind::listeners(&block.bind, Scheme::Dns, 0)
+            && let Err(error) = bind::listeners(&block.bind, ServerBlockScheme::Dns, 0)
         {
             refused.push((first.position.clone(), error.into()));
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_cluster as cluster;
-use portolan_config::{DockerCluster, ServerBlock};
+use portolan_config::{DockerClusterSettings, ServerBlock};
 use portolan_corefile::location::ConfigLocation;
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use tokio::sync::watch;
@@ -21,7 +21,7 @@ use tokio_util::task::TaskTracker;
 
 /// A running cluster member and the configuration that it was requested with.
 #[derive(Clone, Debug)]
-pub(crate) struct RunningMember {
+pub(crate) struct RunningClusterMember {
     /// The member's configuration without its reloadable settings, used to recognize it across
     /// reloads.
     identity: cluster::ClusterConfig,
@@ -39,8 +39,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// (`before`) or starting a new one. Does nothing if the block has no clustering.
 pub(crate) async fn add_member(
     block: &ServerBlock,
-    before: &[RunningMember],
-    next: &mut Vec<RunningMember>,
+    before: &[RunningClusterMember],
+    next: &mut Vec<RunningClusterMember>,
     metrics: &cluster::ClusterMetrics,
 ) -> anyhow::Result<()> {
     let Some(directive) = &block.docker_cluster else {
@@ -50,7 +50,7 @@ pub(crate) async fn add_member(
         return Ok(());
     };
     if running_member(directive, next).is_none() {
-        let running = RunningMember::reuse_or_start(wanted, before, metrics).await;
+        let running = RunningClusterMember::reuse_or_start(wanted, before, metrics).await;
         next.push(
             running.with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?,
         );
@@ -60,11 +60,11 @@ pub(crate) async fn add_member(
 
 /// Returns the part of the member's configuration that identifies it across reloads, or `None` if
 /// clustering is disabled.
-pub(crate) fn identity(directive: &DockerCluster) -> Option<cluster::ClusterConfig> {
+pub(crate) fn identity(directive: &DockerClusterSettings) -> Option<cluster::ClusterConfig> {
     member_config(directive).map(|config| config.identity())
 }
 
-fn member_config(directive: &DockerCluster) -> Option<cluster::ClusterConfig> {
+fn member_config(directive: &DockerClusterSettings) -> Option<cluster::ClusterConfig> {
     let host_ips = &directive.docker.host.addresses;
     directive
         .cluster
@@ -74,8 +74,8 @@ fn member_config(directive: &DockerCluster) -> Option<cluster::ClusterConfig> {
 /// Returns the running member for a directive, or `None` if the directive has no clustering or its
 /// member is not in `running`.
 pub(crate) fn running_member<'a>(
-    directive: &DockerCluster,
-    running: &'a [RunningMember],
+    directive: &DockerClusterSettings,
+    running: &'a [RunningClusterMember],
 ) -> Option<&'a cluster::ClusterHandle> {
     let identity = identity(directive)?;
     let mut running = running.iter();
@@ -83,7 +83,7 @@ pub(crate) fn running_member<'a>(
     Some(&member.cluster)
 }
 
-impl RunningMember {
+impl RunningClusterMember {
     /// Reuses the member in `before` that has the same identity, or starts a new one. Fails if a
     /// different member is bound to the same port.
     async fn reuse_or_start(
@@ -125,7 +125,7 @@ impl RunningMember {
     }
 }
 
-impl AsRef<Arc<cluster::ClusterHandle>> for RunningMember {
+impl AsRef<Arc<cluster::ClusterHandle>> for RunningClusterMember {
     fn as_ref(&self) -> &Arc<cluster::ClusterHandle> {
         &self.cluster
     }
@@ -133,7 +133,10 @@ impl AsRef<Arc<cluster::ClusterHandle>> for RunningMember {
 
 /// Waits up to `SETTLE_TIMEOUT` for newly started members to receive their peers' records. Until
 /// then, names of other hosts would be unknown.
-pub(crate) async fn wait_until_settled(next: &[RunningMember], before: &[RunningMember]) {
+pub(crate) async fn wait_until_settled(
+    next: &[RunningClusterMember],
+    before: &[RunningClusterMember],
+) {
     let all = async {
         for running in next.iter().filter(|running| !running.is_among(before)) {
             drop(running.cluster.settled().wait_for(|settled| *settled).await);
@@ -144,7 +147,7 @@ pub(crate) async fn wait_until_settled(next: &[RunningMember], before: &[Running
 }
 
 /// Waits until any of the members stops unexpectedly.
-pub(crate) async fn wait_for_failure(running: &[RunningMember]) {
+pub(crate) async fn wait_for_failure(running: &[RunningClusterMember]) {
     let mut all: Vec<_> = running
         .iter()
         .map(|running| Box::pin(running.cluster.ended()))
@@ -160,8 +163,8 @@ pub(crate) async fn wait_for_failure(running: &[RunningMember]) {
 
 /// Delays readiness until newly started members have received their peers' records.
 pub(crate) fn gate_readiness(
-    next: &[RunningMember],
-    before: &[RunningMember],
+    next: &[RunningClusterMember],
+    before: &[RunningClusterMember],
     readiness: &ReadinessGate,
     stop: &CancellationToken,
 ) {
@@ -175,7 +178,11 @@ pub(crate) fn gate_readiness(
 
 /// Switches from `before` to `next`: retained members get their new settings, and the others leave
 /// their clusters.
-pub(crate) fn hand_over(before: Vec<RunningMember>, next: &[RunningMember], tasks: &TaskTracker) {
+pub(crate) fn hand_over(
+    before: Vec<RunningClusterMember>,
+    next: &[RunningClusterMember],
+    tasks: &TaskTracker,
+) {
     for running in next {
         running.cluster.reconfigure(running.settings.clone());
     }
@@ -188,7 +195,7 @@ pub(crate) fn hand_over(before: Vec<RunningMember>, next: &[RunningMember], task
 
 /// Stops the cluster members in `next` that are not in `before`, when the new configuration will
 /// not be activated.
-pub(crate) async fn discard(next: Vec<RunningMember>, before: &[RunningMember]) {
+pub(crate) async fn discard(next: Vec<RunningClusterMember>, before: &[RunningClusterMember]) {
     for running in next {
         if !running.is_among(before) {
             running.cluster.leave().await;

@@ -12,36 +12,36 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::ValidatedConfig;
-use portolan_target::WanSettings;
-use portolan_telemetry::errors::ErrorReporter;
+use portolan_target::WanDiscoverySettings;
+use portolan_telemetry::errors::QueryErrorLogger;
 use tokio_util::sync::CancellationToken;
 
-use self::build::GenerationBuilder;
+use self::build::ConfigGenerationBuilder;
 pub(crate) use self::next::ListenPlan;
-use self::next::{PendingGeneration, RetainedState};
+use self::next::{PendingConfigGeneration, StateKeptAcrossReloads};
 use crate::services::SharedServices;
-use crate::source::RunningSource;
+use crate::source::RunningRecordSource;
 use crate::{clusters, pools, wan};
 
 /// The running state of one configuration.
-pub(crate) struct Generation {
+pub(crate) struct ConfigGeneration {
     /// The record sources, cluster members and caches that may be reused after the next reload.
-    retained: RetainedState,
+    retained: StateKeptAcrossReloads,
     /// Cancels the tasks that belong only to this configuration and do not survive a reload.
     stop: CancellationToken,
     /// The time to keep serving after the shutdown signal.
     pub(crate) lameduck: Duration,
     /// The reporters of the `errors` directives. The error counts that they have not logged yet are
     /// flushed when this configuration stops.
-    reporters: Vec<Arc<ErrorReporter>>,
+    reporters: Vec<Arc<QueryErrorLogger>>,
 }
 
-impl Generation {
+impl ConfigGeneration {
     /// Creates the empty running state that the server has before its first configuration is
     /// applied.
     pub(crate) fn empty() -> Self {
         Self {
-            retained: RetainedState::default(),
+            retained: StateKeptAcrossReloads::default(),
             stop: CancellationToken::new(),
             lameduck: Duration::ZERO,
             reporters: Vec::new(),
@@ -60,9 +60,9 @@ impl Generation {
         config: &ValidatedConfig,
         services: &mut SharedServices,
         load_timeout: Duration,
-    ) -> anyhow::Result<PendingGeneration> {
-        let mut next = PendingGeneration::new(&services.stop);
-        match GenerationBuilder::new(&self.retained, &mut next, services)
+    ) -> anyhow::Result<PendingConfigGeneration> {
+        let mut next = PendingConfigGeneration::new(&services.stop);
+        match ConfigGenerationBuilder::new(&self.retained, &mut next, services)
             .build(config)
             .await
         {
@@ -87,8 +87,8 @@ impl Generation {
 
     /// Makes `next` the running configuration and stops everything that it does not reuse. Call
     /// this once its listeners are serving.
-    pub(crate) fn hand_over(&mut self, next: PendingGeneration, services: &SharedServices) {
-        let PendingGeneration {
+    pub(crate) fn hand_over(&mut self, next: PendingConfigGeneration, services: &SharedServices) {
+        let PendingConfigGeneration {
             retained,
             identities,
             stop,
@@ -105,7 +105,7 @@ impl Generation {
         for source in self.retained.sources.all() {
             source.serve();
         }
-        let is_kept = |source: &RunningSource| identities.contains(source.identity());
+        let is_kept = |source: &RunningRecordSource| identities.contains(source.identity());
         let sources = before.sources.into_vec().into_iter();
         let (kept, ended): (Vec<_>, Vec<_>) = sources.partition(is_kept);
         for source in kept {
@@ -122,7 +122,12 @@ impl Generation {
         self.stop = stop;
         activated.cancel();
         services.caches.replace(self.retained.caches.all());
-        let sources = self.retained.sources.all().iter().map(RunningSource::info);
+        let sources = self
+            .retained
+            .sources
+            .all()
+            .iter()
+            .map(RunningRecordSource::info);
         services.active_config.replace(blocks, sources.collect());
         pools::hand_over(
             self.retained.sources.all(),
@@ -143,7 +148,11 @@ impl Generation {
     }
 
     /// Reconfigures public address discovery, or stops it if `settings` is `None`.
-    fn configure_public_address(&self, settings: Option<&WanSettings>, services: &SharedServices) {
+    fn configure_public_address(
+        &self,
+        settings: Option<&WanDiscoverySettings>,
+        services: &SharedServices,
+    ) {
         let wan = &services.sources.wan;
         wan.configure(settings, &services.tasks, &services.stop);
         if settings.is_none() {
@@ -160,7 +169,7 @@ impl Generation {
     }
 
     /// Delays readiness until the new sources, zones and cluster members of `next` have loaded.
-    pub(crate) fn gate_readiness(&self, next: &PendingGeneration, services: &SharedServices) {
+    pub(crate) fn gate_readiness(&self, next: &PendingConfigGeneration, services: &SharedServices) {
         for source in next.retained.sources.all() {
             source.gate_readiness(&services.sources);
         }
@@ -171,7 +180,7 @@ impl Generation {
 
     /// Stops everything that was started for the prepared configuration `next`, which will not be
     /// activated.
-    pub(crate) async fn discard(&self, next: PendingGeneration, services: &SharedServices) {
+    pub(crate) async fn discard(&self, next: PendingConfigGeneration, services: &SharedServices) {
         next.stop.cancel();
         for source in next.retained.sources.into_vec() {
             source.discard(&services.sources).await;

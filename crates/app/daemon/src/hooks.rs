@@ -4,7 +4,7 @@ use portolan_config as config;
 use portolan_dnstap::{DnstapLogger, DnstapOutputs};
 use portolan_proto::{Message, Name, Query, Rcode, Rtype, Section};
 use portolan_server::{ErrorLog, QueryEvent, QueryLog, Transport};
-use portolan_telemetry::errors::{ConsolidateRule, ErrorLogLevel, ErrorReporter, QueryFailure};
+use portolan_telemetry::errors::{ConsolidateRule, ErrorLogLevel, QueryErrorLogger, QueryFailure};
 use portolan_telemetry::query_log;
 use portolan_telemetry::query_log::{QueryLogEntry, QueryLogFormat, ResponseClass, ResponseType};
 
@@ -12,13 +12,13 @@ use portolan_telemetry::query_log::{QueryLogEntry, QueryLogFormat, ResponseClass
 pub(crate) struct QueryLogs(Vec<Box<dyn QueryLog>>);
 
 /// The query logger for the `log` directives of a server block.
-struct RuleLogger {
+struct RuleBasedQueryLogger {
     /// The rules in order. The first one that matches the name applies.
-    rules: Vec<LogRule>,
+    rules: Vec<CompiledQueryLogRule>,
 }
 
 /// One `log` directive.
-struct LogRule {
+struct CompiledQueryLogRule {
     /// The names that the rule applies to, including their subdomains.
     names: Vec<Name>,
     /// The format of the log line.
@@ -28,7 +28,7 @@ struct LogRule {
 }
 
 /// The error hook for the `errors` directive of a server block.
-pub(crate) struct ErrorHook(pub(crate) std::sync::Arc<ErrorReporter>);
+pub(crate) struct QueryErrorHook(pub(crate) std::sync::Arc<QueryErrorLogger>);
 
 impl QueryLogs {
     /// Opens the query loggers of a block. Returns `None` if it has none.
@@ -38,7 +38,7 @@ impl QueryLogs {
     ) -> anyhow::Result<Option<Self>> {
         let mut logs: Vec<Box<dyn QueryLog>> = Vec::new();
         if !block.log.is_empty() {
-            logs.push(Box::new(RuleLogger::new(block)));
+            logs.push(Box::new(RuleBasedQueryLogger::new(block)));
         }
         for directive in &block.dnstap {
             logs.push(Box::new(DnstapLogger::open(directive, outputs)?));
@@ -55,10 +55,10 @@ impl QueryLog for QueryLogs {
     }
 }
 
-impl RuleLogger {
+impl RuleBasedQueryLogger {
     fn new(block: &config::ServerBlock) -> Self {
         let view = Some(block.view_name()).filter(|name| !name.is_empty());
-        let rules = block.log.iter().map(|rule| LogRule {
+        let rules = block.log.iter().map(|rule| CompiledQueryLogRule {
             names: rule.names.clone(),
             // The view name is constant for the block, so substitute it once.
             template: QueryLogFormat::parse(
@@ -72,10 +72,11 @@ impl RuleLogger {
     }
 }
 
-impl QueryLog for RuleLogger {
+impl QueryLog for RuleBasedQueryLogger {
     fn log(&self, event: &QueryEvent<'_>) {
         let qname = &event.query.qname;
-        let is_match = |rule: &&LogRule| rule.names.iter().any(|name| qname.is_within(name));
+        let is_match =
+            |rule: &&CompiledQueryLogRule| rule.names.iter().any(|name| qname.is_within(name));
         let Some(rule) = self.rules.iter().find(is_match) else {
             return;
         };
@@ -87,7 +88,7 @@ impl QueryLog for RuleLogger {
 }
 
 /// Returns the response classes that a rule logs. Empty means all.
-fn classes(rule: &config::LogRule) -> Vec<ResponseClass> {
+fn classes(rule: &config::QueryLoggingRule) -> Vec<ResponseClass> {
     if rule.classes.contains(&config::ResponseClass::All) {
         return Vec::new();
     }
@@ -157,7 +158,7 @@ fn emit(template: &QueryLogFormat, event: &QueryEvent<'_>, response: ResponseTyp
     query_log::emit(template, &record);
 }
 
-impl ErrorLog for ErrorHook {
+impl ErrorLog for QueryErrorHook {
     fn report(&self, query: &Query<'_>, rcode: Rcode, reason: &str) {
         self.0.report(&QueryFailure {
             rcode: rcode.0,
@@ -169,7 +170,7 @@ impl ErrorLog for ErrorHook {
 }
 
 /// Builds the error reporter for an `errors` directive.
-pub(crate) fn reporter(directive: &config::ErrorLog) -> ErrorReporter {
+pub(crate) fn reporter(directive: &config::ErrorLogSettings) -> QueryErrorLogger {
     let rules = directive.consolidate.iter().filter_map(|rule| {
         let rule = &rule.value;
         Some(ConsolidateRule {
@@ -177,13 +178,13 @@ pub(crate) fn reporter(directive: &config::ErrorLog) -> ErrorReporter {
             // The pattern was already validated when the configuration was loaded.
             pattern: portolan_expression::compile_regex(&rule.pattern).ok()?,
             level: match rule.level {
-                config::ReportLevel::Error => ErrorLogLevel::Error,
-                config::ReportLevel::Warning => ErrorLogLevel::Warning,
-                config::ReportLevel::Info => ErrorLogLevel::Info,
-                config::ReportLevel::Debug => ErrorLogLevel::Debug,
+                config::ConfiguredLogLevel::Error => ErrorLogLevel::Error,
+                config::ConfiguredLogLevel::Warning => ErrorLogLevel::Warning,
+                config::ConfiguredLogLevel::Info => ErrorLogLevel::Info,
+                config::ConfiguredLogLevel::Debug => ErrorLogLevel::Debug,
             },
             show_first: rule.show_first,
         })
     });
-    ErrorReporter::new(rules.collect())
+    QueryErrorLogger::new(rules.collect())
 }

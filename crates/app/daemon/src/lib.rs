@@ -40,10 +40,10 @@ mod tls;
 mod version;
 mod wan;
 
-pub use self::check::{CheckFinding, WOULD_NOT_START, check};
-pub use self::load::{ConfigOrigin, LoadError, redact};
+pub use self::check::{ConfigCheckFinding, WOULD_NOT_START, check};
+pub use self::load::{ConfigLoadError, ConfigOrigin, redact};
 pub use self::location::block_key;
 pub use self::options::{LogFormat, ServerOptions};
-pub use self::publish_once::{PublishOnce, names_to_take_over, publish_once};
+pub use self::publish_once::{PublishOnceOptions, names_to_take_over, publish_once};
 pub use self::run::serve;
 pub use self::version::lines as version_lines;

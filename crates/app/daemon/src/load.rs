@@ -26,7 +26,7 @@ pub enum ConfigOrigin {
 
 /// An error from reading or validating the configuration.
 #[derive(Debug, thiserror::Error)]
-pub enum LoadError {
+pub enum ConfigLoadError {
     /// The file cannot be read.
     #[error("loading Caddyfile via flag: open {path}: {}{}", io_text(.reason), looked_in(.path))]
     Read {
@@ -62,7 +62,7 @@ impl ConfigOrigin {
     /// # Errors
     ///
     /// Fails if standard input cannot be read.
-    pub fn find(options: &ServerOptions) -> Result<Self, LoadError> {
+    pub fn find(options: &ServerOptions) -> Result<Self, ConfigLoadError> {
         if let Some(path) = &options.config {
             return Ok(Self::Toml(path.clone()));
         }
@@ -99,7 +99,7 @@ impl ConfigOrigin {
     /// # Errors
     ///
     /// Fails if the file cannot be read or the configuration is invalid.
-    pub fn load(&self, port: Option<u16>) -> Result<LoadedConfig, LoadError> {
+    pub fn load(&self, port: Option<u16>) -> Result<LoadedConfig, ConfigLoadError> {
         let options = config::LoadOptions {
             default_port: port,
             env: &ProcessEnvironment,
@@ -114,7 +114,7 @@ impl ConfigOrigin {
             }),
         }
         .inspect(|loaded| secrets::remember(&loaded.secrets))
-        .map_err(LoadError::Invalid)
+        .map_err(ConfigLoadError::Invalid)
     }
 
     /// Reads the configuration and converts it from Corefile to TOML or back.
@@ -122,7 +122,7 @@ impl ConfigOrigin {
     /// # Errors
     ///
     /// Fails if the file cannot be read or the configuration is invalid.
-    pub fn convert(&self, port: Option<u16>) -> Result<ConvertedConfig, LoadError> {
+    pub fn convert(&self, port: Option<u16>) -> Result<ConvertedConfig, ConfigLoadError> {
         let options = config::LoadOptions {
             default_port: port,
             env: &ProcessEnvironment,
@@ -135,7 +135,7 @@ impl ConfigOrigin {
                 config::corefile_to_toml("built-in Corefile", config::BUILTIN_COREFILE, &options)
             }
         }
-        .map_err(LoadError::Invalid)
+        .map_err(ConfigLoadError::Invalid)
     }
 }
 
@@ -202,10 +202,10 @@ fn format_errors(errors: &config::ConfigErrors) -> String {
 }
 
 /// Reads a file, which may be a pipe: `-conf /dev/stdin` and `-conf <(...)` work at the start.
-fn read(path: &str) -> Result<String, LoadError> {
+fn read(path: &str) -> Result<String, ConfigLoadError> {
     fs::File::open(path)
         .and_then(read_text)
-        .map_err(|reason| LoadError::Read {
+        .map_err(|reason| ConfigLoadError::Read {
             path: path.to_owned(),
             reason,
         })
@@ -213,8 +213,8 @@ fn read(path: &str) -> Result<String, LoadError> {
 
 /// Reads standard input through its open descriptor. Opening its path would need permissions, and
 /// fails for a socket.
-fn read_stdin() -> Result<String, LoadError> {
-    read_text(std::io::stdin().lock()).map_err(|reason| LoadError::Read {
+fn read_stdin() -> Result<String, ConfigLoadError> {
+    read_text(std::io::stdin().lock()).map_err(|reason| ConfigLoadError::Read {
         path: STDIN_PATH.to_owned(),
         reason,
     })

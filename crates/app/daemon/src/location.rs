@@ -12,14 +12,14 @@ use portolan_telemetry::admin;
 
 /// The configuration location that requested each listen address, used to explain bind errors.
 #[derive(Debug, Default)]
-pub(crate) struct ListenerLocations {
+pub(crate) struct ListenerConfigLocations {
     /// The `bind` directive or server block key of each DNS listener.
     listeners: BTreeMap<ListenAddr, ConfigLocation>,
     /// The directive of each admin endpoint, by its address as written.
     endpoints: BTreeMap<String, ConfigLocation>,
 }
 
-impl ListenerLocations {
+impl ListenerConfigLocations {
     /// Records the location that requests a DNS listener. Only the first is kept.
     pub(crate) fn add_listener(&mut self, addr: ListenAddr, location: ConfigLocation) {
         self.listeners.entry(addr).or_insert(location);

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_config::ValidatedConfig;
-use portolan_docker::{HostIps, LostAddresses};
+use portolan_docker::{HostIps, LostAddressTracker};
 use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
 use portolan_server::bind::BindTarget;
 use portolan_server::{HostNetworks, bind};
@@ -44,7 +44,7 @@ impl NetworkMonitor {
         let (neighbors, networks) = (NeighborNetworks::default(), HostNetworks::default());
         let mut host_ips = HostIps::default();
         host_ips.refresh(now());
-        let mut history = LostAddresses::default();
+        let mut history = LostAddressTracker::default();
         history.update(update(&neighbors, &networks).unwrap_or_default(), now());
         let (lost_sender, lost) = watch::channel(BTreeSet::new());
         let (bound, bound_receiver) = watch::channel(BTreeSet::new());

@@ -8,12 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_authority::active_zones::ActiveZones;
-use portolan_authority::{LocalNames, ZoneDirectives, ZoneServices};
-use portolan_basic::{CounterRegistry, Handlers, InstallContext, ResponsePhase};
+use portolan_authority::{LocalNameSources, ZoneDirectives, ZoneServices};
+use portolan_basic::{
+    CounterRegistry, DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers,
+};
 use portolan_config::ServerBlock;
-use portolan_kubernetes::GatewayStage;
+use portolan_kubernetes::K8sGatewayQueryStage;
 use portolan_pool::SharedPool;
-use portolan_server::{NotifyHandler, Stage, TransferHandler, TsigPolicy, ViewConditions};
+use portolan_server::{NotifyHandler, QueryStage, TransferHandler, TsigPolicy, ViewConditions};
 use portolan_tsig::TsigKeyring;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,14 +23,14 @@ use tokio_util::task::TaskTracker;
 pub(crate) use self::tsig::keys;
 
 /// The query filters, stages and response filters of a server block, each in execution order.
-pub(crate) struct BlockPipeline {
+pub(crate) struct ServerBlockPipeline {
     /// The condition that selects the queries for this block.
     pub(crate) view: ViewConditions,
     /// The query and response filters, and the directives that may answer before local names are
     /// looked up or after forwarding.
-    pub(crate) handlers: Handlers,
+    pub(crate) handlers: ServerBlockHandlers,
     /// The handlers that answer from authoritative zones, which run after `hosts`.
-    pub(crate) zones: Vec<Arc<dyn Stage>>,
+    pub(crate) zones: Vec<Arc<dyn QueryStage>>,
     /// The block's zones, for the console.
     pub(crate) active_zones: ActiveZones,
     /// The maximum time that a client waits for a response, from the `cancel` directive.
@@ -42,7 +44,7 @@ pub(crate) struct BlockPipeline {
 }
 
 /// The services and state that a block needs to serve zones.
-pub(crate) struct ZoneContext<'a> {
+pub(crate) struct ZoneServingContext<'a> {
     /// The services that load zones.
     pub(crate) zones: &'a ZoneServices,
     /// The TSIG keys of all blocks.
@@ -55,20 +57,20 @@ pub(crate) struct ZoneContext<'a> {
     pub(crate) activated: &'a CancellationToken,
 }
 
-impl BlockPipeline {
+impl ServerBlockPipeline {
     /// Builds the pipeline from a block's directives, merging the `local` names into its zones.
     /// Background tasks run until `stop` is cancelled.
     pub(crate) async fn new(
         block: &ServerBlock,
         counters: &CounterRegistry,
-        context: &ZoneContext<'_>,
-        local: LocalNames<'_>,
+        context: &ZoneServingContext<'_>,
+        local: LocalNameSources<'_>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
         let pools = pool::response_filter(block, &context.pools);
         let layers = local.layers.iter().map(|it| it.layer).collect();
-        let gateways = GatewayStage::new(
+        let gateways = K8sGatewayQueryStage::new(
             local.gateways.clone(),
             local.startup.clone(),
             context.zones.table(),
@@ -85,14 +87,16 @@ impl BlockPipeline {
                 (context.activated, stop),
             )
             .await?;
-        let mut handlers = block.basic.install(&InstallContext {
+        let mut handlers = block.basic.install(&DirectiveInstallContext {
             view: block.view_name(),
             counters,
             tasks,
             stop,
         })?;
         if let Some(pools) = pools {
-            handlers.add_listener_response_filter(ResponsePhase::Edit, move |_| Arc::clone(&pools));
+            handlers.add_listener_response_filter(ResponseFilterPhase::Edit, move |_| {
+                Arc::clone(&pools)
+            });
         }
         Ok(Self {
             view: block

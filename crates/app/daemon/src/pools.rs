@@ -1,17 +1,17 @@
 //! Activates the pools of a configuration and their cluster voting.
 
-use portolan_target::{HealthBallot, PeerVotes};
+use portolan_target::{HealthBallot, PeerHealthVotes};
 use tokio_util::sync::CancellationToken;
 
-use crate::clusters::RunningMember;
-use crate::source::{RunningSource, SourceServices};
+use crate::clusters::RunningClusterMember;
+use crate::source::{RecordSourceServices, RunningRecordSource};
 
 /// Activates the health-checked address pools among `sources`. Until `stop` is cancelled, they
 /// share their health check results with the other members of the first of `clusters`.
 pub(crate) fn hand_over(
-    sources: &[RunningSource],
-    clusters: &[RunningMember],
-    parts: &SourceServices,
+    sources: &[RunningRecordSource],
+    clusters: &[RunningClusterMember],
+    parts: &RecordSourceServices,
     stop: &CancellationToken,
 ) {
     let groups: Vec<_> = sources
@@ -32,7 +32,7 @@ pub(crate) fn hand_over(
                 .tasks
                 .spawn(stop.clone().run_until_cancelled_owned(work));
         }
-        None => parts.pools.set_votes(PeerVotes::default()),
+        None => parts.pools.set_votes(PeerHealthVotes::default()),
     }
     for (ballot, _) in members {
         ballot.send_replace(HealthBallot::new());

@@ -8,7 +8,7 @@ use portolan_server::{BindError, ListenAddr, ListenScheme};
 use portolan_telemetry::admin;
 use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 
-use crate::location::ListenerLocations;
+use crate::location::ListenerConfigLocations;
 
 /// The addresses on which systemd-resolved listens on many hosts (systemd-resolved.service(8)).
 const RESOLVED_STUB_ADDRS: [Ipv4Addr; 2] =
@@ -50,7 +50,7 @@ pub(crate) fn check<'a>(
 
 /// Returns the error for a DNS listener that cannot be opened, with its configuration location and
 /// a remedy. The remedy is specific if systemd-resolved holds the port.
-pub(crate) fn dns_error(locations: &ListenerLocations, error: &BindError) -> anyhow::Error {
+pub(crate) fn dns_error(locations: &ListenerConfigLocations, error: &BindError) -> anyhow::Error {
     let described = locations.dns_error(error);
     let is_taken = error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
     let sockets = || std::fs::read_to_string(PROC_NET_UDP).unwrap_or_default();

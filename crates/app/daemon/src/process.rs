@@ -4,7 +4,7 @@ use std::backtrace::Backtrace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use portolan_config::{LoadedConfig, ReportLevel, ValidatedConfig};
+use portolan_config::{ConfiguredLogLevel, LoadedConfig, ValidatedConfig};
 use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::metrics::{BuildInfo, MetricsRegistry};
@@ -28,9 +28,9 @@ pub(crate) fn start_log(
         debug: debug(config),
         quiet: options.quiet,
         threshold: match config.log_level {
-            Some(ReportLevel::Error) => Some(Level::ERROR),
-            Some(ReportLevel::Warning) => Some(Level::WARN),
-            Some(ReportLevel::Info | ReportLevel::Debug) | None => None,
+            Some(ConfiguredLogLevel::Error) => Some(Level::ERROR),
+            Some(ConfiguredLogLevel::Warning) => Some(Level::WARN),
+            Some(ConfiguredLogLevel::Info | ConfiguredLogLevel::Debug) | None => None,
         },
     })?)
 }
@@ -59,7 +59,7 @@ pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
 
 /// Returns whether the environment or a server block enables debug messages.
 pub(crate) fn debug(config: &ValidatedConfig) -> bool {
-    config.log_level == Some(ReportLevel::Debug)
+    config.log_level == Some(ConfiguredLogLevel::Debug)
         || config
             .blocks
             .iter()

@@ -1,21 +1,21 @@
 //! Connects the `publish` directives of a server block to its sources.
 
 use portolan_config::{Located, ServerBlock};
-use portolan_publish::{DesiredCollector, PlannedPublisher};
+use portolan_publish::{DesiredRecordCollector, PlannedPublisher};
 use portolan_target::AddressTarget;
 
-use crate::source::RunningSource;
+use crate::source::RunningRecordSource;
 
 /// Prepares the publishers for a server block's `publish` directives, which write the names from
 /// `sources` to external DNS servers.
-pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningSource]) -> Vec<PlannedPublisher> {
+pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec<PlannedPublisher> {
     if block.publish.is_empty() {
         return Vec::new();
     }
     let loads = sources.iter().flat_map(|source| source.loads());
     let mut complete: Vec<_> = loads.map(|load| load.is_complete.clone()).collect();
     let mut collector = collector(block, sources);
-    complete.extend(collector.as_ref().map(DesiredCollector::is_collected));
+    complete.extend(collector.as_ref().map(DesiredRecordCollector::is_collected));
     let wanting = primary_source(sources)
         .and_then(|source| Some((source.layer, source.desired()?, source.election())));
     let Some((layer, desired, election)) = wanting else {
@@ -39,8 +39,8 @@ pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningSource]) -> Vec<Plann
 /// external DNS servers. Returns `None` if no source provides such records.
 pub(crate) fn collector(
     block: &ServerBlock,
-    sources: &[&RunningSource],
-) -> Option<DesiredCollector> {
+    sources: &[&RunningRecordSource],
+) -> Option<DesiredRecordCollector> {
     let loads = sources.iter().flat_map(|it| it.loads());
     let takes_all = block.publish.iter().any(|it| it.all_names);
     let files = sources
@@ -48,7 +48,7 @@ pub(crate) fn collector(
         .filter(|it| takes_all || it.kubernetes().is_some())
         .filter_map(|it| it.publish_input()?.is_complete.clone());
     let publishers = block.publish.iter().filter(|it| it.all_names);
-    Some(DesiredCollector {
+    Some(DesiredRecordCollector {
         lead: primary_source(sources)?.publish_input()?.clone(),
         sources: sources
             .iter()
@@ -71,7 +71,9 @@ pub(crate) fn collector(
 
 /// Returns the source that holds the records that the server block wants published: the one shared
 /// with a cluster, otherwise the first that has such records.
-pub(crate) fn primary_source<'a>(sources: &[&'a RunningSource]) -> Option<&'a RunningSource> {
+pub(crate) fn primary_source<'a>(
+    sources: &[&'a RunningRecordSource],
+) -> Option<&'a RunningRecordSource> {
     sources
         .iter()
         .copied()

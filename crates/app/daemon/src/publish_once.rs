@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use portolan_config::{ServerBlock, ValidatedConfig};
 use portolan_proto::Name;
-use portolan_publish::{Publish, RunResult};
-use portolan_table::DesiredState;
+use portolan_publish::{PublishRunResult, PublisherConfig};
+use portolan_table::DesiredRecordStore;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use tokio::runtime::{Builder, Handle};
@@ -17,7 +17,7 @@ use crate::options::ServerOptions;
 use crate::process;
 use crate::publish::{collector, primary_source};
 use crate::services::SharedServices;
-use crate::source::RunningSource;
+use crate::source::RunningRecordSource;
 
 /// The time that the engines may take to list their containers.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
@@ -31,7 +31,7 @@ const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The options for publishing names to external DNS servers once and then exiting.
 #[derive(Debug)]
-pub struct PublishOnce<'a> {
+pub struct PublishOnceOptions<'a> {
     /// Whether to delete all records that the configuration owns instead of publishing.
     pub withdraw: bool,
     /// Whether to log the changes without making them.
@@ -50,7 +50,10 @@ pub struct PublishOnce<'a> {
 ///
 /// Fails if the configuration is invalid or has no publisher, if a source cannot be loaded, or if
 /// no publisher wants a name that is to be taken over.
-pub fn publish_once(options: &ServerOptions, args: &PublishOnce<'_>) -> anyhow::Result<RunResult> {
+pub fn publish_once(
+    options: &ServerOptions,
+    args: &PublishOnceOptions<'_>,
+) -> anyhow::Result<PublishRunResult> {
     let loaded = ConfigOrigin::find(options)?.load(options.port)?;
     let log = process::start_log(options, &loaded.config)?;
     process::warn(&loaded);
@@ -67,9 +70,9 @@ pub fn publish_once(options: &ServerOptions, args: &PublishOnce<'_>) -> anyhow::
 /// Synchronizes each publisher with its external DNS server once, and returns the worst result.
 async fn run_cycles(
     config: &ValidatedConfig,
-    args: &PublishOnce<'_>,
+    args: &PublishOnceOptions<'_>,
     metrics: &MetricsRegistry,
-) -> anyhow::Result<RunResult> {
+) -> anyhow::Result<PublishRunResult> {
     let mut services = SharedServices::new(metrics, &Readiness::default(), &Handle::current())?;
     if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
         let mut public = services.sources.wan.public();
@@ -131,8 +134,8 @@ pub fn names_to_take_over(arguments: &[String]) -> anyhow::Result<BTreeSet<Name>
 /// Returns the subset of `names` that some source wants `publisher` to publish.
 fn wanted_among(
     names: &BTreeSet<Name>,
-    desired: &DesiredState,
-    publisher: &Publish,
+    desired: &DesiredRecordStore,
+    publisher: &PublisherConfig,
 ) -> BTreeSet<Name> {
     let wanted = desired.subscribe().borrow().clone();
     let all = wanted.values().flat_map(|desired| desired.iter());
@@ -146,7 +149,7 @@ fn wanted_among(
 async fn load_desired_state(
     block: &ServerBlock,
     services: &mut SharedServices,
-) -> anyhow::Result<DesiredState> {
+) -> anyhow::Result<DesiredRecordStore> {
     ensure!(
         block.docker_cluster.iter().all(|it| !it.cluster.enabled),
         "--once would delete the names of the other members of the cluster: let the servers \
@@ -155,7 +158,7 @@ async fn load_desired_state(
     let mut sources = Vec::new();
     for config in services.directives.sources(block) {
         let layer = services.layers.allocate(|_| true);
-        let source = RunningSource::start(&*config, layer, &[], &services.sources).await?;
+        let source = RunningRecordSource::start(&*config, layer, &[], &services.sources).await?;
         if source.desired().is_none() {
             continue;
         }
@@ -179,7 +182,7 @@ async fn load_desired_state(
         }
         sources.push(source);
     }
-    let sources: Vec<&RunningSource> = sources.iter().collect();
+    let sources: Vec<&RunningRecordSource> = sources.iter().collect();
     if let Some(collector) = collector(block, &sources) {
         let mut is_gathered = collector.is_collected();
         services.publishers.replace_collectors([collector]);
@@ -190,7 +193,7 @@ async fn load_desired_state(
         )??;
     }
     let desired = primary_source(&sources)
-        .and_then(RunningSource::desired)
+        .and_then(RunningRecordSource::desired)
         .cloned();
     desired.context("there is nothing to publish: the block has no 'docker-cluster'")
 }

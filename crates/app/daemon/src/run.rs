@@ -25,11 +25,11 @@ use tokio::runtime::Runtime;
 use tokio::time::MissedTickBehavior;
 
 use self::digests::{ConfigDigests, ReloadCounters};
-use self::listeners::ListenerLog;
-use crate::bindings::BindWatcher;
-use crate::generation::{Generation, ListenPlan};
+use self::listeners::LoggedListeners;
+use crate::bindings::BindAddressWatcher;
+use crate::generation::{ConfigGeneration, ListenPlan};
 use crate::load::ConfigOrigin;
-use crate::location::{ListenerLocations, block_key};
+use crate::location::{ListenerConfigLocations, block_key};
 use crate::options::ServerOptions;
 use crate::port_conflict;
 use crate::priority::LowPriorityThreads;
@@ -62,18 +62,18 @@ struct Supervisor {
     /// The process-wide services that outlive reloads.
     services: SharedServices,
     /// Everything that runs for the active configuration. A reload replaces it.
-    generation: Generation,
+    generation: ConfigGeneration,
     /// The digests of the active configuration and of the last one that failed.
     digests: ConfigDigests,
     /// The `reload` directive of the active configuration.
-    reload: Option<portolan_config::Reload>,
+    reload: Option<portolan_config::ReloadSettings>,
     /// Detects whether a program is writing the configuration file. Set once `reload` polls the
     /// file.
-    writers: Option<portolan_files::WriteWatch>,
+    writers: Option<portolan_files::FileWriteWatch>,
     /// Watches the host's addresses for the `bind` directives of the active configuration.
-    bindings: BindWatcher,
+    bindings: BindAddressWatcher,
     admin: AdminServer,
-    listener_log: ListenerLog,
+    listener_log: LoggedListeners,
     /// The state that `/ready` reports.
     readiness: Readiness,
     log: LogGuard,
@@ -170,13 +170,13 @@ impl Supervisor {
             origin,
             port: options.port,
             services,
-            generation: Generation::empty(),
+            generation: ConfigGeneration::empty(),
             digests: ConfigDigests::default(),
             reload: None,
             writers: None,
-            bindings: BindWatcher::new(),
+            bindings: BindAddressWatcher::new(),
             admin,
-            listener_log: ListenerLog::default(),
+            listener_log: LoggedListeners::default(),
             readiness,
             log,
             counters,
@@ -296,7 +296,11 @@ impl Supervisor {
     }
 
     /// Raises a problem for each admin endpoint that a new configuration cannot open.
-    fn report_admin_ports(&self, admin: &mut PreparedEndpoints, locations: &ListenerLocations) {
+    fn report_admin_ports(
+        &self,
+        admin: &mut PreparedEndpoints,
+        locations: &ListenerConfigLocations,
+    ) {
         let mut addresses = Vec::new();
         for error in admin.waiting_errors() {
             let address = error.addr().unwrap_or_default().to_owned();

@@ -11,9 +11,9 @@ use portolan_dnstap::DnstapOutputs;
 use portolan_forward as forward;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
-use portolan_publish::Publishers;
+use portolan_publish::PublisherManager;
 use portolan_server::{ClientLimits, RefusedClientLog, Server};
-use portolan_table::writer::BuilderHandle;
+use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordTable, TableBuilder};
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
@@ -26,15 +26,15 @@ use tokio_util::task::TaskTracker;
 
 use crate::memory;
 use crate::network::NetworkMonitor;
-use crate::source::{LayerAllocator, SourceDirectives, SourceServices};
+use crate::source::{RecordSourceDirectives, RecordSourceServices, TableLayerIdAllocator};
 use crate::version::BUILD_TIME;
 
 /// The process-wide services that outlive reloads and are shared by successive configurations.
 pub(crate) struct SharedServices {
     /// The services that record sources, such as Docker engines and hosts files, need.
-    pub(crate) sources: SourceServices,
+    pub(crate) sources: RecordSourceServices,
     /// The registry of directives that provide name sources.
-    pub(crate) directives: SourceDirectives,
+    pub(crate) directives: RecordSourceDirectives,
     pub(crate) table: Arc<RecordTable>,
     /// The DNS server, which owns the listeners.
     pub(crate) server: Arc<Server>,
@@ -45,13 +45,13 @@ pub(crate) struct SharedServices {
     /// The counters of small directives such as `acl` and `rewrite`.
     pub(crate) directive_counters: CounterRegistry,
     /// The metrics of server blocks.
-    pub(crate) server_families: portolan_server::Families,
+    pub(crate) server_families: portolan_server::ServerMetrics,
     /// The metrics of blocks without `prometheus`, which only the console shows.
-    pub(crate) unexported_families: portolan_server::Families,
+    pub(crate) unexported_families: portolan_server::ServerMetrics,
     /// The clients whose queries were refused.
     pub(crate) refused_clients: Arc<RefusedClientLog>,
     /// The metrics of upstreams and caches.
-    pub(crate) forward_families: forward::ForwardFamilies,
+    pub(crate) forward_families: forward::ForwardMetrics,
     /// The metrics of clusters.
     pub(crate) cluster_families: portolan_cluster::ClusterMetrics,
     /// The running clusters.
@@ -77,8 +77,8 @@ pub(crate) struct SharedServices {
     /// Cancels the background tasks at shutdown.
     pub(crate) stop: CancellationToken,
     /// The allocator of the IDs of record table layers.
-    pub(crate) layers: LayerAllocator,
-    pub(crate) publishers: Publishers,
+    pub(crate) layers: TableLayerIdAllocator,
+    pub(crate) publishers: PublisherManager,
 }
 
 impl SharedServices {
@@ -92,7 +92,7 @@ impl SharedServices {
         let registry = metrics.registry();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let table = Arc::new(RecordTable::new());
-        let builder = BuilderHandle::spawn(
+        let builder = TableBuilderHandle::spawn(
             TableBuilder::new(Arc::clone(&table)),
             registry,
             &tasks,
@@ -101,7 +101,7 @@ impl SharedServices {
         let descriptors = raise_descriptor_limit();
         let memory = memory::limit().unwrap_or(u64::MAX);
         let limits = ClientLimits::within_descriptors(descriptors).within_memory(memory);
-        let server_families = portolan_server::Families::register(registry)?;
+        let server_families = portolan_server::ServerMetrics::register(registry)?;
         let server = Server::new(
             queries.clone(),
             Arc::clone(&table),
@@ -132,14 +132,14 @@ impl SharedServices {
         let caches = ActiveCaches::default();
         let stale = caches.clone();
         Ok(Self {
-            publishers: Publishers::new(
+            publishers: PublisherManager::new(
                 registry,
                 move |zone, names| stale.invalidate(zone, names),
                 &wan,
                 &tasks,
                 &stop,
             ),
-            sources: SourceServices {
+            sources: RecordSourceServices {
                 builder,
                 wan,
                 prober,
@@ -152,16 +152,16 @@ impl SharedServices {
                 tasks: tasks.clone(),
                 stop: stop.clone(),
             },
-            directives: SourceDirectives::register(registry)?,
+            directives: RecordSourceDirectives::register(registry)?,
             table,
             server: Arc::new(server),
             certificates: CertificateWatcher::new(registry, &tasks, &stop)?,
             directive_counters: CounterRegistry::new(registry),
             dnstap: DnstapOutputs::new(registry, &tasks, &stop)?,
             server_families,
-            unexported_families: portolan_server::Families::register(&Registry::new())?,
+            unexported_families: portolan_server::ServerMetrics::register(&Registry::new())?,
             refused_clients: Arc::default(),
-            forward_families: portolan_forward::ForwardFamilies::register(registry)?,
+            forward_families: portolan_forward::ForwardMetrics::register(registry)?,
             cluster_families: portolan_cluster::ClusterMetrics::register(registry)?,
             clusters: ActiveClusters::default(),
             caches,
@@ -174,7 +174,7 @@ impl SharedServices {
             zones,
             tasks,
             stop,
-            layers: LayerAllocator::default(),
+            layers: TableLayerIdAllocator::default(),
         })
     }
 }

@@ -16,18 +16,18 @@ mod traefik_externals;
 use portolan_config::ServerBlock;
 use prometheus::Registry;
 
-pub(crate) use self::context::SourceServices;
-pub(crate) use self::directive::SourceConfig;
-use self::directive::SourceDirective;
-pub(crate) use self::identity::SourceIdentity;
-pub(crate) use self::layers::LayerAllocator;
-pub(crate) use self::running::RunningSource;
+pub(crate) use self::context::RecordSourceServices;
+pub(crate) use self::directive::RecordSourceConfig;
+use self::directive::RecordSourceDirective;
+pub(crate) use self::identity::RecordSourceIdentity;
+pub(crate) use self::layers::TableLayerIdAllocator;
+pub(crate) use self::running::RunningRecordSource;
 
 /// The directives that supply DNS records, such as `hosts`, in the order in which a server block
 /// searches them.
-pub(crate) struct SourceDirectives(Vec<Box<dyn SourceDirective>>);
+pub(crate) struct RecordSourceDirectives(Vec<Box<dyn RecordSourceDirective>>);
 
-impl SourceDirectives {
+impl RecordSourceDirectives {
     /// Creates all source directives and registers their metrics.
     pub(crate) fn register(metrics: &Registry) -> anyhow::Result<Self> {
         Ok(Self(vec![
@@ -42,7 +42,7 @@ impl SourceDirectives {
     }
 
     /// Returns the source configurations of a server block, in lookup order.
-    pub(crate) fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>> {
+    pub(crate) fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn RecordSourceConfig>> {
         let directives = self.0.iter();
         directives
             .flat_map(|directive| directive.sources(block))
@@ -79,14 +79,14 @@ mod tests {
         }
     }
 
-    fn sources(block: &str) -> Vec<Box<dyn SourceConfig>> {
+    fn sources(block: &str) -> Vec<Box<dyn RecordSourceConfig>> {
         let text = format!(".:5354 {{\n{block}\n}}");
         let options = LoadOptions {
             default_port: None,
             env: &|_: &str| None,
         };
         let loaded = load_corefile("Corefile", &text, &options).unwrap();
-        let directives = SourceDirectives::register(&Registry::new()).unwrap();
+        let directives = RecordSourceDirectives::register(&Registry::new()).unwrap();
         directives.sources(&loaded.config.blocks.first().unwrap().value)
     }
 }

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use portolan_server::StartupProgress;
+use portolan_server::SourceStartupProgress;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::source::RunningSource;
+use crate::source::RunningRecordSource;
 
 /// The loading progress of all sources of a server block, which queries for unknown names wait for.
 #[derive(Debug, Default)]
-pub(crate) struct AwaitedSources {
+pub(crate) struct AwaitedRecordSources {
     /// The time at which the last source was started.
     began: Option<Instant>,
     /// For each input of a source, such as a Docker engine, whether its first load has finished or
@@ -29,8 +29,8 @@ const FIRST_LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 /// its containers by then may not exist.
 const STARTUP_TIMEOUT: Duration = Duration::from_mins(2);
 
-impl AwaitedSources {
-    pub(crate) fn source(&mut self, source: &RunningSource) {
+impl AwaitedRecordSources {
+    pub(crate) fn source(&mut self, source: &RunningRecordSource) {
         self.began = self.began.max(Some(source.began));
         self.loads.extend(source.awaited().iter().cloned());
         for load in source.loads() {
@@ -40,7 +40,11 @@ impl AwaitedSources {
     }
 
     /// Returns the block's startup state, and spawns a task that advances it as the sources load.
-    pub(crate) fn track(self, tasks: &TaskTracker, stop: &CancellationToken) -> StartupProgress {
+    pub(crate) fn track(
+        self,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> SourceStartupProgress {
         let Self {
             began,
             mut loads,
@@ -49,9 +53,9 @@ impl AwaitedSources {
         loads.retain(|load| !*load.borrow());
         complete.retain(|load| !*load.borrow());
         let Some(began) = began.filter(|_| !loads.is_empty() || !complete.is_empty()) else {
-            return StartupProgress::default();
+            return SourceStartupProgress::default();
         };
-        let startup = StartupProgress::begin(began + FIRST_LOAD_TIMEOUT);
+        let startup = SourceStartupProgress::begin(began + FIRST_LOAD_TIMEOUT);
         let progress = startup.clone();
         tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
             // A source that is late is treated like one that failed.
@@ -81,12 +85,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn startup_is_over_at_once_if_all_sources_have_loaded() {
-        let loaded = AwaitedSources {
+        let loaded = AwaitedRecordSources {
             began: Some(Instant::now()),
             loads: vec![watch::channel(true).1],
             complete: vec![watch::channel(true).1],
         };
-        for awaited in [AwaitedSources::default(), loaded] {
+        for awaited in [AwaitedRecordSources::default(), loaded] {
             let startup = awaited.track(&TaskTracker::new(), &CancellationToken::new());
             assert!(startup.is_over());
         }
@@ -97,7 +101,7 @@ mod tests {
         let (load, loads) = watch::channel(false);
         let (completion, complete) = watch::channel(false);
         let began = Instant::now();
-        let awaited = AwaitedSources {
+        let awaited = AwaitedRecordSources {
             began: Some(began),
             loads: vec![loads],
             complete: vec![complete],

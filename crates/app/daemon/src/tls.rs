@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use portolan_certificates::{CertificateWatcher, ClientAuth, ServerTls};
 use portolan_client::{authorities, system_authorities};
 use portolan_server::tls;
-use portolan_server::tls::Tls;
+use portolan_server::tls::TlsDirective;
 
 /// Builds a listener's TLS settings from a `tls` directive, with certificates that reload on
 /// change. Returns `None` if TLS is off.
@@ -15,7 +15,7 @@ use portolan_server::tls::Tls;
 /// already running (`is_running`) this is an error, so that a reload with a wrong path does not
 /// take its certificate away.
 pub(crate) fn serve(
-    directive: &Tls,
+    directive: &TlsDirective,
     watcher: &Arc<CertificateWatcher>,
     is_running: bool,
 ) -> anyhow::Result<Option<Arc<ServerTls>>> {
@@ -36,7 +36,7 @@ pub(crate) fn serve(
 
 /// Builds the client certificate policy, or returns `None` if client certificates are not
 /// requested.
-pub(crate) fn client_auth(directive: &Tls) -> anyhow::Result<Option<ClientAuth>> {
+pub(crate) fn client_auth(directive: &TlsDirective) -> anyhow::Result<Option<ClientAuth>> {
     if directive.client_auth == tls::ClientAuth::No {
         return Ok(None);
     }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use portolan_console::ConfigLayout;
+use portolan_console::ActiveConfigSnapshot;
 use portolan_proto::{Name, Rtype, address_from_rdata};
-use portolan_table::writer::{BuilderHandle, TableObserver};
+use portolan_table::writer::{TableBuilderHandle, TableObserver};
 use portolan_table::{RecordTable, TableSnapshot};
-use portolan_target::{PublicAddresses, PublicRecord, RecordSyncState};
+use portolan_target::{PublicAddressRecord, PublicAddresses, RecordSyncState};
 use portolan_wan::WanMonitor;
 use tokio::sync::Notify;
 
@@ -27,8 +27,8 @@ impl TableObserver for TableChangeNotifier {
 pub(crate) async fn track_records(
     wan: WanMonitor,
     table: Arc<RecordTable>,
-    builder: BuilderHandle,
-    layout: Arc<ConfigLayout>,
+    builder: TableBuilderHandle,
+    layout: Arc<ActiveConfigSnapshot>,
 ) {
     let mut names = Vec::new();
     for group in layout.sources.iter().filter_map(|it| it.inspector.pools()) {
@@ -45,7 +45,10 @@ pub(crate) async fn track_records(
     builder
         .add_observer(Arc::<TableChangeNotifier>::downgrade(&changes))
         .await;
-    let (mut before, mut records) = (None::<Arc<TableSnapshot>>, Vec::<PublicRecord>::new());
+    let (mut before, mut records) = (
+        None::<Arc<TableSnapshot>>,
+        Vec::<PublicAddressRecord>::new(),
+    );
     loop {
         let (now, public) = (table.load_full(), *wan.public().borrow());
         now.changes_since(before.as_deref(), |name| {
@@ -66,9 +69,9 @@ pub(crate) async fn track_records(
 fn find(
     name: &Name,
     snapshot: &TableSnapshot,
-    layout: &ConfigLayout,
+    layout: &ActiveConfigSnapshot,
     public: &PublicAddresses,
-) -> Vec<PublicRecord> {
+) -> Vec<PublicAddressRecord> {
     let (entries, mut records) = (snapshot.find(name.as_wire()), Vec::new());
     for block in &layout.blocks {
         let sets = block.layers.iter().flat_map(|it| entries.rrsets(it.layer));
@@ -77,7 +80,7 @@ fn find(
                 .rdata()
                 .filter_map(address_from_rdata)
                 .find(|it| public.has(*it));
-            records.extend(address.map(|address| PublicRecord {
+            records.extend(address.map(|address| PublicAddressRecord {
                 name: name.clone(),
                 zone: block.zone.clone(),
                 address,

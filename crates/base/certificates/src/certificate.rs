@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use portolan_client::IdentityPaths;
+use portolan_client::CertificateKeyPaths;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode as _;
@@ -41,7 +41,7 @@ impl ServerCertificate {
     /// Parses a certificate chain and a private key in PEM form. `files` are the paths to name in
     /// error messages.
     pub(crate) fn parse(
-        files: IdentityPaths<'_>,
+        files: CertificateKeyPaths<'_>,
         chain: &[u8],
         key: &[u8],
     ) -> Result<Self, CertificateLoadError> {

@@ -12,7 +12,7 @@ use crate::CertificateLoadError;
 /// Open descriptors of certificate files. A file that only root may open can be reread through its
 /// descriptor, as long as it is rewritten in place.
 #[derive(Debug, Default)]
-pub(crate) struct OpenFiles(BTreeMap<PathBuf, File>);
+pub(crate) struct OpenCertificateFiles(BTreeMap<PathBuf, File>);
 
 /// File metadata that changes when a file is written, replaced or changes owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(crate) struct FileStamp {
     changed: (i64, i64),
 }
 
-impl OpenFiles {
+impl OpenCertificateFiles {
     /// Reads a file, falling back to its stored descriptor if it cannot be opened.
     pub(crate) fn read(&mut self, path: &Path) -> Result<Vec<u8>, CertificateLoadError> {
         let read = match portolan_text::file::open(path) {

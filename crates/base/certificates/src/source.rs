@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use portolan_client::IdentityPaths;
+use portolan_client::CertificateKeyPaths;
 
 use crate::certificate::CertificateEntry;
-use crate::files::{FileStamp, OpenFiles};
+use crate::files::{FileStamp, OpenCertificateFiles};
 use crate::{CertificateLoadError, ServerCertificate, caddy, traefik};
 
 /// The location from which server certificates are loaded.
@@ -36,7 +36,7 @@ impl CertificateSource {
     /// Reads the certificates. On success there is at least one entry.
     pub(crate) fn read(
         &self,
-        open: &mut OpenFiles,
+        open: &mut OpenCertificateFiles,
     ) -> Result<Vec<CertificateEntry>, CertificateLoadError> {
         let (path, entries) = match self {
             Self::SelfSigned => return Ok(vec![self_signed()?]),
@@ -44,8 +44,9 @@ impl CertificateSource {
             Self::Traefik(path) => (path, traefik::read(path, open)?),
             Self::Caddy(path) => {
                 // Caddy replaces its files, so keeping them open would not help.
-                let read =
-                    |[chain, key]: &[PathBuf; 2]| pair(chain, key, &mut OpenFiles::default());
+                let read = |[chain, key]: &[PathBuf; 2]| {
+                    pair(chain, key, &mut OpenCertificateFiles::default())
+                };
                 (path, caddy::files(path)?.iter().map(read).collect())
             }
         };
@@ -57,7 +58,7 @@ impl CertificateSource {
 
     /// Returns a metadata stamp for each of the source's files. Comparing stamps detects changed
     /// files.
-    pub(crate) fn stamps(&self, open: &OpenFiles) -> Vec<Option<FileStamp>> {
+    pub(crate) fn stamps(&self, open: &OpenCertificateFiles) -> Vec<Option<FileStamp>> {
         let paths = match self {
             Self::SelfSigned => Vec::new(),
             Self::Files { chain, key } => vec![chain.clone(), key.clone()],
@@ -72,8 +73,8 @@ impl CertificateSource {
 }
 
 /// Reads a certificate from two files.
-fn pair(certificate: &Path, key: &Path, open: &mut OpenFiles) -> CertificateEntry {
-    let files = IdentityPaths { certificate, key };
+fn pair(certificate: &Path, key: &Path, open: &mut OpenCertificateFiles) -> CertificateEntry {
+    let files = CertificateKeyPaths { certificate, key };
     // Both are opened even if one is missing, while the process may still be root.
     let (chain, key) = (open.read(certificate), open.read(key));
     CertificateEntry {
@@ -88,7 +89,7 @@ fn self_signed() -> Result<CertificateEntry, CertificateLoadError> {
         .map_err(CertificateLoadError::GenerationFailed)?;
     let (chain, key) = (generated.cert.pem(), generated.signing_key.serialize_pem());
     let path = Path::new(OWN_NAME);
-    let files = IdentityPaths {
+    let files = CertificateKeyPaths {
         certificate: path,
         key: path,
     };

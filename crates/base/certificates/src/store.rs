@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
 
-use crate::files::{FileStamp, OpenFiles};
+use crate::files::{FileStamp, OpenCertificateFiles};
 use crate::{CertificateLoadError, CertificateSource, ServerCertificate, problems};
 
 /// The in-memory certificates of one source. A certificate that fails to load never replaces a
@@ -15,14 +15,14 @@ pub struct CertificateStore {
     origin: CertificateSource,
     /// The certificates with their entry IDs. Handshakes read them without a lock.
     certificates: ArcSwap<Vec<(String, Arc<ServerCertificate>)>>,
-    seen: Mutex<WatchedFiles>,
+    seen: Mutex<WatchedCertificateFiles>,
     /// Reports certificate files that cannot be loaded to the problem registry.
     reporter: ProblemReporter,
 }
 
 /// The result of checking a store's files for changes.
 #[derive(Debug, Default)]
-pub(crate) struct RefreshResult {
+pub(crate) struct CertificateRefreshResult {
     /// The new or renewed certificates that this refresh has loaded.
     pub(crate) renewed: Vec<Arc<ServerCertificate>>,
     /// The load errors to report.
@@ -37,8 +37,8 @@ pub(crate) struct RefreshResult {
 /// The open descriptors of a certificate store's files, and the metadata stamps that detect changes
 /// to them.
 #[derive(Debug, Default)]
-struct WatchedFiles {
-    open: OpenFiles,
+struct WatchedCertificateFiles {
+    open: OpenCertificateFiles,
     /// The metadata stamps of the files, taken just before the last read to detect later changes.
     stamps: Vec<Option<FileStamp>>,
     /// Whether the last read had errors that are not reported yet.
@@ -54,7 +54,7 @@ impl CertificateStore {
             seen: Mutex::default(),
             reporter: ProblemReporter::new(),
         };
-        let mut seen = WatchedFiles::default();
+        let mut seen = WatchedCertificateFiles::default();
         seen.stamps = store.origin.stamps(&seen.open);
         let errors = store.read(&mut seen.open, false).errors;
         store.seen = Mutex::new(seen);
@@ -105,12 +105,12 @@ impl CertificateStore {
 
     /// Rereads the files if they have changed. Errors are returned once, and only after the files
     /// have stayed unchanged for one more poll, because a writer may be halfway through.
-    pub(crate) fn refresh(&self) -> RefreshResult {
+    pub(crate) fn refresh(&self) -> CertificateRefreshResult {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let stamps = self.origin.stamps(&seen.open);
         let has_changed = stamps != seen.stamps;
         if !has_changed && !seen.has_pending_errors {
-            return RefreshResult::default();
+            return CertificateRefreshResult::default();
         }
         let mut refreshed = self.read(&mut seen.open, self.certificates.load().is_empty());
         seen.stamps = stamps;
@@ -123,8 +123,8 @@ impl CertificateStore {
 
     /// Reads the files and stores the usable certificates. `is_waiting` means that the store has no
     /// certificate yet, so that a source without any is not an error.
-    fn read(&self, open: &mut OpenFiles, is_waiting: bool) -> RefreshResult {
-        let mut refreshed = RefreshResult::default();
+    fn read(&self, open: &mut OpenCertificateFiles, is_waiting: bool) -> CertificateRefreshResult {
+        let mut refreshed = CertificateRefreshResult::default();
         let entries = match self.origin.read(open) {
             Ok(entries) => entries,
             // Traefik writes its account before its first certificate.

@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_client::IdentityPaths;
+use portolan_client::CertificateKeyPaths;
 use serde_json::Value;
 
 use crate::certificate::CertificateEntry;
-use crate::files::OpenFiles;
+use crate::files::OpenCertificateFiles;
 use crate::{CertificateLoadError, ServerCertificate};
 
 /// Reads all certificates in an `acme.json`.
 pub(crate) fn read(
     path: &Path,
-    open: &mut OpenFiles,
+    open: &mut OpenCertificateFiles,
 ) -> Result<Vec<CertificateEntry>, CertificateLoadError> {
     let text = open.read(path).map_err(|error| match error {
         CertificateLoadError::Unreadable(path, error)
@@ -55,7 +55,7 @@ fn certificate(location: &Path, stored: &Value) -> Result<ServerCertificate, Cer
             )
         })
     };
-    let files = IdentityPaths {
+    let files = CertificateKeyPaths {
         certificate: location,
         key: location,
     };

@@ -8,7 +8,7 @@ use crate::HttpError;
 
 /// A reader that splits a streaming HTTP body into lines of limited length.
 #[derive(Debug)]
-pub struct BodyLines<B = Incoming> {
+pub struct BodyLineReader<B = Incoming> {
     body: B,
     /// The maximum line length in bytes.
     max_len: usize,
@@ -18,7 +18,7 @@ pub struct BodyLines<B = Incoming> {
     searched: usize,
 }
 
-impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> BodyLines<B> {
+impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> BodyLineReader<B> {
     /// Creates a reader for lines of at most `max_len` bytes.
     pub fn new(body: B, max_len: usize) -> Self {
         Self {
@@ -102,7 +102,7 @@ mod tests {
     async fn lines_do_not_depend_on_frame_boundaries() {
         let text = b"one\n\ntwo\r\nfour";
         for size in 1..=text.len() {
-            let mut lines = BodyLines::new(body(text, size), 4);
+            let mut lines = BodyLineReader::new(body(text, size), 4);
             let mut read = Vec::new();
             while let Some(line) = lines.next().await.unwrap() {
                 read.push(line);
@@ -114,7 +114,7 @@ mod tests {
     #[tokio::test]
     async fn a_line_is_read_up_to_its_bound() {
         for (text, size) in [("abc\nabcd\n", 9), ("abc\nabcd\n", 1), ("abc\nabcdef", 1)] {
-            let mut lines = BodyLines::new(body(text.as_bytes(), size), 3);
+            let mut lines = BodyLineReader::new(body(text.as_bytes(), size), 3);
             assert_eq!(lines.next().await.unwrap().unwrap(), "abc");
             let error = lines.next().await.unwrap_err();
             assert!(matches!(error, HttpError::LineTooLong(3)), "{error}");

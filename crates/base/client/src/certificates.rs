@@ -30,7 +30,7 @@ const AUTHORITIES_VARIABLE: &str = "SSL_CERT_FILE";
 
 /// The paths of a certificate chain and its private key.
 #[derive(Clone, Copy, Debug)]
-pub struct IdentityPaths<'a> {
+pub struct CertificateKeyPaths<'a> {
     /// The file with the certificate and its intermediates.
     pub certificate: &'a Path,
     /// The file with the certificate's private key.
@@ -85,7 +85,7 @@ enum PemError {
     KeyMismatch(PathBuf),
 }
 
-impl IdentityPaths<'_> {
+impl CertificateKeyPaths<'_> {
     /// Parses the contents of the certificate and key files.
     ///
     /// # Errors
@@ -130,7 +130,7 @@ impl PemError {
 /// Fails if the certificate or key cannot be loaded.
 pub fn client_config(
     authorities: RootCertStore,
-    identity: Option<IdentityPaths<'_>>,
+    identity: Option<CertificateKeyPaths<'_>>,
 ) -> Result<ClientConfig, CertificateError> {
     let Some(identity) = identity else {
         return Ok(client_config_with(authorities, None));
@@ -321,7 +321,7 @@ mod tests {
         ] {
             fs::write(&certificate, certificate_text).unwrap();
             fs::write(&key, key_text).unwrap();
-            let identity = IdentityPaths {
+            let identity = CertificateKeyPaths {
                 certificate: &certificate,
                 key: &key,
             };

@@ -1,6 +1,6 @@
 //! HTTP and TLS clients, with certificate loading and retry backoff.
 //!
-//! [`HttpClient`] sends requests to a [`ServerEndpoint`]; [`read_body`] and [`BodyLines`] read
+//! [`HttpClient`] sends requests to a [`ServerEndpoint`]; [`read_body`] and [`BodyLineReader`] read
 //! responses up to a size limit. [`client_config`] sets up TLS with ring, also for protocols other
 //! than HTTP. [`Backoff`] computes the delay before a retry.
 //!
@@ -19,9 +19,9 @@ mod udp;
 
 pub use address::{ByteStream, HostPort, ServerEndpoint};
 pub use backoff::Backoff;
-pub use body::{BodyLines, read_body};
+pub use body::{BodyLineReader, read_body};
 pub use certificates::{
-    CertificateError, IdentityPaths, authorities, client_config, client_config_with,
+    CertificateError, CertificateKeyPaths, authorities, client_config, client_config_with,
     parse_authorities, system_authorities,
 };
 pub use get::GetRequest;

@@ -14,7 +14,7 @@ pub struct ListenAddress {
 /// An error from parsing a listen address. The messages match Go's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum AddressError {
+pub enum ListenAddressParseError {
     /// The address has no `:PORT` suffix.
     #[error("address {0}: missing port in address (write HOST:PORT or :PORT)")]
     MissingPort(String),
@@ -40,11 +40,11 @@ impl ListenAddress {
     /// # Errors
     ///
     /// Fails if the port is missing or not in 0..=65535, or if an IPv6 address lacks its brackets.
-    pub fn parse(text: &str) -> Result<Self, AddressError> {
+    pub fn parse(text: &str) -> Result<Self, ListenAddressParseError> {
         let (host, port) = split_host_port(text)?;
         let port = port
             .parse()
-            .map_err(|_| AddressError::InvalidPort(port.to_owned()))?;
+            .map_err(|_| ListenAddressParseError::InvalidPort(port.to_owned()))?;
         Ok(Self {
             host: host.to_owned(),
             port,
@@ -63,8 +63,8 @@ impl fmt::Display for ListenAddress {
 }
 
 /// Splits an address into host and port. An IPv6 address must be in brackets.
-pub fn split_host_port(text: &str) -> Result<(&str, &str), AddressError> {
-    let missing = || AddressError::MissingPort(text.to_owned());
+pub fn split_host_port(text: &str) -> Result<(&str, &str), ListenAddressParseError> {
+    let missing = || ListenAddressParseError::MissingPort(text.to_owned());
     if let Some(bracketed) = text.strip_prefix('[') {
         let (host, rest) = bracketed.split_once(']').ok_or_else(missing)?;
         return rest
@@ -74,7 +74,7 @@ pub fn split_host_port(text: &str) -> Result<(&str, &str), AddressError> {
     }
     let (host, port) = text.rsplit_once(':').ok_or_else(missing)?;
     if host.contains(':') {
-        return Err(AddressError::TooManyColons(text.to_owned()));
+        return Err(ListenAddressParseError::TooManyColons(text.to_owned()));
     }
     Ok((host, port))
 }

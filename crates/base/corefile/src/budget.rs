@@ -7,7 +7,7 @@ use ipnet::IpNet;
 
 use crate::diagnostic::{ConfigError, Diagnostics};
 use crate::position::SourcePosition;
-use crate::token::{RawBlock, Token};
+use crate::token::{RawServerBlock, Token};
 use crate::zone::reverse_zone_count;
 
 const MAX_WORDS: usize = 4_000_000;
@@ -65,7 +65,7 @@ impl Diagnostics {
 
 /// Counts the zones of all server block keys, and the reverse zones that address ranges in
 /// directives expand to, against the limit on zones.
-pub fn count_written_zones(blocks: &[RawBlock], sink: &mut Diagnostics) {
+pub fn count_written_zones(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
     for block in blocks {
         let binds = block.directives.iter().filter(|it| it.name.text == "bind");
         let addresses = binds.map(|it| it.arguments.len()).sum::<usize>().max(1);

@@ -8,7 +8,7 @@ use std::fmt;
 
 use crate::abbreviate::abbreviate;
 use crate::position::SourcePosition;
-use crate::secrets::Secrets;
+use crate::secrets::ConfigSecrets;
 use crate::token::Token;
 
 /// An error that keeps a configuration from being used.
@@ -51,14 +51,14 @@ pub struct IgnoredDirective {
     /// The name of the directive.
     pub directive: &'static str,
     /// Whether the whole directive or only a part is ignored.
-    pub extent: IgnoredExtent,
+    pub extent: IgnoredDirectiveExtent,
     /// The position of the ignored text.
     pub position: SourcePosition,
 }
 
 /// The extent to which a directive is ignored: wholly or in part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IgnoredExtent {
+pub enum IgnoredDirectiveExtent {
     /// The whole directive.
     Whole,
     /// Only one argument, property or line of the directive is ignored.
@@ -78,9 +78,9 @@ pub struct Diagnostics {
     /// The directives and words that have no effect.
     pub ignored: Vec<IgnoredDirective>,
     /// The input that has been read so far, counted against its limits.
-    pub budget: ExpansionBudget,
+    pub budget: ConfigExpansionBudget,
     /// The secrets that [`finish`](Self::finish) redacts from the messages.
-    pub secrets: Secrets,
+    pub secrets: ConfigSecrets,
 }
 
 /// The prefix of an error message, which follows the two forms that CoreDNS uses.
@@ -95,7 +95,7 @@ enum ConfigErrorKind {
 /// The number of words, bytes and zones that a configuration has expanded to so far through
 /// imports, variables and address ranges. [`crate::budget`] limits them.
 #[derive(Debug, Default)]
-pub struct ExpansionBudget {
+pub struct ConfigExpansionBudget {
     /// The number of words.
     pub words: usize,
     /// The size of the words in bytes.
@@ -184,7 +184,7 @@ impl ConfigErrors {
     }
 
     /// Returns the error with every secret removed from its message.
-    pub fn redacted(mut self, secrets: &Secrets) -> Self {
+    pub fn redacted(mut self, secrets: &ConfigSecrets) -> Self {
         let errors = self.errors.iter_mut().map(|it| &mut it.message);
         for message in errors.chain(self.warnings.iter_mut().map(|it| &mut it.message)) {
             *message = secrets.redact(message);
@@ -243,7 +243,7 @@ impl Diagnostics {
     pub fn warn_ignored(
         &mut self,
         directive: &'static str,
-        extent: IgnoredExtent,
+        extent: IgnoredDirectiveExtent,
         position: &SourcePosition,
         message: impl Into<String>,
     ) {

@@ -4,7 +4,7 @@
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::scope::DirectiveScope;
+use crate::scope::DirectiveParseContext;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
@@ -36,7 +36,7 @@ impl Fallthrough {
 /// Returns whether the `fallthrough_unsupported` property is set, and reports an error if it is set
 /// without `fallthrough`. `written` is that property's token, or `None` if it is absent.
 pub fn unsupported(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: Option<&Token>,
     fallthrough: Option<&Fallthrough>,
 ) -> bool {

@@ -3,23 +3,23 @@
 
 /// The syntax of a directive, in a Corefile and in TOML.
 #[derive(Debug)]
-pub struct DirectiveForm {
+pub struct DirectiveSyntax {
     /// The Corefile syntax line from the directive's reference page: the name, then the arguments.
     pub syntax: &'static str,
     /// The directive's representation in TOML.
-    pub shape: TomlShape,
+    pub shape: DirectiveTomlShape,
     /// The TOML keys of the directive's arguments.
-    pub arguments: &'static [ArgumentForm],
+    pub arguments: &'static [ArgumentSyntax],
     /// The Corefile argument that setting the directive to `false` in TOML translates to. `None` if
     /// `false` is the same as omitting the directive.
     pub negated: Option<&'static str>,
     /// The properties in the order of the reference page. TOML keys are translated in this order.
-    pub properties: &'static [PropertyForm],
+    pub properties: &'static [PropertySyntax],
 }
 
 /// The representation of a directive in a TOML configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TomlShape {
+pub enum DirectiveTomlShape {
     /// A table within a server, or `true` for an empty one.
     Table,
     /// An array of tables within a server, for a directive that may be repeated.
@@ -35,7 +35,7 @@ pub enum TomlShape {
 
 /// The syntax of one property inside a directive's braces.
 #[derive(Debug)]
-pub struct PropertyForm {
+pub struct PropertySyntax {
     /// The Corefile syntax line from the directive's reference page.
     pub syntax: &'static str,
     /// The TOML key, if it is not the hyphenated property name. A dot selects a nested table.
@@ -63,27 +63,27 @@ pub enum TomlValueKind {
     /// One key for each possible first argument, with the remaining arguments as its value.
     Choice,
     /// A table with a key for each argument.
-    Table(&'static [ArgumentForm]),
+    Table(&'static [ArgumentSyntax]),
     /// An array of tables with a key for each argument, for a property that may be repeated.
-    Tables(&'static [ArgumentForm]),
+    Tables(&'static [ArgumentSyntax]),
     /// A list of strings, each of which is one line of the directive's block.
     Lines,
 }
 
 /// The syntax of an argument of a directive or property that has its own key in TOML.
 #[derive(Debug)]
-pub struct ArgumentForm {
+pub struct ArgumentSyntax {
     /// The TOML key.
     pub key: &'static str,
     /// The way the value is translated to Corefile tokens.
-    pub word: ArgumentKind,
+    pub word: TomlArgumentKind,
     /// The Corefile token to insert, if any, when the argument's TOML key is absent.
-    pub missing: ArgumentFallback,
+    pub missing: TomlArgumentFallback,
 }
 
 /// The way an argument's TOML value is translated to Corefile tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ArgumentKind {
+pub enum TomlArgumentKind {
     /// A single token.
     One,
     /// A list of tokens.
@@ -96,7 +96,7 @@ pub enum ArgumentKind {
 
 /// The token to insert for an argument whose TOML key is absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ArgumentFallback {
+pub enum TomlArgumentFallback {
     /// Insert nothing.
     Nothing,
     /// Always insert this token.
@@ -113,13 +113,13 @@ pub enum ArgumentFallback {
     Warn(&'static str),
 }
 
-impl DirectiveForm {
+impl DirectiveSyntax {
     /// Creates the syntax description of a directive that is a table in TOML and has no arguments
     /// or properties.
     pub const fn new(syntax: &'static str) -> Self {
         Self {
             syntax,
-            shape: TomlShape::Table,
+            shape: DirectiveTomlShape::Table,
             arguments: &[],
             negated: None,
             properties: &[],
@@ -135,17 +135,17 @@ impl DirectiveForm {
     }
 
     /// Sets the shape of the directive in TOML.
-    pub const fn shaped(self, shape: TomlShape) -> Self {
+    pub const fn shaped(self, shape: DirectiveTomlShape) -> Self {
         Self { shape, ..self }
     }
 
     /// Sets the arguments of the directive.
-    pub const fn arguments(self, arguments: &'static [ArgumentForm]) -> Self {
+    pub const fn arguments(self, arguments: &'static [ArgumentSyntax]) -> Self {
         Self { arguments, ..self }
     }
 
     /// Sets the properties of the directive.
-    pub const fn properties(self, properties: &'static [PropertyForm]) -> Self {
+    pub const fn properties(self, properties: &'static [PropertySyntax]) -> Self {
         Self { properties, ..self }
     }
 
@@ -156,8 +156,11 @@ impl DirectiveForm {
 
     /// Returns the names of the directive's properties.
     pub fn property_names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let named = |property: &&PropertyForm| !matches!(property.value, TomlValueKind::Lines);
-        self.properties.iter().filter(named).map(PropertyForm::name)
+        let named = |property: &&PropertySyntax| !matches!(property.value, TomlValueKind::Lines);
+        self.properties
+            .iter()
+            .filter(named)
+            .map(PropertySyntax::name)
     }
 
     /// Returns whether `word` is the name of one of the directive's properties.
@@ -177,7 +180,7 @@ impl DirectiveForm {
     }
 }
 
-impl PropertyForm {
+impl PropertySyntax {
     const fn new(syntax: &'static str, value: TomlValueKind) -> Self {
         Self {
             syntax,
@@ -218,12 +221,12 @@ impl PropertyForm {
     }
 
     /// Declares a property whose arguments have their own TOML keys.
-    pub const fn table(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
+    pub const fn table(syntax: &'static str, parts: &'static [ArgumentSyntax]) -> Self {
         Self::new(syntax, TomlValueKind::Table(parts))
     }
 
     /// Declares a repeatable property whose arguments have their own TOML keys.
-    pub const fn tables(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
+    pub const fn tables(syntax: &'static str, parts: &'static [ArgumentSyntax]) -> Self {
         Self::new(syntax, TomlValueKind::Tables(parts))
     }
 
@@ -257,37 +260,37 @@ impl PropertyForm {
     }
 }
 
-impl ArgumentForm {
-    const fn new(key: &'static str, word: ArgumentKind) -> Self {
+impl ArgumentSyntax {
+    const fn new(key: &'static str, word: TomlArgumentKind) -> Self {
         Self {
             key,
             word,
-            missing: ArgumentFallback::Nothing,
+            missing: TomlArgumentFallback::Nothing,
         }
     }
 
     /// Declares an argument that is a single token.
     pub const fn word(key: &'static str) -> Self {
-        Self::new(key, ArgumentKind::One)
+        Self::new(key, TomlArgumentKind::One)
     }
 
     /// Declares an argument that is a list of tokens.
     pub const fn words(key: &'static str) -> Self {
-        Self::new(key, ArgumentKind::Several)
+        Self::new(key, TomlArgumentKind::Several)
     }
 
     /// Declares an argument that is written as its key followed by a value.
     pub const fn named(key: &'static str) -> Self {
-        Self::new(key, ArgumentKind::Named)
+        Self::new(key, TomlArgumentKind::Named)
     }
 
     /// Declares a keyword argument that is either present or absent.
     pub const fn flag(key: &'static str) -> Self {
-        Self::new(key, ArgumentKind::Flag)
+        Self::new(key, TomlArgumentKind::Flag)
     }
 
     /// Sets the fallback for when the argument's TOML key is absent.
-    pub const fn or(self, missing: ArgumentFallback) -> Self {
+    pub const fn or(self, missing: TomlArgumentFallback) -> Self {
         Self { missing, ..self }
     }
 }

@@ -7,7 +7,7 @@ use portolan_text::words;
 
 use crate::diagnostic::ConfigError;
 use crate::position::SourcePosition;
-use crate::scope::DirectiveScope;
+use crate::scope::DirectiveParseContext;
 use crate::words::ArgumentCursor;
 
 /// The addresses of the container host, to which the DNS names of its containers resolve.
@@ -66,7 +66,7 @@ pub fn read_host(words: &mut ArgumentCursor<'_>) -> Result<HostAddresses, Config
 /// Parses the host addresses in the `HOSTIP` environment variable, or returns `None` if it is not
 /// set.
 pub fn host_of_environment(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
 ) -> Option<HostAddresses> {
     let value = scope.variable("HOSTIP")?;

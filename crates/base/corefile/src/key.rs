@@ -14,7 +14,7 @@ use crate::zone::{ZoneSpec, expand};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerBlockKey {
     /// The protocol on which the block listens.
-    pub scheme: Scheme,
+    pub scheme: ServerBlockScheme,
     /// The zones: one, or several for an address range.
     pub zones: Vec<Name>,
     /// The port, 0..=65535. 0 lets the system choose.
@@ -23,7 +23,7 @@ pub struct ServerBlockKey {
 
 /// The protocol on which a server block receives queries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Scheme {
+pub enum ServerBlockScheme {
     /// `dns://`: UDP and TCP.
     #[default]
     Dns,
@@ -65,9 +65,9 @@ fn read_key(text: &str, default_port: u16) -> Result<ServerBlockKey, String> {
             .parse()
             .map_err(|_| format!("address {digits}: invalid port (a number up to 65535)"))?,
         None => match scheme {
-            Scheme::Dns => default_port,
-            Scheme::Tls | Scheme::Quic => TLS_PORT,
-            Scheme::Https => HTTPS_PORT,
+            ServerBlockScheme::Dns => default_port,
+            ServerBlockScheme::Tls | ServerBlockScheme::Quic => TLS_PORT,
+            ServerBlockScheme::Https => HTTPS_PORT,
         },
     };
     if parts.zone.is_empty() {
@@ -93,9 +93,9 @@ fn read_key(text: &str, default_port: u16) -> Result<ServerBlockKey, String> {
 }
 
 /// Formats the server block key that serves the root zone with the given scheme and port.
-pub fn root_key(scheme: Scheme, port: u16) -> String {
+pub fn root_key(scheme: ServerBlockScheme, port: u16) -> String {
     match scheme {
-        Scheme::Dns => format!(".:{port}"),
+        ServerBlockScheme::Dns => format!(".:{port}"),
         _ => format!("{}://.:{port}", scheme.as_str()),
     }
 }
@@ -121,16 +121,16 @@ fn address_as_key_error(address: IpAddr, key: &str) -> String {
 
 /// Parses a scheme. Unsupported encrypted schemes are errors, because serving them in plaintext
 /// would be worse than not serving them.
-fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
+fn read_scheme(scheme: Option<&str>) -> Result<ServerBlockScheme, String> {
     let Some(scheme) = scheme else {
-        return Ok(Scheme::Dns);
+        return Ok(ServerBlockScheme::Dns);
     };
     let lower = scheme.to_ascii_lowercase();
     match lower.as_str() {
-        "dns" => return Ok(Scheme::Dns),
-        "tls" => return Ok(Scheme::Tls),
-        "https" => return Ok(Scheme::Https),
-        "quic" => return Ok(Scheme::Quic),
+        "dns" => return Ok(ServerBlockScheme::Dns),
+        "tls" => return Ok(ServerBlockScheme::Tls),
+        "https" => return Ok(ServerBlockScheme::Https),
+        "quic" => return Ok(ServerBlockScheme::Quic),
         _ => {}
     }
     if UNSUPPORTED_SCHEMES.contains(&lower.as_str()) {
@@ -148,7 +148,7 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
 /// Schemes that CoreDNS supports and this server does not.
 const UNSUPPORTED_SCHEMES: [&str; 2] = ["grpc", "https3"];
 
-impl Scheme {
+impl ServerBlockScheme {
     /// Returns the scheme as written in a key, without `://`.
     pub fn as_str(self) -> &'static str {
         match self {

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::{ConfigError, IgnoredExtent};
+use crate::diagnostic::{ConfigError, IgnoredDirectiveExtent};
 use crate::duration::SignedDuration;
-use crate::scope::DirectiveScope;
+use crate::scope::DirectiveParseContext;
 use crate::suggestion::suggestion;
 use crate::token::{RawDirective, Token};
 use crate::words::ArgumentCursor;
 use crate::zone::parse_zones;
 
-impl DirectiveScope<'_> {
+impl DirectiveParseContext<'_> {
     /// Reports a warning at a token.
     pub fn warn_at(&mut self, token: &Token, message: impl Into<String>) {
         self.sink.warn(&token.position, message);
@@ -24,7 +24,7 @@ impl DirectiveScope<'_> {
     pub fn warn_ignored(
         &mut self,
         token: &Token,
-        extent: IgnoredExtent,
+        extent: IgnoredDirectiveExtent,
         message: impl Into<String>,
     ) {
         let directive = self.plugin.name();
@@ -50,7 +50,7 @@ impl DirectiveScope<'_> {
             name.text,
             self.plugin.name()
         );
-        self.warn_ignored(name, IgnoredExtent::Part, message);
+        self.warn_ignored(name, IgnoredDirectiveExtent::Part, message);
     }
 
     /// Skips the rest of the line, with a warning if it is not empty.
@@ -60,7 +60,7 @@ impl DirectiveScope<'_> {
                 "too many arguments: '{}' and the rest of the line are ignored",
                 first.text
             );
-            self.warn_ignored(first, IgnoredExtent::Part, message);
+            self.warn_ignored(first, IgnoredDirectiveExtent::Part, message);
         }
     }
 
@@ -118,7 +118,7 @@ impl DirectiveScope<'_> {
                 Ok(found) => zones.extend(found),
                 Err(error) => {
                     let message = format!("{error}; the argument is ignored");
-                    self.warn_ignored(token, IgnoredExtent::Part, message);
+                    self.warn_ignored(token, IgnoredDirectiveExtent::Part, message);
                 }
             }
         }

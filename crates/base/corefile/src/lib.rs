@@ -1,6 +1,6 @@
 //! The Corefile language: everything that a directive needs to read its own lines.
 //!
-//! A directive declares its syntax as a [`form::DirectiveForm`], reads its tokens, and reports errors and
+//! A directive declares its syntax as a [`form::DirectiveSyntax`], reads its tokens, and reports errors and
 //! warnings with their [`position::SourcePosition`]. This crate knows no directive.
 
 #![forbid(unsafe_code)]

@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 
 use portolan_proto::Name;
 
-use crate::diagnostic::{ConfigError, Diagnostics, IgnoredExtent};
+use crate::diagnostic::{ConfigError, Diagnostics, IgnoredDirectiveExtent};
 use crate::environment::Env;
-use crate::form::{DirectiveForm, MISPLACED_PROPERTY_HINT};
+use crate::form::{DirectiveSyntax, MISPLACED_PROPERTY_HINT};
 use crate::position::SourcePosition;
-use crate::token::{RawBlock, RawDirective, Token};
-use crate::words::{ArgumentCursor, DirectiveInfo};
+use crate::token::{RawDirective, RawServerBlock, Token};
+use crate::words::{ArgumentCursor, DirectiveDescriptor};
 
 /// The context available while one directive of a server block is parsed.
-pub struct DirectiveScope<'a> {
+pub struct DirectiveParseContext<'a> {
     /// The directive that is being read.
-    pub plugin: DirectiveInfo,
+    pub plugin: DirectiveDescriptor,
     /// The zones of the server block.
     pub zones: &'a [Name],
     /// The base directory for relative paths.
@@ -26,9 +26,9 @@ pub struct DirectiveScope<'a> {
 }
 
 /// The state shared by the setup functions of all directives in a server block.
-pub struct BlockSetup<'a> {
+pub struct ServerBlockSetup<'a> {
     /// The server block as it is written.
-    pub raw: &'a RawBlock,
+    pub raw: &'a RawServerBlock,
     /// Returns whether a word is the name of a directive.
     pub is_directive: fn(&str) -> bool,
     /// The zones of the server block.
@@ -41,7 +41,7 @@ pub struct BlockSetup<'a> {
     pub sink: &'a mut Diagnostics,
 }
 
-impl DirectiveScope<'_> {
+impl DirectiveParseContext<'_> {
     /// Returns the first occurrence of a directive that must not be repeated, or `None` if it is
     /// absent. Reports an error for each further occurrence.
     pub fn once<'d>(&mut self, written: &[&'d RawDirective]) -> Option<&'d RawDirective> {
@@ -67,7 +67,7 @@ impl DirectiveScope<'_> {
             if other.has_same_tokens(last) {
                 self.sink.warn(&other.name.position, message);
             } else {
-                self.warn_ignored(&other.name, IgnoredExtent::Whole, message);
+                self.warn_ignored(&other.name, IgnoredDirectiveExtent::Whole, message);
             }
         }
         Some(last)
@@ -81,7 +81,7 @@ impl DirectiveScope<'_> {
             if self.plugin.form.has_property(word) {
                 message.push_str(&format!("; {MISPLACED_PROPERTY_HINT}"));
             }
-            self.warn_ignored(token, IgnoredExtent::Part, message);
+            self.warn_ignored(token, IgnoredDirectiveExtent::Part, message);
         }
     }
 
@@ -154,12 +154,12 @@ impl DirectiveScope<'_> {
     }
 }
 
-impl BlockSetup<'_> {
+impl ServerBlockSetup<'_> {
     /// Calls `setup` with all occurrences in the block of the directive that `form` describes.
     pub fn run<T>(
         &mut self,
-        form: &'static DirectiveForm,
-        setup: impl FnOnce(&mut DirectiveScope<'_>, &[&RawDirective]) -> T,
+        form: &'static DirectiveSyntax,
+        setup: impl FnOnce(&mut DirectiveParseContext<'_>, &[&RawDirective]) -> T,
     ) -> T {
         let written: Vec<&RawDirective> = self
             .raw
@@ -167,8 +167,8 @@ impl BlockSetup<'_> {
             .iter()
             .filter(|directive| directive.name.text == form.name())
             .collect();
-        let mut scope = DirectiveScope {
-            plugin: DirectiveInfo {
+        let mut scope = DirectiveParseContext {
+            plugin: DirectiveDescriptor {
                 form,
                 is_directive: self.is_directive,
             },

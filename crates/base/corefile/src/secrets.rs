@@ -33,7 +33,7 @@ const PLACEHOLDER: &str = "[hidden]";
 ///
 /// They are kept and compared in lowercase, because a word that is read as a name loses its case.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Secrets {
+pub struct ConfigSecrets {
     /// Every `PIECE_LEN`-byte substring of the random-looking words and of long secrets.
     pieces: BTreeSet<[u8; PIECE_LEN]>,
     /// Secrets that are known by their context. They may be ordinary words, so they match only
@@ -47,10 +47,10 @@ pub struct Secrets {
 /// An environment wrapper that scans each value read through it for secrets.
 pub struct SecretScanningEnv<'a> {
     env: Env<'a>,
-    found: RefCell<Secrets>,
+    found: RefCell<ConfigSecrets>,
 }
 
-impl Secrets {
+impl ConfigSecrets {
     /// Returns the text with `[hidden]` in place of each secret.
     pub fn redact(&self, text: &str) -> String {
         if self.pieces.is_empty() && self.phrases.is_empty() {
@@ -180,7 +180,7 @@ impl Secrets {
     }
 }
 
-impl fmt::Debug for Secrets {
+impl fmt::Debug for ConfigSecrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secrets(..)")
     }
@@ -194,7 +194,7 @@ impl<'a> SecretScanningEnv<'a> {
     }
 
     /// Returns the secrets that were read from the environment.
-    pub fn found(&self) -> Secrets {
+    pub fn found(&self) -> ConfigSecrets {
         self.found.take()
     }
 }
@@ -246,7 +246,7 @@ mod tests {
                     /tmp/.tmpA1b2C3/zones/db /Users/JohnDoe/Documents/DnsZones \
                     0123456789abcdef0123.dns.example k8s1-node2-eth0a-rack12b \
                     JOYRIDE_PUBLISH_RFC2136_HOST=a 20261226000000000000 https://a.example:8/a@b";
-        let mut secrets = Secrets::default();
+        let mut secrets = ConfigSecrets::default();
         secrets.search(text);
         secrets.add_variable("token_file", "zones");
         secrets.add_variable("upstream", "a.example");
@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn the_text_around_a_secret_stays() {
-        let mut secrets = Secrets::default();
+        let mut secrets = ConfigSecrets::default();
         secrets.search("x 00112233445566778899aabbccddeeff https://me:pass@a.example");
         assert_eq!(
             secrets.redact("é '00112233445566778899AABBCCDDEEFF': pass https://me:pass@a.example"),

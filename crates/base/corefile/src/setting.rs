@@ -9,7 +9,7 @@ use portolan_text::words;
 
 use crate::diagnostic::ConfigError;
 use crate::position::SourcePosition;
-use crate::scope::DirectiveScope;
+use crate::scope::DirectiveParseContext;
 use crate::words::ArgumentCursor;
 use crate::zone::parse_zones;
 
@@ -17,7 +17,7 @@ use crate::zone::parse_zones;
 pub struct EnvOverrides<'s, 'a> {
     /// The directive's parsing context, which provides the environment variables and collects the
     /// errors.
-    pub scope: &'s mut DirectiveScope<'a>,
+    pub scope: &'s mut DirectiveParseContext<'a>,
     /// The position at which errors are reported.
     pub position: &'s SourcePosition,
 }

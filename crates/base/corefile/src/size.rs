@@ -2,7 +2,7 @@
 
 /// An error from parsing a size such as `16MiB`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SizeError {
+pub enum ByteSizeError {
     /// The text does not start with an integer, or the size exceeds 2^64-1 bytes.
     #[error("'{0}' is not a size: write a number of bytes, or a number and KiB, MiB or GiB")]
     Invalid(String),
@@ -34,8 +34,8 @@ const UNITS: [(&str, u64); 8] = [
 /// # Errors
 ///
 /// Fails if the number or unit is invalid, or the size overflows.
-pub fn parse(text: &str) -> Result<u64, SizeError> {
-    let invalid = || SizeError::Invalid(text.to_owned());
+pub fn parse(text: &str) -> Result<u64, ByteSizeError> {
+    let invalid = || ByteSizeError::Invalid(text.to_owned());
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let (number, _) = text.split_at(text.len() - unit.len());
     let number: u64 = number.parse().map_err(|_| invalid())?;
@@ -48,14 +48,14 @@ pub fn parse(text: &str) -> Result<u64, SizeError> {
 }
 
 /// Builds the error for an unknown unit, suggesting the full unit for a single letter.
-fn unknown_unit_error(number: u64, unit: &str) -> SizeError {
+fn unknown_unit_error(number: u64, unit: &str) -> ByteSizeError {
     let suggestion = match unit {
         "K" | "k" | "M" | "m" | "G" | "g" => {
             format!(" (write {number}{}iB)", unit.to_ascii_uppercase())
         }
         _ => " (valid: KiB, MiB, GiB, kB, MB, GB)".to_owned(),
     };
-    SizeError::UnknownUnit {
+    ByteSizeError::UnknownUnit {
         unit: unit.to_owned(),
         suggestion,
     }

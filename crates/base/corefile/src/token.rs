@@ -18,7 +18,7 @@ pub struct Token {
 
 /// A parsed server block whose directives are not interpreted yet.
 #[derive(Clone, Debug)]
-pub struct RawBlock {
+pub struct RawServerBlock {
     /// The server block's addresses before the opening brace, such as `example.org:53`.
     pub keys: Vec<Token>,
     /// The directives, in the order in which they are written.

@@ -3,7 +3,7 @@
 /// The response to a query for a name that is unknown locally and does not fall through to the next
 /// directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UnknownAction {
+pub enum UnknownNameAction {
     /// Send no response, as Joyride does, so that the client tries another server.
     Drop,
     /// Respond with NXDOMAIN.
@@ -16,7 +16,7 @@ pub enum UnknownAction {
     ServFail,
 }
 
-impl UnknownAction {
+impl UnknownNameAction {
     /// Parses an action name, ignoring case. Returns `None` if it is unknown.
     pub fn parse(text: &str) -> Option<Self> {
         Some(match text.to_ascii_lowercase().as_str() {

@@ -6,7 +6,7 @@ use portolan_expression::parse_range;
 use crate::address::{ListenAddress, split_host_port};
 use crate::diagnostic::ConfigError;
 use crate::position::Located;
-use crate::scope::DirectiveScope;
+use crate::scope::DirectiveParseContext;
 use crate::token::{RawDirective, Token};
 use crate::words::{ArgumentCursor, parse_integer};
 
@@ -66,7 +66,7 @@ pub fn read_number(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, Config
 /// the name of a service.
 pub fn read_endpoint(
     directive: &RawDirective,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<Option<ListenAddress>, ConfigError> {
     let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     if let [token] = directive.arguments.as_slice()
@@ -104,7 +104,10 @@ pub fn read_address(words: &mut ArgumentCursor<'_>) -> Result<Option<ListenAddre
 const SERVICES: [(&str, u16); 4] = [("", 0), ("http", 80), ("https", 443), ("http-alt", 8080)];
 
 /// Reads a directive that has neither arguments nor properties, such as `debug`.
-pub fn read_flag(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<()>> {
+pub fn read_flag(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<()>> {
     for directive in written {
         let end = ArgumentCursor::arguments(scope.plugin, directive).end();
         scope.sink.ok_or_record(end);

@@ -7,7 +7,7 @@ use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
 use crate::duration::SignedDuration;
-use crate::form::DirectiveForm;
+use crate::form::DirectiveSyntax;
 use crate::size;
 use crate::suggestion::suggestion;
 use crate::token::{RawDirective, RawProperty, Token};
@@ -16,7 +16,7 @@ use crate::zone::parse_zones;
 /// A cursor over the arguments of a directive or property, with helpers that parse values and build
 /// errors.
 pub struct ArgumentCursor<'a> {
-    plugin: DirectiveInfo,
+    plugin: DirectiveDescriptor,
     /// The name of the directive or property being parsed.
     name: &'a Token,
     /// The most recently consumed token.
@@ -27,16 +27,16 @@ pub struct ArgumentCursor<'a> {
 /// The syntax of the directive being parsed, and a test for directive names, both used to build
 /// error messages.
 #[derive(Clone, Copy)]
-pub struct DirectiveInfo {
+pub struct DirectiveDescriptor {
     /// The syntax of the directive.
-    pub form: &'static DirectiveForm,
+    pub form: &'static DirectiveSyntax,
     /// Returns whether a word is the name of a directive.
     pub is_directive: fn(&str) -> bool,
 }
 
 impl<'a> ArgumentCursor<'a> {
     /// Creates a cursor over a directive's arguments. The current token is the directive's name.
-    pub fn arguments(plugin: DirectiveInfo, directive: &'a RawDirective) -> Self {
+    pub fn arguments(plugin: DirectiveDescriptor, directive: &'a RawDirective) -> Self {
         Self {
             plugin,
             name: &directive.name,
@@ -46,7 +46,7 @@ impl<'a> ArgumentCursor<'a> {
     }
 
     /// Creates a cursor over a property's arguments. The current token is the property's name.
-    pub fn property(plugin: DirectiveInfo, property: &'a RawProperty) -> Self {
+    pub fn property(plugin: DirectiveDescriptor, property: &'a RawProperty) -> Self {
         Self {
             plugin,
             name: &property.name,
@@ -211,7 +211,7 @@ impl<'a> ArgumentCursor<'a> {
     }
 }
 
-impl DirectiveInfo {
+impl DirectiveDescriptor {
     /// Returns the name of the directive.
     pub fn name(self) -> &'static str {
         self.form.name()

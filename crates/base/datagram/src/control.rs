@@ -7,7 +7,7 @@ use nix::libc;
 
 /// The socket control messages (ancillary data) that apply to all datagrams of one send call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SendControl {
+pub struct SendControlMessages {
     /// The source address; `None` lets the kernel choose.
     pub local: Option<LocalAddress>,
     /// The segment size in octets for segmentation offload (`UDP_SEGMENT`, udp(7)); 0 disables it.
@@ -27,7 +27,7 @@ pub struct LocalAddress {
 
 /// A fixed-size buffer of encoded control messages.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ControlBuffer {
+pub(crate) struct ControlMessageBuffer {
     bytes: [u8; CONTROL_CAPACITY],
     /// The number of bytes in use.
     used: usize,
@@ -35,17 +35,17 @@ pub(crate) struct ControlBuffer {
 
 /// The decoded control messages of a received datagram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ControlInfo {
+pub(crate) struct ReceivedControlMessages {
     /// The destination address of the datagram.
     pub(crate) local: Option<LocalAddress>,
     /// The size of each datagram, if the kernel coalesced several (`UDP_GRO`).
     pub(crate) segment: Option<usize>,
 }
 
-impl SendControl {
+impl SendControlMessages {
     /// Encodes the control messages.
-    pub(crate) fn write(self) -> ControlBuffer {
-        let mut octets = ControlBuffer {
+    pub(crate) fn write(self) -> ControlMessageBuffer {
+        let mut octets = ControlMessageBuffer {
             bytes: [0; CONTROL_CAPACITY],
             used: 0,
         };
@@ -64,7 +64,7 @@ impl LocalAddress {
     /// Appends this source address as a packet info control message. For an IPv4 client, an IPv6
     /// socket accepts either form; the IPv4 form is shorter, so the kernel can keep it on its stack
     /// without allocating.
-    fn write(self, octets: &mut ControlBuffer) {
+    fn write(self, octets: &mut ControlMessageBuffer) {
         match self.ip.to_canonical() {
             // `in_pktinfo`: interface, source address, and the destination address, which is used
             // only on receive.
@@ -106,7 +106,7 @@ impl LocalAddress {
     }
 }
 
-impl ControlBuffer {
+impl ControlMessageBuffer {
     pub(crate) fn as_slice(&self) -> &[u8] {
         self.bytes.get(..self.used).unwrap_or_default()
     }
@@ -127,7 +127,7 @@ impl ControlBuffer {
     }
 }
 
-impl ControlInfo {
+impl ReceivedControlMessages {
     /// Decodes control messages, skipping unknown ones and stopping at a malformed one.
     #[inline]
     pub(crate) fn read(mut octets: &[u8]) -> Self {
@@ -186,14 +186,14 @@ mod tests {
                 space(size_of::<libc::in6_pktinfo>()) + space(2),
             ),
         ] {
-            let written = SendControl { local, segment }.write();
+            let written = SendControlMessages { local, segment }.write();
             assert_eq!(written.as_slice().len(), length, "{local:?} {segment}");
         }
     }
 
     #[test]
     fn an_ipv4_mapped_address_is_written_as_ipv4() {
-        let of = |text| SendControl {
+        let of = |text| SendControlMessages {
             local: Some(local(text, 0)),
             segment: 0,
         };
@@ -203,22 +203,25 @@ mod tests {
 
     #[test]
     fn malformed_and_unknown_messages_are_skipped() {
-        let mut octets = ControlBuffer {
+        let mut octets = ControlMessageBuffer {
             bytes: [0; CONTROL_CAPACITY],
             used: 0,
         };
         octets.push(libc::SOL_SOCKET, libc::SO_TIMESTAMP, &[0; 16]);
         octets.push(libc::SOL_UDP, libc::UDP_GRO, &512_i32.to_ne_bytes());
-        let info = ControlInfo::read(octets.as_slice());
+        let info = ReceivedControlMessages::read(octets.as_slice());
         assert_eq!((info.local, info.segment), (None, Some(512)));
         for end in 0..octets.used {
-            let info = ControlInfo::read(&octets.as_slice()[..end]);
+            let info = ReceivedControlMessages::read(&octets.as_slice()[..end]);
             assert!(info.segment.is_none_or(|size| size == 512));
         }
         for length in [0, 1, HEADER - 1, CONTROL_CAPACITY, usize::MAX] {
             let mut broken = octets;
             broken.bytes[..ALIGN].copy_from_slice(&length.to_ne_bytes());
-            assert_eq!(ControlInfo::read(broken.as_slice()), ControlInfo::default());
+            assert_eq!(
+                ReceivedControlMessages::read(broken.as_slice()),
+                ReceivedControlMessages::default()
+            );
         }
     }
 

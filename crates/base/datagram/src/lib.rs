@@ -18,6 +18,6 @@ mod control;
 mod receive;
 mod send;
 
-pub use control::{LocalAddress, SendControl};
-pub use receive::{BatchReceiver, MAX_RECEIVE_BATCH, ReceivedDatagram};
-pub use send::{BatchSender, MAX_SEND_BATCH, send_one};
+pub use control::{LocalAddress, SendControlMessages};
+pub use receive::{DatagramBatchReceiver, MAX_RECEIVE_BATCH, ReceivedDatagram};
+pub use send::{DatagramBatchSender, MAX_SEND_BATCH, send_one};

@@ -10,7 +10,7 @@ use nix::libc;
 use nix::sys::socket::SockaddrLike;
 
 use crate::LocalAddress;
-use crate::control::ControlInfo;
+use crate::control::ReceivedControlMessages;
 use crate::send::empty_header;
 
 /// Maximum number of messages that one call receives. With GRO, a message may hold several
@@ -24,7 +24,7 @@ pub const MAX_RECEIVE_BATCH: usize = 32;
 /// slot continues in a full-size overflow area, whose pages the system allocates only on first use.
 /// The part in the slot is then copied in front of the rest.
 #[derive(Debug)]
-pub struct BatchReceiver<P> {
+pub struct DatagramBatchReceiver<P> {
     /// The receive buffer: a small slot for each datagram, followed by the overflow areas for
     /// datagrams that exceed their slot.
     octets: Vec<u8>,
@@ -60,7 +60,7 @@ pub struct ReceivedDatagram<P> {
     pub local: Option<LocalAddress>,
 }
 
-impl<P: SockaddrLike> BatchReceiver<P> {
+impl<P: SockaddrLike> DatagramBatchReceiver<P> {
     /// Allocates buffers for datagrams of up to `max_len` octets.
     pub fn new(max_len: usize) -> Self {
         let max_len = max_len.max(SLOT_LEN);
@@ -165,7 +165,7 @@ impl<P: SockaddrLike> BatchReceiver<P> {
     /// Decodes the header at `index`. Returns `None` if the source address is not of type `P`.
     fn received(&self, index: usize) -> Option<ReceivedDatagram<P>> {
         let header = self.headers.get(index)?;
-        let control_info = ControlInfo::read(self.controls.get(index)?);
+        let control_info = ReceivedControlMessages::read(self.controls.get(index)?);
         let length = length(header);
         let start = if length > SLOT_LEN {
             overflow_offset(self.max_len, index)
@@ -236,7 +236,7 @@ mod tests {
 
     use super::*;
     use crate::send::MAX_SEND_BATCH;
-    use crate::{BatchSender, SendControl, send_one};
+    use crate::{DatagramBatchSender, SendControlMessages, send_one};
 
     #[test]
     fn the_address_length_is_that_of_sockaddr_in6() {
@@ -250,19 +250,19 @@ mod tests {
         setsockopt(&server, sockopt::Ipv4PacketInfo, &true).unwrap();
         let port = server.local_addr().unwrap().port();
         client.send_to(b"query", ("127.0.0.9", port)).unwrap();
-        let mut receiver = BatchReceiver::<SockaddrIn>::new(100);
+        let mut receiver = DatagramBatchReceiver::<SockaddrIn>::new(100);
         let query = receive_one(&mut receiver, &server);
         assert_eq!(text(&receiver, &query), b"query");
         assert_eq!(query.peer.port(), client.local_addr().unwrap().port());
         let local = query.local.unwrap();
         assert_eq!(local.ip, Ipv4Addr::new(127, 0, 0, 9));
-        let control = SendControl {
+        let control = SendControlMessages {
             local: Some(local),
             segment: 0,
         };
         assert!(send_one(&server, b"one", &query.peer, control));
         let many = [&b"two"[..], b"three"].map(|text| (text, query.peer));
-        let sent = BatchSender::new().send(&server, many.into_iter(), control);
+        let sent = DatagramBatchSender::new().send(&server, many.into_iter(), control);
         assert_eq!(sent, Ok(2));
         let mut room = [0; 100];
         for text in [&b"one"[..], b"two", b"three"] {
@@ -278,10 +278,10 @@ mod tests {
         setsockopt(&server, sockopt::Ipv6RecvPacketInfo, &true).unwrap();
         let port = server.local_addr().unwrap().port();
         client.send_to(b"query", ("::1", port)).unwrap();
-        let mut receiver = BatchReceiver::<SockaddrIn6>::new(100);
+        let mut receiver = DatagramBatchReceiver::<SockaddrIn6>::new(100);
         let query = receive_one(&mut receiver, &server);
         assert_eq!(query.local.unwrap().ip.to_string(), "::1");
-        let control = SendControl {
+        let control = SendControlMessages {
             local: query.local,
             segment: 0,
         };
@@ -293,17 +293,20 @@ mod tests {
     fn the_kernel_segments_and_coalesces_datagrams() {
         let (server, client) = (bind("127.0.0.1"), bind("127.0.0.1"));
         setsockopt(&client, sockopt::UdpGroSegment, &true).unwrap();
-        let control = SendControl {
+        let control = SendControlMessages {
             local: None,
             segment: 1000,
         };
         let octets: Vec<u8> = (0..=u8::MAX).cycle().take(5_500).collect();
         let run = [(&octets[..], address(&client))];
-        let mut receiver = BatchReceiver::<SockaddrIn>::new(65_535);
+        let mut receiver = DatagramBatchReceiver::<SockaddrIn>::new(65_535);
         // The second round reuses the buffers of the first.
         for octets in [&octets[..], &octets[100..]] {
             let run = run.map(|(_, peer)| (octets, peer)).into_iter();
-            assert_eq!(BatchSender::new().send(&server, run, control), Ok(1));
+            assert_eq!(
+                DatagramBatchSender::new().send(&server, run, control),
+                Ok(1)
+            );
             let received = receive_one(&mut receiver, &client);
             assert_eq!(received.segment, Some(1000));
             assert_eq!(text(&receiver, &received), octets);
@@ -328,7 +331,7 @@ mod tests {
         for text in &texts {
             server.send_to(text, client.local_addr().unwrap()).unwrap();
         }
-        let mut receiver = BatchReceiver::<SockaddrIn>::new(4_096);
+        let mut receiver = DatagramBatchReceiver::<SockaddrIn>::new(4_096);
         let received: Vec<_> = receiver.receive(&client, true).unwrap().collect();
         let received = received.iter().map(|it| text(&receiver, it).to_vec());
         assert_eq!(received.collect::<Vec<_>>(), texts);
@@ -340,9 +343,9 @@ mod tests {
         setsockopt(&client, sockopt::RcvBuf, &(1 << 20)).unwrap();
         let long = [b'a'; SLOT_LEN + 1];
         let many = std::iter::repeat_n((&long[..], address(&client)), MAX_SEND_BATCH + 1);
-        let sent = BatchSender::new().send(&server, many, SendControl::default());
+        let sent = DatagramBatchSender::new().send(&server, many, SendControlMessages::default());
         assert_eq!(sent, Ok(MAX_SEND_BATCH));
-        let mut receiver = BatchReceiver::<SockaddrIn>::new(SLOT_LEN);
+        let mut receiver = DatagramBatchReceiver::<SockaddrIn>::new(SLOT_LEN);
         for _ in 0..MAX_SEND_BATCH / MAX_RECEIVE_BATCH {
             let all: Vec<_> = receiver.receive(&client, true).unwrap().collect();
             assert_eq!(all.len(), MAX_RECEIVE_BATCH);
@@ -369,12 +372,16 @@ mod tests {
         let server = bind("127.0.0.1");
         let nowhere = SockaddrIn::new(127, 0, 0, 1, 0);
         let datagrams = [(&b"response"[..], nowhere)];
-        let sent = BatchSender::new().send(&server, datagrams.into_iter(), SendControl::default());
+        let sent = DatagramBatchSender::new().send(
+            &server,
+            datagrams.into_iter(),
+            SendControlMessages::default(),
+        );
         assert_eq!(sent, Err(Errno::EINVAL));
     }
 
     fn receive_one<P: SockaddrLike>(
-        receiver: &mut BatchReceiver<P>,
+        receiver: &mut DatagramBatchReceiver<P>,
         socket: &UdpSocket,
     ) -> ReceivedDatagram<P> {
         let mut all = receiver.receive(socket, true).unwrap();
@@ -384,7 +391,7 @@ mod tests {
     }
 
     fn text<'a, P: SockaddrLike>(
-        receiver: &'a BatchReceiver<P>,
+        receiver: &'a DatagramBatchReceiver<P>,
         it: &ReceivedDatagram<P>,
     ) -> &'a [u8] {
         &receiver.octets()[it.start..it.start + it.length]

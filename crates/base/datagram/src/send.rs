@@ -8,7 +8,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::SockaddrLike;
 
-use crate::SendControl;
+use crate::SendControlMessages;
 
 /// Maximum number of messages that one call sends. With segmentation offload, a message may hold
 /// several datagrams.
@@ -17,13 +17,13 @@ pub const MAX_SEND_BATCH: usize = 64;
 /// Reusable buffers for sending a batch of datagrams with one `sendmmsg` call. The type is not
 /// `Send`.
 #[derive(Debug)]
-pub struct BatchSender<P> {
+pub struct DatagramBatchSender<P> {
     peers: Vec<P>,
     parts: Vec<libc::iovec>,
     headers: Vec<libc::mmsghdr>,
 }
 
-impl<P: SockaddrLike + Copy> BatchSender<P> {
+impl<P: SockaddrLike + Copy> DatagramBatchSender<P> {
     /// Allocates buffers for one full batch.
     pub fn new() -> Self {
         Self {
@@ -43,7 +43,7 @@ impl<P: SockaddrLike + Copy> BatchSender<P> {
         &mut self,
         socket: &UdpSocket,
         datagrams: impl Iterator<Item = (&'a [u8], P)>,
-        control: SendControl,
+        control: SendControlMessages,
     ) -> Result<usize, Errno> {
         self.peers.clear();
         self.parts.clear();
@@ -72,7 +72,7 @@ impl<P: SockaddrLike + Copy> BatchSender<P> {
     }
 }
 
-impl<P: SockaddrLike + Copy> Default for BatchSender<P> {
+impl<P: SockaddrLike + Copy> Default for DatagramBatchSender<P> {
     fn default() -> Self {
         Self::new()
     }
@@ -83,7 +83,7 @@ pub fn send_one<P: SockaddrLike>(
     socket: &UdpSocket,
     octets: &[u8],
     peer: &P,
-    control: SendControl,
+    control: SendControlMessages,
 ) -> bool {
     let control = control.write();
     let mut part = part(octets);

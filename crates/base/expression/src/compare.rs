@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use crate::condition::{ComparisonOp, NumberOperand, QueryCondition, TextOperand};
-use crate::property::{ConnectionSide, TextProperty};
+use crate::property::{ConnectionSide, TextQueryProperty};
 use crate::{ExpressionWarning, parse_range, record_type};
 
 /// A builder of comparisons that warns about literals that a query property can never equal.
@@ -19,15 +19,15 @@ impl ComparisonBuilder {
     /// format.
     pub(crate) fn text(
         &mut self,
-        fact: TextProperty,
+        fact: TextQueryProperty,
         relation: ComparisonOp,
         text: &str,
         at: usize,
     ) -> QueryCondition {
         let text = match fact {
-            TextProperty::Name if text.ends_with('.') => text.to_ascii_lowercase(),
-            TextProperty::Name => text.to_ascii_lowercase() + ".",
-            TextProperty::Type => match record_type(text) {
+            TextQueryProperty::Name if text.ends_with('.') => text.to_ascii_lowercase(),
+            TextQueryProperty::Name => text.to_ascii_lowercase() + ".",
+            TextQueryProperty::Type => match record_type(text) {
                 Some(rtype) => rtype.to_string(),
                 None => {
                     let what = format!(
@@ -36,8 +36,8 @@ impl ComparisonBuilder {
                     return self.never_equal(relation, at, what);
                 }
             },
-            TextProperty::Class => text.to_ascii_uppercase(),
-            TextProperty::Protocol => {
+            TextQueryProperty::Class => text.to_ascii_uppercase(),
+            TextQueryProperty::Protocol => {
                 let text = text.to_ascii_lowercase();
                 if !matches!(text.as_str(), "udp" | "tcp") {
                     let remedy = "it is 'udp' or 'tcp', and 'tcp' for encrypted clients";
@@ -46,7 +46,7 @@ impl ComparisonBuilder {
                 }
                 text
             }
-            TextProperty::Address(end) => match address(text) {
+            TextQueryProperty::Address(end) => match address(text) {
                 Some(address) => address.to_canonical().to_string(),
                 None => return self.range(end, relation, text, at),
             },

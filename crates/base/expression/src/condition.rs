@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use regex::Regex;
 
 use crate::ExpressionInput;
-use crate::property::{ConnectionSide, NumberProperty, TextProperty};
+use crate::property::{ConnectionSide, NumberQueryProperty, TextQueryProperty};
 
 /// A compiled boolean expression over the properties of a query.
 #[derive(Clone, Debug)]
@@ -33,21 +33,21 @@ pub(crate) enum QueryCondition {
     /// `matches`: searches a string for a regular expression.
     Matches(TextOperand, Regex),
     /// `contains`, `startsWith` or `endsWith`.
-    Substring(TextOperand, MatchPosition, TextOperand),
+    Substring(TextOperand, SubstringPosition, TextOperand),
 }
 
 /// A string operand of a comparison: a literal or a query property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TextOperand {
     Literal(String),
-    Property(TextProperty),
+    Property(TextQueryProperty),
 }
 
 /// An integer operand of a comparison: a literal or a query property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NumberOperand {
     Literal(i64),
-    Property(NumberProperty),
+    Property(NumberQueryProperty),
 }
 
 /// A comparison operator, such as `==` or `<`.
@@ -69,7 +69,7 @@ pub(crate) enum ComparisonOp {
 
 /// The position at which a substring must occur: start, end or anywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MatchPosition {
+pub(crate) enum SubstringPosition {
     /// `startsWith`
     Start,
     /// `endsWith`
@@ -99,9 +99,9 @@ impl QueryCondition {
             Self::Substring(text, position, part) => {
                 let (text, part) = (text.evaluate(input), part.evaluate(input));
                 match position {
-                    MatchPosition::Start => text.starts_with(&*part),
-                    MatchPosition::End => text.ends_with(&*part),
-                    MatchPosition::Anywhere => text.contains(&*part),
+                    SubstringPosition::Start => text.starts_with(&*part),
+                    SubstringPosition::End => text.ends_with(&*part),
+                    SubstringPosition::Anywhere => text.contains(&*part),
                 }
             }
         }

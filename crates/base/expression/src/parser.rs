@@ -1,9 +1,11 @@
 //! The expression parser, which type-checks tokens and compiles them to a condition.
 
 use crate::compare::ComparisonBuilder;
-use crate::condition::{ComparisonOp, MatchPosition, NumberOperand, QueryCondition, TextOperand};
+use crate::condition::{
+    ComparisonOp, NumberOperand, QueryCondition, SubstringPosition, TextOperand,
+};
 use crate::lexer::{Token, TokenKind, error, tokens};
-use crate::property::{ConnectionSide, NumberProperty, TextProperty};
+use crate::property::{ConnectionSide, NumberQueryProperty, TextQueryProperty};
 use crate::{ExpressionError, ExpressionWarning, MAX_DEPTH, compile_regex, parse_range};
 
 /// The maximum factor by which expanding `in` lists may grow an expression. `in` copies its left
@@ -14,11 +16,11 @@ const MAX_GROWTH: usize = 32;
 struct Subexpression {
     /// The start position, in characters.
     at: usize,
-    value: TypedValue,
+    value: SubexpressionValue,
 }
 
 /// The typed value of a subexpression: a condition, string, number or list.
-enum TypedValue {
+enum SubexpressionValue {
     Condition(QueryCondition),
     Text(TextOperand),
     Number(NumberOperand),
@@ -34,7 +36,7 @@ enum BinaryOperator {
     /// `matches`
     Matches,
     /// A substring test: `contains`, `startsWith` or `endsWith`.
-    Substring(MatchPosition),
+    Substring(SubstringPosition),
 }
 
 /// A recursive-descent parser over the tokens of an expression.
@@ -120,7 +122,7 @@ impl ExpressionParser {
             };
         };
         let right = self.value()?;
-        if let (BinaryOperator::In, TypedValue::List(items)) = (&operator, &right.value) {
+        if let (BinaryOperator::In, SubexpressionValue::List(items)) = (&operator, &right.value) {
             let copies = left_length.saturating_mul(items.len().saturating_sub(1));
             self.copied = self.copied.saturating_add(copies);
             if self.copied > MAX_GROWTH * self.end {
@@ -153,9 +155,9 @@ impl ExpressionParser {
             ">=" => BinaryOperator::Relation(ComparisonOp::AtLeast),
             "in" => BinaryOperator::In,
             "matches" => BinaryOperator::Matches,
-            "startsWith" => BinaryOperator::Substring(MatchPosition::Start),
-            "endsWith" => BinaryOperator::Substring(MatchPosition::End),
-            "contains" => BinaryOperator::Substring(MatchPosition::Anywhere),
+            "startsWith" => BinaryOperator::Substring(SubstringPosition::Start),
+            "endsWith" => BinaryOperator::Substring(SubstringPosition::End),
+            "contains" => BinaryOperator::Substring(SubstringPosition::Anywhere),
             _ => return None,
         };
         self.next += 1;
@@ -170,19 +172,19 @@ impl ExpressionParser {
         };
         self.next += 1;
         let value = match token.kind {
-            TokenKind::Text(text) => TypedValue::Text(TextOperand::Literal(text)),
-            TokenKind::Number(number) => TypedValue::Number(NumberOperand::Literal(number)),
+            TokenKind::Text(text) => SubexpressionValue::Text(TextOperand::Literal(text)),
+            TokenKind::Number(number) => SubexpressionValue::Number(NumberOperand::Literal(number)),
             TokenKind::Symbol("(") => {
                 let inner = self.nested(at, Self::term)?;
                 self.expect(")")?;
                 return Ok(inner);
             }
-            TokenKind::Symbol("[") => TypedValue::List(self.list("]")?),
+            TokenKind::Symbol("[") => SubexpressionValue::List(self.list("]")?),
             TokenKind::Symbol("!") => self.negated(at)?,
             TokenKind::Name(name) => match name.as_str() {
                 "not" => self.negated(at)?,
-                "true" => TypedValue::Condition(QueryCondition::Always(true)),
-                "false" => TypedValue::Condition(QueryCondition::Always(false)),
+                "true" => SubexpressionValue::Condition(QueryCondition::Always(true)),
+                "false" => SubexpressionValue::Condition(QueryCondition::Always(false)),
                 _ => self.fact(&name, at)?,
             },
             TokenKind::Symbol(sign) => {
@@ -193,15 +195,17 @@ impl ExpressionParser {
     }
 
     /// Parses the operand of `!` or `not`.
-    fn negated(&mut self, at: usize) -> Result<TypedValue, ExpressionError> {
+    fn negated(&mut self, at: usize) -> Result<SubexpressionValue, ExpressionError> {
         let denied = self.nested(at, Self::value)?;
-        if !matches!(denied.value, TypedValue::Condition(_)) {
+        if !matches!(denied.value, SubexpressionValue::Condition(_)) {
             let message =
                 "'!' and 'not' apply only to a condition: write !(...) around the comparison";
             return Err(error(at, message));
         }
         let condition = Box::new(denied.condition()?);
-        Ok(TypedValue::Condition(QueryCondition::Not(condition)))
+        Ok(SubexpressionValue::Condition(QueryCondition::Not(
+            condition,
+        )))
     }
 
     /// Parses comma-separated items up to the `close` token.
@@ -220,7 +224,7 @@ impl ExpressionParser {
     }
 
     /// Parses the arguments of a call to the function `name` and returns its value.
-    fn fact(&mut self, name: &str, at: usize) -> Result<TypedValue, ExpressionError> {
+    fn fact(&mut self, name: &str, at: usize) -> Result<SubexpressionValue, ExpressionError> {
         if !FUNCTIONS.contains(&name) {
             let message = format!(
                 "'{name}' is not supported in conditions on queries, which can use {}. If it is \
@@ -234,28 +238,28 @@ impl ExpressionParser {
         }
         let arguments = self.list(")")?;
         if name == "incidr" {
-            return in_network(arguments, at).map(TypedValue::Condition);
+            return in_network(arguments, at).map(SubexpressionValue::Condition);
         }
         if let Some(argument) = arguments.first() {
             return Err(error(argument.at, format!("{name}() takes no arguments")));
         }
-        let text = |fact| TypedValue::Text(TextOperand::Property(fact));
-        let number = |fact| TypedValue::Number(NumberOperand::Property(fact));
+        let text = |fact| SubexpressionValue::Text(TextOperand::Property(fact));
+        let number = |fact| SubexpressionValue::Number(NumberOperand::Property(fact));
         Ok(match name {
-            "bufsize" => number(NumberProperty::ResponseSize),
-            "class" => text(TextProperty::Class),
-            "client_ip" => text(TextProperty::Address(ConnectionSide::Client)),
-            "id" => number(NumberProperty::Id),
-            "name" => text(TextProperty::Name),
-            "opcode" => number(NumberProperty::Opcode),
-            "port" => number(NumberProperty::Port(ConnectionSide::Client)),
-            "proto" => text(TextProperty::Protocol),
-            "server_ip" => text(TextProperty::Address(ConnectionSide::Server)),
-            "server_port" => number(NumberProperty::Port(ConnectionSide::Server)),
-            "size" => number(NumberProperty::Size),
-            "type" => text(TextProperty::Type),
+            "bufsize" => number(NumberQueryProperty::ResponseSize),
+            "class" => text(TextQueryProperty::Class),
+            "client_ip" => text(TextQueryProperty::Address(ConnectionSide::Client)),
+            "id" => number(NumberQueryProperty::Id),
+            "name" => text(TextQueryProperty::Name),
+            "opcode" => number(NumberQueryProperty::Opcode),
+            "port" => number(NumberQueryProperty::Port(ConnectionSide::Client)),
+            "proto" => text(TextQueryProperty::Protocol),
+            "server_ip" => text(TextQueryProperty::Address(ConnectionSide::Server)),
+            "server_port" => number(NumberQueryProperty::Port(ConnectionSide::Server)),
+            "size" => number(NumberQueryProperty::Size),
+            "type" => text(TextQueryProperty::Type),
             // Only `do` remains.
-            _ => TypedValue::Condition(QueryCondition::DnssecOk),
+            _ => SubexpressionValue::Condition(QueryCondition::DnssecOk),
         })
     }
 
@@ -318,7 +322,7 @@ impl BinaryOperator {
         match self {
             Self::Relation(relation) => build_comparison(left, relation, right, at, comparer),
             Self::In => {
-                let TypedValue::List(list) = right.value else {
+                let SubexpressionValue::List(list) = right.value else {
                     return Err(error(right.at, "a list is expected here: ['A', 'AAAA']"));
                 };
                 let found = list.into_iter().map(|item| {
@@ -348,14 +352,14 @@ impl BinaryOperator {
 
 impl Subexpression {
     fn condition_at(at: usize, condition: QueryCondition) -> Self {
-        let value = TypedValue::Condition(condition);
+        let value = SubexpressionValue::Condition(condition);
         Self { at, value }
     }
 
     /// Converts to a condition, or fails with a type error.
     fn condition(self) -> Result<QueryCondition, ExpressionError> {
         match self.value {
-            TypedValue::Condition(condition) => Ok(condition),
+            SubexpressionValue::Condition(condition) => Ok(condition),
             _ => Err(error(
                 self.at,
                 "this value is not a condition: compare it with something",
@@ -366,7 +370,7 @@ impl Subexpression {
     /// Converts to a string operand, or fails with a type error.
     fn text(self) -> Result<TextOperand, ExpressionError> {
         match self.value {
-            TypedValue::Text(text) => Ok(text),
+            SubexpressionValue::Text(text) => Ok(text),
             _ => Err(error(self.at, "a string is expected here")),
         }
     }
@@ -374,13 +378,13 @@ impl Subexpression {
     /// Converts to a string literal, or fails with a type error.
     fn fixed(self) -> Result<String, ExpressionError> {
         match self.value {
-            TypedValue::Text(TextOperand::Literal(text)) => Ok(text),
+            SubexpressionValue::Text(TextOperand::Literal(text)) => Ok(text),
             _ => Err(error(self.at, "a quoted string is expected here")),
         }
     }
 }
 
-impl TypedValue {
+impl SubexpressionValue {
     /// Clones the value. A list cannot be compared, so it becomes an empty list.
     fn copied(&self) -> Self {
         match self {
@@ -403,44 +407,48 @@ fn build_comparison(
     let is_equality = matches!(relation, ComparisonOp::Equal | ComparisonOp::Unequal);
     match (left.value, right.value) {
         (
-            TypedValue::Text(TextOperand::Property(fact)),
-            TypedValue::Text(TextOperand::Literal(text)),
+            SubexpressionValue::Text(TextOperand::Property(fact)),
+            SubexpressionValue::Text(TextOperand::Literal(text)),
         ) if is_equality => Ok(comparer.text(fact, relation, &text, right.at)),
         (
-            TypedValue::Text(TextOperand::Literal(text)),
-            TypedValue::Text(TextOperand::Property(fact)),
+            SubexpressionValue::Text(TextOperand::Literal(text)),
+            SubexpressionValue::Text(TextOperand::Property(fact)),
         ) if is_equality => Ok(comparer.text(fact, relation, &text, left.at)),
-        (TypedValue::Text(one), TypedValue::Text(other)) => {
+        (SubexpressionValue::Text(one), SubexpressionValue::Text(other)) => {
             Ok(QueryCondition::Texts(one, relation, other))
         }
-        (TypedValue::Number(one), TypedValue::Number(other)) => {
+        (SubexpressionValue::Number(one), SubexpressionValue::Number(other)) => {
             Ok(QueryCondition::Numbers(one, relation, other))
         }
         // CoreDNS represents ports as strings.
-        (TypedValue::Number(number), TypedValue::Text(TextOperand::Literal(text)))
-            if is_equality =>
-        {
-            Ok(comparer.number(number, relation, &text, right.at))
-        }
-        (TypedValue::Text(TextOperand::Literal(text)), TypedValue::Number(number))
-            if is_equality =>
-        {
-            Ok(comparer.number(number, relation, &text, left.at))
-        }
-        (TypedValue::Number(one), TypedValue::Text(TextOperand::Literal(other))) => {
+        (
+            SubexpressionValue::Number(number),
+            SubexpressionValue::Text(TextOperand::Literal(text)),
+        ) if is_equality => Ok(comparer.number(number, relation, &text, right.at)),
+        (
+            SubexpressionValue::Text(TextOperand::Literal(text)),
+            SubexpressionValue::Number(number),
+        ) if is_equality => Ok(comparer.number(number, relation, &text, left.at)),
+        (
+            SubexpressionValue::Number(one),
+            SubexpressionValue::Text(TextOperand::Literal(other)),
+        ) => {
             let other = parse_number(&other, right.at)?;
             Ok(QueryCondition::Numbers(one, relation, other))
         }
-        (TypedValue::Text(TextOperand::Literal(one)), TypedValue::Number(other)) => {
+        (
+            SubexpressionValue::Text(TextOperand::Literal(one)),
+            SubexpressionValue::Number(other),
+        ) => {
             let one = parse_number(&one, left.at)?;
             Ok(QueryCondition::Numbers(one, relation, other))
         }
-        (TypedValue::Condition(one), TypedValue::Condition(other))
+        (SubexpressionValue::Condition(one), SubexpressionValue::Condition(other))
             if relation == ComparisonOp::Equal =>
         {
             Ok(QueryCondition::Same(Box::new(one), Box::new(other)))
         }
-        (TypedValue::Condition(one), TypedValue::Condition(other))
+        (SubexpressionValue::Condition(one), SubexpressionValue::Condition(other))
             if relation == ComparisonOp::Unequal =>
         {
             let same = QueryCondition::Same(Box::new(one), Box::new(other));
@@ -466,7 +474,9 @@ fn in_network(arguments: Vec<Subexpression>, at: usize) -> Result<QueryCondition
     else {
         return Err(error(at, "write incidr(client_ip(), '192.0.2.0/24')"));
     };
-    let TypedValue::Text(TextOperand::Property(TextProperty::Address(end))) = address.value else {
+    let SubexpressionValue::Text(TextOperand::Property(TextQueryProperty::Address(end))) =
+        address.value
+    else {
         let message = "client_ip() or server_ip() is expected here";
         return Err(error(address.at, message));
     };

@@ -20,7 +20,7 @@ pub struct ExpressionInput<'a> {
 
 /// A string-valued query property, such as `name()`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TextProperty {
+pub(crate) enum TextQueryProperty {
     /// `name()`: the query name in lower case, with a final dot.
     Name,
     /// `type()`: the mnemonic of the query type, such as `AAAA`.
@@ -35,7 +35,7 @@ pub(crate) enum TextProperty {
 
 /// An integer-valued query property, such as `port()`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NumberProperty {
+pub(crate) enum NumberQueryProperty {
     /// `port()` or `server_port()`.
     Port(ConnectionSide),
     /// `id()` of the message.
@@ -62,28 +62,28 @@ impl ExpressionInput<'_> {
         self.socket_address(side).ip().to_canonical()
     }
 
-    pub(crate) fn text(&self, fact: TextProperty) -> Cow<'static, str> {
+    pub(crate) fn text(&self, fact: TextQueryProperty) -> Cow<'static, str> {
         match fact {
-            TextProperty::Name => self.query.qname.to_string().into(),
-            TextProperty::Type => match self.query.qtype.mnemonic() {
+            TextQueryProperty::Name => self.query.qname.to_string().into(),
+            TextQueryProperty::Type => match self.query.qtype.mnemonic() {
                 Some(mnemonic) => mnemonic.into(),
                 None => self.query.qtype.to_string().into(),
             },
-            TextProperty::Class => self.query.qclass.to_string().into(),
-            TextProperty::Protocol if self.is_tcp => "tcp".into(),
-            TextProperty::Protocol => "udp".into(),
-            TextProperty::Address(side) => self.address(side).to_string().into(),
+            TextQueryProperty::Class => self.query.qclass.to_string().into(),
+            TextQueryProperty::Protocol if self.is_tcp => "tcp".into(),
+            TextQueryProperty::Protocol => "udp".into(),
+            TextQueryProperty::Address(side) => self.address(side).to_string().into(),
         }
     }
 
-    pub(crate) fn number(&self, fact: NumberProperty) -> i64 {
+    pub(crate) fn number(&self, fact: NumberQueryProperty) -> i64 {
         match fact {
-            NumberProperty::Port(side) => self.socket_address(side).port().into(),
-            NumberProperty::Id => self.query.id.into(),
-            NumberProperty::Opcode => self.query.flags.opcode().0.into(),
-            NumberProperty::Size => i64::try_from(self.query.size).unwrap_or(i64::MAX),
-            NumberProperty::ResponseSize if self.is_tcp => u16::MAX.into(),
-            NumberProperty::ResponseSize => {
+            NumberQueryProperty::Port(side) => self.socket_address(side).port().into(),
+            NumberQueryProperty::Id => self.query.id.into(),
+            NumberQueryProperty::Opcode => self.query.flags.opcode().0.into(),
+            NumberQueryProperty::Size => i64::try_from(self.query.size).unwrap_or(i64::MAX),
+            NumberQueryProperty::ResponseSize if self.is_tcp => u16::MAX.into(),
+            NumberQueryProperty::ResponseSize => {
                 // RFC 6891 §6.2.5: values below 512 are treated as 512.
                 let payload = self.query.edns.map_or(0, |edns| edns.udp_payload);
                 payload.max(512).into()

@@ -16,13 +16,13 @@ use crate::printf::printf;
 use crate::value::TemplateValue;
 
 /// The result of calling a template function. `Ok(None)` means that its value cannot be determined.
-type CallResult = Result<Option<TemplateValue>, TemplateErrorKind>;
+type FunctionCallResult = Result<Option<TemplateValue>, TemplateErrorKind>;
 
 pub(crate) fn call(
     name: &str,
     arguments: &[TemplateValue],
     budget: &mut RenderBudget,
-) -> CallResult {
+) -> FunctionCallResult {
     if let Some(value) = call_selector(name, arguments) {
         return Ok(Some(value));
     }
@@ -168,7 +168,7 @@ fn call_collection(
     name: &str,
     arguments: &[TemplateValue],
     budget: &mut RenderBudget,
-) -> CallResult {
+) -> FunctionCallResult {
     Ok(match (name, arguments) {
         ("list" | "tuple", items) => {
             budget.spend(items.len() * STEP_COST)?;
@@ -238,7 +238,7 @@ fn call_collection(
 }
 
 /// Evaluates the string functions.
-fn call_string(name: &str, texts: &[&str], budget: &mut RenderBudget) -> CallResult {
+fn call_string(name: &str, texts: &[&str], budget: &mut RenderBudget) -> FunctionCallResult {
     let text = match (name, texts) {
         ("toString", [text]) => (*text).to_owned(),
         ("lower", [text]) => text.to_lowercase(),
@@ -297,7 +297,7 @@ fn call_arithmetic(name: &str, numbers: &[i64]) -> Option<i64> {
 }
 
 /// Builds the list of numbers from `begin` up to, but excluding, `end`.
-fn number_range(begin: i64, end: i64, step: i64, budget: &mut RenderBudget) -> CallResult {
+fn number_range(begin: i64, end: i64, step: i64, budget: &mut RenderBudget) -> FunctionCallResult {
     let mut numbers = Vec::new();
     let mut next = begin;
     while (step > 0 && next < end) || (step < 0 && next > end) {

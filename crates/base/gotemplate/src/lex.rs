@@ -9,20 +9,20 @@ use crate::{TemplateError, TemplateErrorKind};
 pub(crate) struct TemplateSegment<'a> {
     /// The 1-based line on which the segment starts.
     pub(crate) line: usize,
-    pub(crate) kind: SegmentKind<'a>,
+    pub(crate) kind: TemplateSegmentKind<'a>,
 }
 
 /// The content of a template segment.
 #[derive(Debug)]
-pub(crate) enum SegmentKind<'a> {
+pub(crate) enum TemplateSegmentKind<'a> {
     Text(&'a str),
     /// The tokens between `{{` and `}}`.
-    Action(Vec<SpacedToken<'a>>),
+    Action(Vec<TokenWithSpacing<'a>>),
 }
 
 /// A token of a `{{ … }}` template action, and whether white space precedes it.
 #[derive(Debug)]
-pub(crate) struct SpacedToken<'a> {
+pub(crate) struct TokenWithSpacing<'a> {
     pub(crate) token: Token<'a>,
     pub(crate) follows_space: bool,
 }
@@ -57,7 +57,7 @@ pub(crate) enum Token<'a> {
 }
 
 /// The closing delimiter of an action and the text after it.
-struct ActionEnd<'a> {
+struct ActionCloseDelimiter<'a> {
     /// The template text after the closing delimiter.
     rest: &'a str,
     /// Whether white space after the action is trimmed (`-}}`).
@@ -79,13 +79,13 @@ pub(crate) fn segments(text: &str) -> Result<Vec<TemplateSegment<'_>>, TemplateE
         };
         let before = trim(before, trims, trims_before);
         if !before.is_empty() {
-            let kind = SegmentKind::Text(before);
+            let kind = TemplateSegmentKind::Text(before);
             pieces.push(TemplateSegment { line: begin, kind });
         }
         let ending = match skip_comment(body) {
             Some(ending) => ending,
             None => tokens(body).map(|(words, ending)| {
-                let kind = SegmentKind::Action(words);
+                let kind = TemplateSegmentKind::Action(words);
                 pieces.push(TemplateSegment { line, kind });
                 ending
             }),
@@ -100,7 +100,7 @@ pub(crate) fn segments(text: &str) -> Result<Vec<TemplateSegment<'_>>, TemplateE
         trims = ending.trims;
     }
     let last = trim(rest, trims, false);
-    let kind = SegmentKind::Text(last);
+    let kind = TemplateSegmentKind::Text(last);
     pieces.push(TemplateSegment { line, kind });
     Ok(pieces)
 }
@@ -120,7 +120,7 @@ fn trim(text: &str, begin: bool, end: bool) -> &str {
 }
 
 /// Skips a comment action. Returns `None` if `body` does not start with a comment.
-fn skip_comment(body: &str) -> Option<Result<ActionEnd<'_>, TemplateErrorKind>> {
+fn skip_comment(body: &str) -> Option<Result<ActionCloseDelimiter<'_>, TemplateErrorKind>> {
     let comment = body.trim_start_matches(is_space).strip_prefix("/*")?;
     let ending = comment
         .split_once("*/")
@@ -131,17 +131,19 @@ fn skip_comment(body: &str) -> Option<Result<ActionEnd<'_>, TemplateErrorKind>> 
 }
 
 /// Matches the closing delimiter of an action at the start of `text`.
-fn match_action_end(text: &str) -> Option<ActionEnd<'_>> {
+fn match_action_end(text: &str) -> Option<ActionCloseDelimiter<'_>> {
     let body = text.trim_start_matches(is_space);
     if let Some(rest) = body.strip_prefix(CLOSE) {
-        return Some(ActionEnd { rest, trims: false });
+        return Some(ActionCloseDelimiter { rest, trims: false });
     }
     let rest = body.strip_prefix('-')?.strip_prefix(CLOSE)?;
-    (body.len() < text.len()).then_some(ActionEnd { rest, trims: true })
+    (body.len() < text.len()).then_some(ActionCloseDelimiter { rest, trims: true })
 }
 
 /// Tokenizes an action up to its closing delimiter.
-fn tokens(body: &str) -> Result<(Vec<SpacedToken<'_>>, ActionEnd<'_>), TemplateErrorKind> {
+fn tokens(
+    body: &str,
+) -> Result<(Vec<TokenWithSpacing<'_>>, ActionCloseDelimiter<'_>), TemplateErrorKind> {
     let mut words = Vec::new();
     let mut rest = body;
     loop {
@@ -151,7 +153,7 @@ fn tokens(body: &str) -> Result<(Vec<SpacedToken<'_>>, ActionEnd<'_>), TemplateE
         let next = rest.trim_start_matches(is_space);
         let follows_space = next.len() < rest.len();
         let (token, after) = next_token(next)?;
-        words.push(SpacedToken {
+        words.push(TokenWithSpacing {
             token,
             follows_space,
         });

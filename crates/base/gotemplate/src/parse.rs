@@ -12,8 +12,10 @@
 use std::collections::HashMap;
 use std::vec;
 
-use crate::lex::{SegmentKind, SpacedToken, TemplateSegment, Token, segments};
-use crate::tree::{ArmKind, BranchArm, NodeList, Operand, OperandTerm, Pipeline, TemplateNode};
+use crate::lex::{TemplateSegment, TemplateSegmentKind, Token, TokenWithSpacing, segments};
+use crate::tree::{
+    BranchArm, BranchArmKind, NodeList, Operand, OperandTerm, Pipeline, TemplateNode,
+};
 use crate::value::TemplateValue;
 use crate::{MAX_DEPTH, TemplateError, TemplateErrorKind};
 
@@ -39,11 +41,11 @@ struct TemplateParser<'a> {
 /// A cursor over the remaining tokens of a `{{ … }}` template action.
 struct ActionTokens<'a> {
     /// The remaining tokens, in reverse order.
-    rest: Vec<SpacedToken<'a>>,
+    rest: Vec<TokenWithSpacing<'a>>,
 }
 
 /// The construct that terminates a template block: `end`, `else` or the end of the input.
-enum BlockEnd<'a> {
+enum BlockTerminator<'a> {
     EndOfInput,
     End,
     /// `else`, with the remaining tokens of its action.
@@ -80,23 +82,23 @@ impl Template {
 impl<'a> TemplateParser<'a> {
     fn parse_template(&mut self) -> Result<NodeList, TemplateErrorKind> {
         match self.block()? {
-            (block, BlockEnd::EndOfInput) => Ok(block),
-            (_, BlockEnd::End) => Err(TemplateErrorKind::Unmatched("end")),
-            (_, BlockEnd::Else(_)) => Err(TemplateErrorKind::Unmatched("else")),
+            (block, BlockTerminator::EndOfInput) => Ok(block),
+            (_, BlockTerminator::End) => Err(TemplateErrorKind::Unmatched("end")),
+            (_, BlockTerminator::Else(_)) => Err(TemplateErrorKind::Unmatched("else")),
         }
     }
 
     /// Parses nodes up to the next `end`, `else` or the end of the input.
-    fn block(&mut self) -> Result<(NodeList, BlockEnd<'a>), TemplateErrorKind> {
+    fn block(&mut self) -> Result<(NodeList, BlockTerminator<'a>), TemplateErrorKind> {
         self.enter()?;
         let mut block = NodeList::new();
         while let Some(piece) = self.segments.next() {
             let tokens = match piece.kind {
-                SegmentKind::Text(text) => {
+                TemplateSegmentKind::Text(text) => {
                     block.push(TemplateNode::Text(text.into()));
                     continue;
                 }
-                SegmentKind::Action(tokens) => tokens,
+                TemplateSegmentKind::Action(tokens) => tokens,
             };
             self.line = piece.line;
             let mut tokens = ActionTokens::new(tokens);
@@ -104,11 +106,11 @@ impl<'a> TemplateParser<'a> {
                 Some("end") => {
                     tokens.finish()?;
                     self.depth -= 1;
-                    return Ok((block, BlockEnd::End));
+                    return Ok((block, BlockTerminator::End));
                 }
                 Some("else") => {
                     self.depth -= 1;
-                    return Ok((block, BlockEnd::Else(tokens)));
+                    return Ok((block, BlockTerminator::Else(tokens)));
                 }
                 Some("define") => {
                     self.definition(&mut tokens)?;
@@ -124,7 +126,7 @@ impl<'a> TemplateParser<'a> {
             block.push(node);
         }
         self.depth -= 1;
-        Ok((block, BlockEnd::EndOfInput))
+        Ok((block, BlockTerminator::EndOfInput))
     }
 
     /// Parses an action that starts with a keyword.
@@ -134,9 +136,9 @@ impl<'a> TemplateParser<'a> {
         mut tokens: ActionTokens<'a>,
     ) -> Result<TemplateNode, TemplateErrorKind> {
         let kind = match keyword {
-            "if" => ArmKind::If,
-            "with" => ArmKind::With,
-            "range" => ArmKind::Range,
+            "if" => BranchArmKind::If,
+            "with" => BranchArmKind::With,
+            "range" => BranchArmKind::Range,
             "template" | "block" => {
                 let name = tokens.text()?;
                 let data = match tokens.peek() {
@@ -168,16 +170,16 @@ impl<'a> TemplateParser<'a> {
     /// Parses a block that must be terminated by `end`.
     fn body(&mut self) -> Result<NodeList, TemplateErrorKind> {
         match self.block()? {
-            (block, BlockEnd::End) => Ok(block),
-            (_, BlockEnd::Else(_)) => Err(TemplateErrorKind::Unmatched("else")),
-            (_, BlockEnd::EndOfInput) => Err(TemplateErrorKind::MissingEnd),
+            (block, BlockTerminator::End) => Ok(block),
+            (_, BlockTerminator::Else(_)) => Err(TemplateErrorKind::Unmatched("else")),
+            (_, BlockTerminator::EndOfInput) => Err(TemplateErrorKind::MissingEnd),
         }
     }
 
     /// Parses an `if`, `with` or `range` with all its `else` arms.
     fn branch(
         &mut self,
-        mut kind: ArmKind,
+        mut kind: BranchArmKind,
         mut tokens: ActionTokens<'a>,
     ) -> Result<TemplateNode, TemplateErrorKind> {
         let mut arms = Vec::new();
@@ -191,16 +193,16 @@ impl<'a> TemplateParser<'a> {
                 block,
             });
             tokens = match ending {
-                BlockEnd::End => {
+                BlockTerminator::End => {
                     let otherwise = NodeList::new();
                     return Ok(TemplateNode::Branch { arms, otherwise });
                 }
-                BlockEnd::EndOfInput => return Err(TemplateErrorKind::MissingEnd),
-                BlockEnd::Else(tokens) => tokens,
+                BlockTerminator::EndOfInput => return Err(TemplateErrorKind::MissingEnd),
+                BlockTerminator::Else(tokens) => tokens,
             };
             kind = match tokens.keyword() {
-                Some("if") => ArmKind::If,
-                Some("with") => ArmKind::With,
+                Some("if") => BranchArmKind::If,
+                Some("with") => BranchArmKind::With,
                 _ => {
                     tokens.finish()?;
                     let otherwise = self.body()?;
@@ -279,7 +281,7 @@ impl<'a> TemplateParser<'a> {
 }
 
 impl<'a> ActionTokens<'a> {
-    fn new(mut tokens: Vec<SpacedToken<'a>>) -> Self {
+    fn new(mut tokens: Vec<TokenWithSpacing<'a>>) -> Self {
         tokens.reverse();
         Self { rest: tokens }
     }
@@ -306,7 +308,7 @@ impl<'a> ActionTokens<'a> {
     /// Consumes the next token if it is a field access directly attached to the previous operand.
     fn field(&mut self) -> Option<&'a str> {
         match self.rest.last()? {
-            &SpacedToken {
+            &TokenWithSpacing {
                 token: Token::Field(name),
                 follows_space: false,
             } => {

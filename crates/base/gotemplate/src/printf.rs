@@ -17,7 +17,7 @@ pub(crate) fn printf(
     budget: &mut RenderBudget,
 ) -> Result<Option<String>, TemplateErrorKind> {
     let mut text = String::new();
-    let mut reader = FormatReader {
+    let mut reader = PrintfFormatReader {
         rest: format,
         values,
         next: 0,
@@ -42,7 +42,7 @@ pub(crate) fn printf(
 }
 
 /// A cursor over a format string and its arguments.
-struct FormatReader<'a> {
+struct PrintfFormatReader<'a> {
     rest: &'a str,
     values: &'a [TemplateValue],
     /// The index of the next argument.
@@ -52,7 +52,7 @@ struct FormatReader<'a> {
 }
 
 /// The flags, width, precision and verb of one `%` directive.
-struct FormatSpec<'a> {
+struct PrintfSpec<'a> {
     /// Any of `-`, `0`, `+`, `#` and space.
     flags: &'a str,
     /// Whether the value is left-aligned, so that the padding follows it.
@@ -64,9 +64,9 @@ struct FormatSpec<'a> {
     verb: char,
 }
 
-impl<'a> FormatReader<'a> {
+impl<'a> PrintfFormatReader<'a> {
     /// Parses the directive after a `%`, and consumes the argument that it formats.
-    fn spec(&mut self) -> Option<(FormatSpec<'a>, &'a TemplateValue)> {
+    fn spec(&mut self) -> Option<(PrintfSpec<'a>, &'a TemplateValue)> {
         let flags = self.span(|c| "-0+# ".contains(c));
         let width = self.count()?.unwrap_or(0);
         let mut precision = None;
@@ -76,7 +76,7 @@ impl<'a> FormatReader<'a> {
         self.index()?;
         let verb = self.rest.chars().next()?;
         self.consume(verb);
-        let spec = FormatSpec {
+        let spec = PrintfSpec {
             flags,
             is_left: flags.contains('-') || width < 0,
             width: usize::try_from(width.unsigned_abs()).ok()?,
@@ -129,7 +129,7 @@ impl<'a> FormatReader<'a> {
     }
 }
 
-impl FormatSpec<'_> {
+impl PrintfSpec<'_> {
     /// Appends a value, and returns whether the verb applies to it.
     fn write(
         &self,

@@ -6,7 +6,7 @@ use crate::budget::{RenderBudget, STEP_COST};
 use crate::format::write_value;
 use crate::gaps::{UnresolvedValue, UnresolvedValues};
 use crate::parse::Template;
-use crate::tree::{ArmKind, BranchArm, Operand, OperandTerm, Pipeline, TemplateNode};
+use crate::tree::{BranchArm, BranchArmKind, Operand, OperandTerm, Pipeline, TemplateNode};
 use crate::value::TemplateValue;
 use crate::{MAX_DEPTH, MAX_OUTPUT, TemplateError, TemplateErrorKind, functions};
 
@@ -36,7 +36,7 @@ struct TemplateRenderer<'t> {
 
 /// The outcome of rendering a template block: it ran to its end, or hit `break` or `continue`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum BlockFlow {
+enum BlockControlFlow {
     /// The block ran to its end.
     Next,
     Break,
@@ -49,7 +49,7 @@ impl Template {
     ///
     /// # Errors
     ///
-    /// [`TemplateErrorKind::TooDeep`] and [`TemplateErrorKind::LimitExceeded`].
+    /// [`TemplateErrorKind::TooDeep`] and [`TemplateErrorKind::QueryLimitExceeded`].
     pub fn render(
         &self,
         data: &TemplateValue,
@@ -83,13 +83,13 @@ impl<'t> TemplateRenderer<'t> {
         &mut self,
         block: &'t [TemplateNode],
         data: &TemplateValue,
-    ) -> Result<BlockFlow, TemplateErrorKind> {
+    ) -> Result<BlockControlFlow, TemplateErrorKind> {
         self.enter()?;
         let outer = self.variables.len();
-        let mut flow = BlockFlow::Next;
+        let mut flow = BlockControlFlow::Next;
         for node in block {
             flow = self.node(node, data)?;
-            if flow != BlockFlow::Next {
+            if flow != BlockControlFlow::Next {
                 break;
             }
         }
@@ -102,7 +102,7 @@ impl<'t> TemplateRenderer<'t> {
         &mut self,
         node: &'t TemplateNode,
         data: &TemplateValue,
-    ) -> Result<BlockFlow, TemplateErrorKind> {
+    ) -> Result<BlockControlFlow, TemplateErrorKind> {
         match node {
             TemplateNode::Text(text) => self.print(text)?,
             TemplateNode::Print(pipeline) => {
@@ -149,10 +149,10 @@ impl<'t> TemplateRenderer<'t> {
                     }
                 }
             }
-            TemplateNode::Break => return Ok(BlockFlow::Break),
-            TemplateNode::Continue => return Ok(BlockFlow::Continue),
+            TemplateNode::Break => return Ok(BlockControlFlow::Break),
+            TemplateNode::Continue => return Ok(BlockControlFlow::Continue),
         }
-        Ok(BlockFlow::Next)
+        Ok(BlockControlFlow::Next)
     }
 
     /// Renders one arm of an `if`, `with` or `range`, or returns `None` if the arm is not taken. A
@@ -161,13 +161,13 @@ impl<'t> TemplateRenderer<'t> {
         &mut self,
         arm: &'t BranchArm,
         data: &TemplateValue,
-    ) -> Result<Option<BlockFlow>, TemplateErrorKind> {
+    ) -> Result<Option<BlockControlFlow>, TemplateErrorKind> {
         let value = self.pipeline(&arm.pipeline, data)?;
         if self.is_unknown(&value) {
             write_value(&value, &mut self.rendered.text, &mut self.budget)?;
-            return Ok(Some(BlockFlow::Next));
+            return Ok(Some(BlockControlFlow::Next));
         }
-        if arm.kind == ArmKind::Range {
+        if arm.kind == BranchArmKind::Range {
             return self.range(arm, &value);
         }
         let is_taken = value.is_true();
@@ -175,7 +175,7 @@ impl<'t> TemplateRenderer<'t> {
         if !is_taken {
             return Ok(None);
         }
-        let data = if arm.kind == ArmKind::With {
+        let data = if arm.kind == BranchArmKind::With {
             &value
         } else {
             data
@@ -188,7 +188,7 @@ impl<'t> TemplateRenderer<'t> {
         &mut self,
         arm: &'t BranchArm,
         value: &TemplateValue,
-    ) -> Result<Option<BlockFlow>, TemplateErrorKind> {
+    ) -> Result<Option<BlockControlFlow>, TemplateErrorKind> {
         let items: Box<dyn Iterator<Item = (TemplateValue, TemplateValue)> + '_> = match value {
             TemplateValue::List(list) => Box::new(
                 (0..)
@@ -215,11 +215,11 @@ impl<'t> TemplateRenderer<'t> {
             self.bind_variables(&arm.pipeline, both.skip(2 - fields))?;
             let flow = self.block(&arm.block, &item)?;
             self.variables.truncate(outer);
-            if flow == BlockFlow::Break {
+            if flow == BlockControlFlow::Break {
                 break;
             }
         }
-        Ok(Some(BlockFlow::Next))
+        Ok(Some(BlockControlFlow::Next))
     }
 
     /// Declares or assigns the variables of a pipeline.

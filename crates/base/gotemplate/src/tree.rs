@@ -28,14 +28,14 @@ pub(crate) enum TemplateNode {
 /// One `if`, `with` or `range` clause with its condition and body.
 #[derive(Debug)]
 pub(crate) struct BranchArm {
-    pub(crate) kind: ArmKind,
+    pub(crate) kind: BranchArmKind,
     pub(crate) pipeline: Pipeline,
     pub(crate) block: NodeList,
 }
 
 /// The keyword of a branch arm, which determines how its value is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ArmKind {
+pub(crate) enum BranchArmKind {
     /// Renders the body if the value is true.
     If,
     /// Renders the body if the value is true, with `.` set to the value.

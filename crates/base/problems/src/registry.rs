@@ -34,11 +34,11 @@ pub(crate) struct ClockReading {
 /// The problems of all reporters, by reporter, kind and subject.
 #[derive(Debug, Default)]
 pub(crate) struct ProblemRegistry {
-    groups: BTreeMap<(ReporterId, ProblemKind), BTreeMap<String, RegistryEntry>>,
+    groups: BTreeMap<(ReporterId, ProblemKind), BTreeMap<String, ProblemRegistryEntry>>,
 }
 
 #[derive(Debug)]
-struct RegistryEntry {
+struct ProblemRegistryEntry {
     active: ActiveProblem,
     expires: Option<Instant>,
 }
@@ -73,7 +73,10 @@ impl ProblemRegistry {
                 problem: problem.clone(),
                 since: now.wall,
             };
-            group.insert(problem.subject.clone(), RegistryEntry { active, expires });
+            group.insert(
+                problem.subject.clone(),
+                ProblemRegistryEntry { active, expires },
+            );
         }
         true
     }
@@ -137,7 +140,7 @@ impl ProblemRegistry {
     }
 }
 
-impl RegistryEntry {
+impl ProblemRegistryEntry {
     fn is_live(&self, now: ClockReading) -> bool {
         self.expires.is_none_or(|expires| now.monotonic < expires)
     }

@@ -21,7 +21,7 @@ pub struct Opcode(pub u8);
 
 /// Extended DNS error (RFC 8914).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Ede(pub u16);
+pub struct ExtendedDnsError(pub u16);
 
 /// Defines the constants of a code type, with `mnemonic`, `Display` and `FromStr`.
 macro_rules! mnemonics {
@@ -49,9 +49,9 @@ macro_rules! mnemonics {
         }
 
         impl FromStr for $type {
-            type Err = UnknownMnemonic;
+            type Err = UnknownMnemonicError;
 
-            fn from_str(text: &str) -> Result<Self, UnknownMnemonic> {
+            fn from_str(text: &str) -> Result<Self, UnknownMnemonicError> {
                 let upper = text.to_ascii_uppercase();
                 match upper.as_str() {
                     $($text => Ok(Self($value)),)+
@@ -61,7 +61,7 @@ macro_rules! mnemonics {
                         .filter(|digits| digits.bytes().all(|octet| octet.is_ascii_digit()))
                         .and_then(|digits| digits.parse().ok())
                         .map(Self)
-                        .ok_or(UnknownMnemonic),
+                        .ok_or(UnknownMnemonicError),
                 }
             }
         }
@@ -71,7 +71,7 @@ macro_rules! mnemonics {
 /// The error for text that is neither a known mnemonic nor a generic form such as `TYPE123`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown mnemonic")]
-pub struct UnknownMnemonic;
+pub struct UnknownMnemonicError;
 
 mnemonics! { Rtype, "TYPE",
     A = 1 => "A", NS = 2 => "NS", CNAME = 5 => "CNAME", SOA = 6 => "SOA", PTR = 12 => "PTR",
@@ -105,7 +105,7 @@ mnemonics! { Opcode, "OPCODE",
     UPDATE = 5 => "UPDATE", DSO = 6 => "DSO",
 }
 
-impl Ede {
+impl ExtendedDnsError {
     /// The answer is older than its TTL allows.
     pub const STALE_ANSWER: Self = Self(3);
     /// A cached failure is returned.
@@ -137,9 +137,9 @@ mod tests {
         assert_eq!(Class(77).to_string(), "CLASS77");
         assert_eq!("TYPE65280".parse(), Ok(Rtype(65280)));
         assert_eq!("aaaa".parse(), Ok(Rtype::AAAA));
-        assert_eq!("FOO".parse::<Rcode>(), Err(UnknownMnemonic));
+        assert_eq!("FOO".parse::<Rcode>(), Err(UnknownMnemonicError));
         for text in ["TYPE", "TYPE+5", "TYPE-5", "TYPE65536", "TYPE 5"] {
-            assert_eq!(text.parse::<Rtype>(), Err(UnknownMnemonic), "{text}");
+            assert_eq!(text.parse::<Rtype>(), Err(UnknownMnemonicError), "{text}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The OPT pseudo-record (RFC 6891).
 
-use crate::{Ede, Rcode, Rtype};
+use crate::{ExtendedDnsError, Rcode, Rtype};
 
 /// Option code of the name server identifier (RFC 5001 §2.3).
 pub const OPTION_NSID: u16 = 3;
@@ -37,7 +37,7 @@ pub struct EdnsReply<'a> {
     /// The largest UDP payload that this server accepts, in octets.
     pub udp_payload: u16,
     /// The extended error and its text. The text is truncated to 255 octets.
-    pub ede: Option<(Ede, &'a str)>,
+    pub ede: Option<(ExtendedDnsError, &'a str)>,
     /// The idle timeout of the connection, in units of 100 ms (RFC 7828 §3.1).
     pub tcp_keepalive: Option<u16>,
     /// The name server identifier (RFC 5001).

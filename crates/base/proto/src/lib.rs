@@ -32,7 +32,7 @@ pub use address::{
     address_from_rdata, is_documentation, is_global, is_global_or_documentation, is_private,
     is_shared,
 };
-pub use code::{Class, Ede, Opcode, Rcode, Rtype, UnknownMnemonic};
+pub use code::{Class, ExtendedDnsError, Opcode, Rcode, Rtype, UnknownMnemonicError};
 pub use edns::{
     Edns, EdnsOptions, EdnsReply, OPTION_EDE, OPTION_NSID, OPTION_SUBNET, OPTION_TCP_KEEPALIVE,
     append_options, write_option,
@@ -50,4 +50,4 @@ pub use reply::{DecodedReply, ReplyRecord};
 pub use response::{NegativeSoa, ResponseHeader, ResponseWriter};
 pub use rrset::{Rrset, RrsetRef, rotated};
 pub use signature::{TsigFormatError, TsigRecord};
-pub use simple_query::{SimpleOpt, SimpleQuery};
+pub use simple_query::{FastPathOptRecord, FastPathQuery};

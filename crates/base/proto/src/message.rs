@@ -11,8 +11,8 @@ use smallvec::SmallVec;
 use crate::qname::name_length;
 use crate::query::{RawRecord, skip_name};
 use crate::{
-    Class, Ede, Edns, Flags, HEADER_LEN, MAX_NAME, Name, OPTION_EDE, OPTION_TCP_KEEPALIVE, Qname,
-    Rcode, Rtype,
+    Class, Edns, ExtendedDnsError, Flags, HEADER_LEN, MAX_NAME, Name, OPTION_EDE,
+    OPTION_TCP_KEEPALIVE, Qname, Rcode, Rtype,
 };
 
 /// A response from another server in wire form, with its records indexed and its OPT record
@@ -33,7 +33,7 @@ pub struct Message {
     /// Whether the response had an OPT record.
     edns: bool,
     /// The first extended error of the OPT.
-    ede: Option<Ede>,
+    ede: Option<ExtendedDnsError>,
     /// The idle timeout offered in the OPT record, in units of 100 ms.
     tcp_keepalive: Option<u16>,
 }
@@ -124,7 +124,7 @@ impl Message {
         let question_end = question_end(&wire, u16::from_be_bytes([q0, q1]))?;
         let walk = match walk(&wire, question_end, counts) {
             Some(walk) => walk,
-            None if flags.has(Flags::TRUNCATED) => RecordScan::default(),
+            None if flags.has(Flags::TRUNCATED) => ScannedRecords::default(),
             None => return Err(MessageError::Record),
         };
         let end = walk
@@ -168,7 +168,7 @@ impl Message {
     }
 
     /// Returns the first extended DNS error of the response, if any.
-    pub fn ede(&self) -> Option<Ede> {
+    pub fn ede(&self) -> Option<ExtendedDnsError> {
         self.ede
     }
 
@@ -323,13 +323,13 @@ impl<'a> Record<'a> {
 
 /// The record positions and EDNS data collected in one pass over a message.
 #[derive(Default)]
-struct RecordScan {
+struct ScannedRecords {
     /// The positions of the records before the OPT record, or of all records if there is no OPT.
     spans: RecordSpans,
     /// Upper bits of the response code.
     extended_rcode: u8,
     edns: bool,
-    ede: Option<Ede>,
+    ede: Option<ExtendedDnsError>,
     /// The idle timeout of the connection, in units of 100 ms.
     tcp_keepalive: Option<u16>,
 }
@@ -369,9 +369,9 @@ fn question_end(wire: &[u8], count: u16) -> Result<usize, MessageError> {
 /// The OPT record is removed by ending the message before it. Records after the OPT are dropped
 /// too: they are optional additional data or a hop-by-hop signature (TSIG, SIG(0)). RFC 6891 §6.1.1
 /// allows one OPT record, in the additional section, owned by the root.
-fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<RecordScan> {
+fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<ScannedRecords> {
     let [a0, a1, n0, n1, r0, r1] = counts;
-    let mut walk = RecordScan::default();
+    let mut walk = ScannedRecords::default();
     let mut at = start;
     for (section, count) in [
         (Section::Answer, u16::from_be_bytes([a0, a1])),
@@ -411,7 +411,7 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<RecordScan> {
 }
 
 /// Returns the first extended error and the TCP keepalive timeout of an OPT record.
-fn read_options(opt: &RawRecord<'_>) -> (Option<Ede>, Option<u16>) {
+fn read_options(opt: &RawRecord<'_>) -> (Option<ExtendedDnsError>, Option<u16>) {
     let Some(edns) = Edns::read(opt.class.0, opt.ttl, opt.rdata) else {
         return (None, None);
     };
@@ -421,7 +421,10 @@ fn read_options(opt: &RawRecord<'_>) -> (Option<Ede>, Option<u16>) {
     let idle = options.find(OPTION_TCP_KEEPALIVE);
     // RFC 7828 §3.1: in a response the option holds two octets.
     let idle = idle.and_then(|data| <&[u8; 2]>::try_from(data).ok());
-    (ede.map(|code| Ede(number(code))), idle.map(number))
+    (
+        ede.map(|code| ExtendedDnsError(number(code))),
+        idle.map(number),
+    )
 }
 
 /// Reads a name that may be compressed.

@@ -13,7 +13,7 @@ use crate::{EdnsOptions, Flags, HEADER_LEN, NegativeSoa, Qname, ResponseHeader, 
 /// A query with one question of class IN and at most an OPT record, parsed for the UDP fast path,
 /// which bypasses the full query pipeline. The lower-case name is stored separately in a `Qname`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SimpleQuery<'a> {
+pub struct FastPathQuery<'a> {
     /// Message id, to be echoed.
     pub id: u16,
     /// Header flags.
@@ -23,19 +23,19 @@ pub struct SimpleQuery<'a> {
     /// The question as sent, for the response to echo octet by octet.
     pub question: &'a [u8],
     /// The OPT record, if the query has one.
-    pub opt: Option<SimpleOpt>,
+    pub opt: Option<FastPathOptRecord>,
 }
 
 /// The fields of a query's OPT record that are needed to answer it on the UDP fast path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SimpleOpt {
+pub struct FastPathOptRecord {
     /// The largest UDP payload that the client accepts, in octets. The value is not clamped.
     pub udp_payload: u16,
     /// The DO bit.
     pub dnssec_ok: bool,
 }
 
-impl<'a> SimpleQuery<'a> {
+impl<'a> FastPathQuery<'a> {
     /// Parses a query with one question of class IN and at most an OPT record, and stores its name
     /// in `qname`. Returns `None` for any other message, which may still be a valid query.
     #[inline]
@@ -56,7 +56,7 @@ impl<'a> SimpleQuery<'a> {
         let opt = if records == 0 {
             None
         } else {
-            Some(SimpleOpt::read(rest)?)
+            Some(FastPathOptRecord::read(rest)?)
         };
         Some(Self {
             id: u16::from_be_bytes([i0, i1]),
@@ -147,7 +147,7 @@ impl<'a> SimpleQuery<'a> {
     }
 }
 
-impl SimpleOpt {
+impl FastPathOptRecord {
     /// Parses an OPT record. Returns `None` if it is malformed or its EDNS version is not 0.
     #[inline]
     fn read(octets: &[u8]) -> Option<Self> {

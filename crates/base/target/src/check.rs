@@ -11,7 +11,7 @@ pub enum HealthCheck {
     /// The address must accept a TCP connection on this port and keep it open.
     Tcp(u16),
     /// The address must answer a GET request on this port.
-    Http(u16, Box<HttpCheck>),
+    Http(u16, Box<HttpHealthCheck>),
     /// The address must answer the question with NOERROR. Without a question, any DNS response
     /// passes.
     Dns(u16, Option<(Name, Rtype)>),
@@ -19,7 +19,7 @@ pub enum HealthCheck {
 
 /// The request of an HTTP health check and the expected response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HttpCheck {
+pub struct HttpHealthCheck {
     /// Whether the request uses HTTPS.
     pub is_tls: bool,
     /// Whether certificate verification is skipped.
@@ -36,7 +36,7 @@ pub struct HttpCheck {
 
 /// The probe interval and timeout of a health check, and its thresholds for changing state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CheckTiming {
+pub struct HealthCheckTiming {
     /// The time between probes.
     pub interval: Duration,
     /// The timeout of one probe.
@@ -49,7 +49,7 @@ pub struct CheckTiming {
 
 /// The error for an invalid health check definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CheckParseError {
+pub struct HealthCheckParseError {
     /// The 0-based index of the invalid or missing argument.
     pub word: usize,
     /// A message that describes the expected argument.
@@ -66,11 +66,11 @@ impl HealthCheck {
     /// # Errors
     ///
     /// Returns the first invalid argument.
-    pub fn parse(words: &[&str], name: &Name) -> Result<Self, CheckParseError> {
+    pub fn parse(words: &[&str], name: &Name) -> Result<Self, HealthCheckParseError> {
         let word = |index: usize| words.get(index).copied().unwrap_or_default();
         let port = |text: &str| {
             let port = text.parse().ok().filter(|port| *port > 0);
-            port.ok_or(CheckParseError {
+            port.ok_or(HealthCheckParseError {
                 word: 1,
                 remedy: "expected a port from 1 to 65535 after the check type",
             })
@@ -97,7 +97,7 @@ impl HealthCheck {
                         "expected a percent-encoded path of at most 1024 bytes",
                     ));
                 }
-                let mut http = HttpCheck {
+                let mut http = HttpHealthCheck {
                     is_tls: word(0) == "https",
                     is_insecure: false,
                     host: host(name),
@@ -139,7 +139,7 @@ impl HealthCheck {
             Self::Tcp(_) | Self::Dns(_, None) => self.to_string(),
             Self::Dns(_, Some((qname, qtype))) => format!("{self} {qname} {}", qtype.0),
             Self::Http(_, http) => {
-                let HttpCheck {
+                let HttpHealthCheck {
                     is_insecure,
                     host,
                     path,
@@ -160,9 +160,9 @@ impl fmt::Display for HealthCheck {
     }
 }
 
-impl HttpCheck {
+impl HttpHealthCheck {
     /// Parses the options after the check type and port.
-    fn read_options(&mut self, words: &[&str]) -> Result<(), CheckParseError> {
+    fn read_options(&mut self, words: &[&str]) -> Result<(), HealthCheckParseError> {
         let mut words = words.iter().copied().enumerate().skip(2);
         while let Some((index, option)) = words.next() {
             let mut value = || words.next().map_or("", |(_, value)| value);
@@ -204,7 +204,7 @@ impl HttpCheck {
     }
 }
 
-impl CheckTiming {
+impl HealthCheckTiming {
     /// Returns a copy with the given timeout. For `None`, the current timeout is capped at half the
     /// interval.
     ///
@@ -220,7 +220,7 @@ impl CheckTiming {
     }
 }
 
-impl Default for CheckTiming {
+impl Default for HealthCheckTiming {
     fn default() -> Self {
         Self {
             interval: Duration::from_secs(10),
@@ -231,8 +231,8 @@ impl Default for CheckTiming {
     }
 }
 
-fn invalid_argument(word: usize, remedy: &'static str) -> CheckParseError {
-    CheckParseError { word, remedy }
+fn invalid_argument(word: usize, remedy: &'static str) -> HealthCheckParseError {
+    HealthCheckParseError { word, remedy }
 }
 
 /// Formats a name as an HTTP host. A wildcard is replaced by its parent.

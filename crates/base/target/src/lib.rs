@@ -11,13 +11,14 @@ mod target;
 mod votes;
 mod wan;
 
-pub use check::{CheckParseError, CheckTiming, HealthCheck, HttpCheck};
+pub use check::{HealthCheck, HealthCheckParseError, HealthCheckTiming, HttpHealthCheck};
 pub use pool::{
-    AddressSource, AllDownPolicy, MAX_HOST_ADDRESSES, MAX_POOL_TARGETS, PoolDefinition, PoolTarget,
-    SHORT_TTL,
+    AllTargetsDownPolicy, MAX_HOST_ADDRESSES, MAX_POOL_TARGETS, PoolDefinition, PoolTarget,
+    SHORT_TTL, TargetAddressSource,
 };
 pub use target::{AddressTarget, PublicAddresses, alias};
-pub use votes::{HealthBallot, MAX_VOTES, PeerVotes, VoteTally};
+pub use votes::{HealthBallot, HealthVoteTally, MAX_VOTES, PeerHealthVotes};
 pub use wan::{
-    InterfaceAddress, PublicRecord, RecordSyncState, WanProtocol, WanServer, WanSettings,
+    InterfaceAddress, PublicAddressRecord, RecordSyncState, WanDiscoveryProtocol,
+    WanDiscoveryServer, WanDiscoverySettings,
 };

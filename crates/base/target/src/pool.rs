@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::check::{CheckTiming, HealthCheck};
+use crate::check::{HealthCheck, HealthCheckTiming};
 use crate::target::{AddressTarget, alias};
 
 /// The configuration of a pool: a set of names that resolve to whichever of its targets are
@@ -20,7 +20,7 @@ pub struct PoolDefinition {
     /// The health checks that each target must pass.
     pub checks: Vec<Arc<HealthCheck>>,
     /// The interval, timeout and thresholds of the checks.
-    pub timing: CheckTiming,
+    pub timing: HealthCheckTiming,
     /// TTL in seconds. Default 30.
     pub ttl: u32,
     /// The maximum number of addresses in an answer; `None`, the default, means all.
@@ -29,7 +29,7 @@ pub struct PoolDefinition {
     /// used. Default 1.
     pub min_up: u8,
     /// The answer to give when no target is up.
-    pub all_down: AllDownPolicy,
+    pub all_down: AllTargetsDownPolicy,
     /// The percentage of voting cluster members that must see a target up for it to count as up;
     /// `None` uses only this server's own checks. Default 50.
     pub agree: Option<u8>,
@@ -39,7 +39,7 @@ pub struct PoolDefinition {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolTarget {
     /// The source of the target's addresses.
-    pub source: AddressSource,
+    pub source: TargetAddressSource,
     /// The failover tier: 0 for a `target` line, and one more for each `backup` line. Lower tiers
     /// are preferred.
     pub tier: u8,
@@ -51,7 +51,7 @@ pub struct PoolTarget {
 
 /// The source of the addresses of a pool target.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AddressSource {
+pub enum TargetAddressSource {
     /// An IP address, or a `wan` keyword for the public address.
     Address(AddressTarget),
     /// A host name in lower case. It ends in a dot only if it was written with one.
@@ -60,7 +60,7 @@ pub enum AddressSource {
 
 /// The policy for answering when all targets of a pool are down.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AllDownPolicy {
+pub enum AllTargetsDownPolicy {
     /// Answer with all targets of the primary failover tier, although they are down.
     All,
     /// Answer with the targets that were most recently up.
@@ -85,11 +85,11 @@ impl PoolDefinition {
             names,
             targets: Vec::new(),
             checks: Vec::new(),
-            timing: CheckTiming::default(),
+            timing: HealthCheckTiming::default(),
             ttl: 30,
             answer: None,
             min_up: 1,
-            all_down: AllDownPolicy::All,
+            all_down: AllTargetsDownPolicy::All,
             agree: Some(50),
         }
     }
@@ -160,8 +160,8 @@ impl PoolDefinition {
     /// Iterates over all address targets with their weights, including the fallback addresses.
     fn weights(&self) -> impl Iterator<Item = (AddressTarget, u8)> {
         let fallback = match &self.all_down {
-            AllDownPolicy::Fallback(targets) => &targets[..],
-            AllDownPolicy::All | AllDownPolicy::Last => &[],
+            AllTargetsDownPolicy::Fallback(targets) => &targets[..],
+            AllTargetsDownPolicy::All | AllTargetsDownPolicy::Last => &[],
         };
         let listed = self
             .targets
@@ -171,7 +171,7 @@ impl PoolDefinition {
     }
 }
 
-impl AddressSource {
+impl TargetAddressSource {
     /// Returns the address, unless this is a host name.
     pub fn address(&self) -> Option<AddressTarget> {
         match self {
@@ -189,7 +189,7 @@ impl AddressSource {
     }
 }
 
-impl FromStr for AddressSource {
+impl FromStr for TargetAddressSource {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -218,7 +218,7 @@ mod tests {
     fn the_first_address_is_drawn_by_weight_and_the_others_follow_it() {
         let address = |last: u8| IpAddr::from([192, 0, 2, last]);
         let target = |(last, weight)| PoolTarget {
-            source: AddressSource::Address(AddressTarget::Fixed(address(last))),
+            source: TargetAddressSource::Address(AddressTarget::Fixed(address(last))),
             tier: 0,
             weight,
             is_off: false,

@@ -9,10 +9,10 @@ pub type HealthBallot = BTreeMap<u64, Option<bool>>;
 /// The other cluster members' health check results for this member's pool targets, counted as up
 /// and down votes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PeerVotes {
+pub struct PeerHealthVotes {
     /// The other cluster members' up and down votes for each pool target, without those of members
     /// that abstain.
-    others: BTreeMap<u64, VoteTally>,
+    others: BTreeMap<u64, HealthVoteTally>,
     /// Whether this cluster member abstains from voting on target health, because it sees most
     /// targets down that the others see up.
     pub abstains: bool,
@@ -21,7 +21,7 @@ pub struct PeerVotes {
 /// The number of cluster members whose health checks see one pool target up, and the number that
 /// see it down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct VoteTally {
+pub struct HealthVoteTally {
     /// The number of members that see the target up.
     pub up: u16,
     /// The number of members that see the target down.
@@ -37,7 +37,7 @@ pub const MAX_VOTES: usize = 20_000;
 /// targets.
 const MIN_TO_ABSTAIN: usize = 4;
 
-impl PeerVotes {
+impl PeerHealthVotes {
     /// Counts the other cluster members' up and down votes for each pool target in `own`.
     pub fn from_ballots(own: &HealthBallot, others: &[&HealthBallot]) -> Self {
         let all_ballots = [others, &[own]].concat();
@@ -52,16 +52,16 @@ impl PeerVotes {
 
     /// Returns the cluster's up and down votes on a pool target, including this member's health
     /// check result `own`. If this member abstains, its vote is used only when there are no others.
-    pub fn tally(&self, target: u64, own: Option<bool>) -> VoteTally {
+    pub fn tally(&self, target: u64, own: Option<bool>) -> HealthVoteTally {
         let mut tally = self.others.get(&target).copied().unwrap_or_default();
-        if let Some(is_up) = own.filter(|_| !self.abstains || tally == VoteTally::default()) {
+        if let Some(is_up) = own.filter(|_| !self.abstains || tally == HealthVoteTally::default()) {
             tally.add(is_up);
         }
         tally
     }
 }
 
-impl VoteTally {
+impl HealthVoteTally {
     /// Returns whether at least `percent` of the voting cluster members see the target up, or
     /// `None` if there are no votes.
     pub fn is_up(self, percent: u8) -> Option<bool> {
@@ -77,8 +77,8 @@ impl VoteTally {
 
 /// Counts the up and down votes in `ballots` for each pool target that this cluster member checks,
 /// as listed in `own`.
-fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, VoteTally> {
-    let mut tallies: BTreeMap<u64, VoteTally> = BTreeMap::new();
+fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, HealthVoteTally> {
+    let mut tallies: BTreeMap<u64, HealthVoteTally> = BTreeMap::new();
     for (target, vote) in ballots.iter().copied().flatten() {
         if let Some(is_up) = vote.filter(|_| own.contains_key(target)) {
             tallies.entry(*target).or_default().add(is_up);
@@ -89,7 +89,7 @@ fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, VoteT
 
 /// Returns whether a cluster member's health votes are ignored, because it sees most of the targets
 /// down that most other members see up.
-fn abstains(ballot: &HealthBallot, all: &BTreeMap<u64, VoteTally>) -> bool {
+fn abstains(ballot: &HealthBallot, all: &BTreeMap<u64, HealthVoteTally>) -> bool {
     let (mut alive, mut missed) = (0, 0);
     for (target, vote) in ballot {
         if let (Some(is_up), Some(tally)) = (*vote, all.get(target))
@@ -142,7 +142,7 @@ mod tests {
         let ballot = |text: &&str| (0..).zip(text.chars().map(|it| Some(it == '+'))).collect();
         let ballots: Vec<HealthBallot> = members.iter().map(ballot).collect();
         let (own, others) = ballots.split_first().unwrap();
-        let count = PeerVotes::from_ballots(own, &others.iter().collect::<Vec<_>>());
+        let count = PeerHealthVotes::from_ballots(own, &others.iter().collect::<Vec<_>>());
         let states = own
             .iter()
             .map(|(target, vote)| count.tally(*target, *vote).is_up(agree).unwrap());

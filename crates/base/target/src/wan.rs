@@ -7,9 +7,9 @@ use portolan_proto::Name;
 
 /// The settings for discovering this host's public address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WanSettings {
+pub struct WanDiscoverySettings {
     /// The STUN or HTTP servers to query for this host's public address.
-    pub servers: Vec<WanServer>,
+    pub servers: Vec<WanDiscoveryServer>,
     /// The name of a local interface that has the public address. Its address counts toward the
     /// quorum like one server's answer.
     pub interface: Option<String>,
@@ -30,9 +30,9 @@ pub struct WanSettings {
 
 /// A STUN or HTTP server that reports the public address of its clients.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct WanServer {
+pub struct WanDiscoveryServer {
     /// The protocol used to query the server.
-    pub protocol: WanProtocol,
+    pub protocol: WanDiscoveryProtocol,
     /// The host name or IP address, without brackets.
     pub host: String,
     /// The server's port.
@@ -43,7 +43,7 @@ pub struct WanServer {
 
 /// The protocol for querying a server for the public address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum WanProtocol {
+pub enum WanDiscoveryProtocol {
     /// STUN over UDP.
     Stun,
     /// STUN over TCP.
@@ -70,7 +70,7 @@ pub struct InterfaceAddress {
 /// A DNS record, served locally or published to an external server, that should hold this host's
 /// public address, and whether it does.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PublicRecord {
+pub struct PublicAddressRecord {
     /// The owner name.
     pub name: Name,
     /// The zone that contains the record.
@@ -99,7 +99,7 @@ pub enum RecordSyncState {
     Refused,
 }
 
-impl Default for WanSettings {
+impl Default for WanDiscoverySettings {
     fn default() -> Self {
         Self {
             servers: Vec::new(),

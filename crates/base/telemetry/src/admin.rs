@@ -45,14 +45,15 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-pub use self::access::AccessPolicy;
+pub use self::access::AdminAccessPolicy;
 use self::address::ListenAddress;
 pub use self::address::ListenAddressError;
 use self::connection::{AcceptLoop, ListenSocket};
 use self::engine::AdminThread;
-use self::health::{HealthMetrics, HealthSelfCheck};
+use self::health::{HealthSelfCheck, HealthSelfCheckMetrics};
 pub use self::route::{
-    AdminRequest, AdminResponse, AdminRoute, RouteAccess, RouteHandler, RouteMethod, StreamEvent,
+    AdminRequest, AdminResponse, AdminRoute, RouteAccessLevel, RouteHandler, RouteMethod,
+    ServerSentEvent,
 };
 use self::sharing::ReusePortGuard;
 pub use self::socket::SOCKET_PREFIX;
@@ -130,7 +131,7 @@ pub struct AdminServices {
     /// Additional routes. Each combination of path and method may appear only once.
     pub routes: Vec<AdminRoute>,
     /// The access policy of the console and the API.
-    pub access_policy: AccessPolicy,
+    pub access_policy: AdminAccessPolicy,
 }
 
 /// The error for admin endpoints that cannot be started.
@@ -202,7 +203,7 @@ impl AdminServer {
         endpoints: &[AdminEndpoint],
     ) -> Result<Self, AdminBindError> {
         let registry = services.metrics.registry();
-        let health = HealthMetrics::register(registry).map_err(AdminBindError::Metrics)?;
+        let health = HealthSelfCheckMetrics::register(registry).map_err(AdminBindError::Metrics)?;
         let waiting_count = IntGauge::new(
             "portolan_admin_endpoints_waiting",
             "Admin endpoints whose port is in use by another program.",

@@ -2,7 +2,7 @@
 //!
 //! [`ErrorConsolidator`] holds the logic and takes the time as an argument: an error that matches a
 //! rule opens a window and is counted, and one summary line is logged when the window ends.
-//! [`ErrorReporter`] drives it: it reads the clock, writes the lines to the log and closes windows
+//! [`QueryErrorLogger`] drives it: it reads the clock, writes the lines to the log and closes windows
 //! on time.
 
 mod reporter;
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use regex::Regex;
 
-pub use self::reporter::ErrorReporter;
+pub use self::reporter::QueryErrorLogger;
 
 /// The logic of the `errors` directive, which consolidates matching errors into summary lines. It
 /// does no I/O.

@@ -50,12 +50,12 @@ struct ReadinessState {
     shutting_down: bool,
     /// The ID to assign to the next readiness latch that is registered.
     next_id: u64,
-    latches: BTreeMap<u64, LatchState>,
+    latches: BTreeMap<u64, ReadinessLatchState>,
 }
 
 /// The state of one component's readiness latch.
 #[derive(Debug)]
-struct LatchState {
+struct ReadinessLatchState {
     /// The component's name.
     name: String,
     /// Whether the component is ready now.
@@ -70,7 +70,7 @@ impl Readiness {
         let mut state = self.lock();
         let id = state.next_id;
         state.next_id += 1;
-        let entry = LatchState {
+        let entry = ReadinessLatchState {
             name: name.to_owned(),
             ready: false,
             was_ready: false,

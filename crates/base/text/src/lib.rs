@@ -18,9 +18,9 @@ mod words;
 
 pub use decode::decode;
 pub use paste_errors::paste_error_hint;
-pub use pattern::{NamePattern, PatternSegment, Placeholder};
+pub use pattern::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 pub use percent::percent_encoded;
-pub use selector::{LabelSelector, SelectorError};
+pub use selector::{LabelSelector, LabelSelectorError};
 pub use words::{is_quote, unquoted, words};
 
 pub use self::base64::base64;

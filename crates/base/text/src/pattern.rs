@@ -5,20 +5,20 @@
 /// A parsed pattern from which the DNS names of containers are generated, such as
 /// `{service}.{project}.example`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NamePattern(pub Vec<PatternSegment>);
+pub struct NamePattern(pub Vec<NamePatternSegment>);
 
 /// One segment of a name pattern: literal text or a placeholder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PatternSegment {
+pub enum NamePatternSegment {
     /// Literal text.
     Text(String),
     /// A placeholder that is replaced with a property of the container.
-    Value(Placeholder),
+    Value(NamePatternPlaceholder),
 }
 
 /// A container property that can appear in braces in a name pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Placeholder {
+pub enum NamePatternPlaceholder {
     /// `{service}`: the service of Compose or Swarm.
     Service,
     /// `{project}`: the project of Compose, or the stack of Swarm.
@@ -44,15 +44,15 @@ pub enum Placeholder {
 
 impl NamePattern {
     /// Iterates over the placeholders in the pattern.
-    pub fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
+    pub fn placeholders(&self) -> impl Iterator<Item = &NamePatternPlaceholder> {
         self.0.iter().filter_map(|part| match part {
-            PatternSegment::Value(placeholder) => Some(placeholder),
-            PatternSegment::Text(_) => None,
+            NamePatternSegment::Value(placeholder) => Some(placeholder),
+            NamePatternSegment::Text(_) => None,
         })
     }
 
     /// Returns whether the pattern contains the given placeholder.
-    pub fn has(&self, wanted: &Placeholder) -> bool {
+    pub fn has(&self, wanted: &NamePatternPlaceholder) -> bool {
         self.placeholders().any(|placeholder| placeholder == wanted)
     }
 }
@@ -61,13 +61,13 @@ impl std::fmt::Display for NamePattern {
     /// Formats the pattern in configuration syntax.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.0.iter().try_for_each(|part| match part {
-            PatternSegment::Text(text) => f.write_str(text),
-            PatternSegment::Value(placeholder) => write!(f, "{{{placeholder}}}"),
+            NamePatternSegment::Text(text) => f.write_str(text),
+            NamePatternSegment::Value(placeholder) => write!(f, "{{{placeholder}}}"),
         })
     }
 }
 
-impl std::fmt::Display for Placeholder {
+impl std::fmt::Display for NamePatternPlaceholder {
     /// Formats the placeholder without its braces.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
@@ -92,13 +92,16 @@ mod tests {
     #[test]
     fn a_pattern_is_shown_as_it_is_written() {
         let pattern = NamePattern(vec![
-            PatternSegment::Text("*.".to_owned()),
-            PatternSegment::Value(Placeholder::Service),
-            PatternSegment::Text(".".to_owned()),
-            PatternSegment::Value(Placeholder::Label("x.y".to_owned())),
-            PatternSegment::Text(".example".to_owned()),
+            NamePatternSegment::Text("*.".to_owned()),
+            NamePatternSegment::Value(NamePatternPlaceholder::Service),
+            NamePatternSegment::Text(".".to_owned()),
+            NamePatternSegment::Value(NamePatternPlaceholder::Label("x.y".to_owned())),
+            NamePatternSegment::Text(".example".to_owned()),
         ]);
         assert_eq!(pattern.to_string(), "*.{service}.{label:x.y}.example");
-        assert!(pattern.has(&Placeholder::Service) && !pattern.has(&Placeholder::Alias));
+        assert!(
+            pattern.has(&NamePatternPlaceholder::Service)
+                && !pattern.has(&NamePatternPlaceholder::Alias)
+        );
     }
 }

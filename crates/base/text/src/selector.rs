@@ -8,18 +8,18 @@ pub struct LabelSelector(Vec<LabelRequirement>);
 
 /// The error for an invalid label selector. It holds the offending condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SelectorError(String);
+pub struct LabelSelectorError(String);
 
 /// One condition of a label selector, such as `k=v` or `k in (a,b)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LabelRequirement {
     key: String,
-    operator: SelectorOperator,
+    operator: LabelSelectorOperator,
 }
 
 /// The test that a selector applies to the value of a label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum SelectorOperator {
+enum LabelSelectorOperator {
     /// The label exists, with any value.
     Exists,
     /// The label does not exist.
@@ -43,28 +43,28 @@ impl LabelSelector {
             let is_among =
                 |values: &[String]| value.is_some_and(|value| values.iter().any(|it| it == value));
             match &requirement.operator {
-                SelectorOperator::Exists => value.is_some(),
-                SelectorOperator::Missing => value.is_none(),
-                SelectorOperator::In(values) => is_among(values),
-                SelectorOperator::NotIn(values) => !is_among(values),
+                LabelSelectorOperator::Exists => value.is_some(),
+                LabelSelectorOperator::Missing => value.is_none(),
+                LabelSelectorOperator::In(values) => is_among(values),
+                LabelSelectorOperator::NotIn(values) => !is_among(values),
             }
         })
     }
 }
 
 impl FromStr for LabelSelector {
-    type Err = SelectorError;
+    type Err = LabelSelectorError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let requirements = split(text).map(|part| {
             LabelRequirement::parse(part.trim())
-                .ok_or_else(|| SelectorError(part.trim().to_owned()))
+                .ok_or_else(|| LabelSelectorError(part.trim().to_owned()))
         });
         requirements.collect::<Result<_, _>>().map(Self)
     }
 }
 
-impl std::fmt::Display for SelectorError {
+impl std::fmt::Display for LabelSelectorError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self(part) = self;
         write!(
@@ -74,7 +74,7 @@ impl std::fmt::Display for SelectorError {
     }
 }
 
-impl std::error::Error for SelectorError {}
+impl std::error::Error for LabelSelectorError {}
 
 impl LabelRequirement {
     fn parse(text: &str) -> Option<Self> {
@@ -91,26 +91,26 @@ impl LabelRequirement {
             is_plain.then(|| vec![value.to_owned()])
         };
         if let Some(key) = text.strip_prefix('!') {
-            return of(key, SelectorOperator::Missing);
+            return of(key, LabelSelectorOperator::Missing);
         }
         if let Some(head) = text.strip_suffix(')') {
             let (head, values) = head.split_once('(')?;
             let (key, word) = head.trim().rsplit_once(char::is_whitespace)?;
             let values: Vec<_> = values.split(',').map(|it| it.trim().to_owned()).collect();
             return match word {
-                "in" => of(key, SelectorOperator::In(values)),
-                "notin" => of(key, SelectorOperator::NotIn(values)),
+                "in" => of(key, LabelSelectorOperator::In(values)),
+                "notin" => of(key, LabelSelectorOperator::NotIn(values)),
                 _ => None,
             };
         }
         if let Some((key, value)) = text.split_once("!=") {
-            return of(key, SelectorOperator::NotIn(one(value)?));
+            return of(key, LabelSelectorOperator::NotIn(one(value)?));
         }
         if let Some((key, value)) = text.split_once('=') {
             let value = value.strip_prefix('=').unwrap_or(value);
-            return of(key, SelectorOperator::In(one(value)?));
+            return of(key, LabelSelectorOperator::In(one(value)?));
         }
-        of(text, SelectorOperator::Exists)
+        of(text, LabelSelectorOperator::Exists)
     }
 }
 

@@ -23,7 +23,7 @@ pub enum TsigAlgorithm {
 /// The error for text that does not name a supported TSIG algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not one of hmac-sha256, hmac-sha384, hmac-sha512 and hmac-sha1")]
-pub struct UnknownAlgorithm;
+pub struct UnknownAlgorithmError;
 
 impl TsigAlgorithm {
     const ALL: [Self; 4] = [Self::Sha1, Self::Sha256, Self::Sha384, Self::Sha512];
@@ -75,13 +75,13 @@ impl fmt::Display for TsigAlgorithm {
 }
 
 impl FromStr for TsigAlgorithm {
-    type Err = UnknownAlgorithm;
+    type Err = UnknownAlgorithmError;
 
-    fn from_str(text: &str) -> Result<Self, UnknownAlgorithm> {
+    fn from_str(text: &str) -> Result<Self, UnknownAlgorithmError> {
         let text = text.trim_end_matches('.');
         let mut all = Self::ALL.into_iter();
         all.find(|algorithm| algorithm.to_string().eq_ignore_ascii_case(text))
-            .ok_or(UnknownAlgorithm)
+            .ok_or(UnknownAlgorithmError)
     }
 }
 
@@ -100,6 +100,9 @@ mod tests {
             );
         }
         assert_eq!("HMAC-SHA512.".parse(), Ok(TsigAlgorithm::Sha512));
-        assert_eq!("hmac-md5".parse::<TsigAlgorithm>(), Err(UnknownAlgorithm));
+        assert_eq!(
+            "hmac-md5".parse::<TsigAlgorithm>(),
+            Err(UnknownAlgorithmError)
+        );
     }
 }

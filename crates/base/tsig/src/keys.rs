@@ -7,7 +7,7 @@ use portolan_proto::{Name, TsigRecord};
 use crate::key::constant_time_eq;
 use crate::record::TsigRdata;
 use crate::refusal::TsigErrorCode;
-use crate::{FUDGE, RejectedRequest, TsigAlgorithm, TsigKey, TsigSigner};
+use crate::{FUDGE, RejectedTsigRequest, TsigAlgorithm, TsigKey, TsigSigner};
 
 /// The TSIG keys that a server accepts, indexed by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,13 +29,13 @@ impl TsigKeyring {
         &self,
         message: &[u8],
         now: u64,
-    ) -> Result<Option<TsigSigner>, Box<RejectedRequest>> {
-        let found = TsigRecord::find(message).map_err(|_| RejectedRequest::malformed())?;
+    ) -> Result<Option<TsigSigner>, Box<RejectedTsigRequest>> {
+        let found = TsigRecord::find(message).map_err(|_| RejectedTsigRequest::malformed())?;
         let Some(found) = found else {
             return Ok(None);
         };
-        let tsig = TsigRdata::read(found.rdata).ok_or_else(RejectedRequest::malformed)?;
-        let refuse = |error| RejectedRequest::unsigned(error, &found.key, &tsig);
+        let tsig = TsigRdata::read(found.rdata).ok_or_else(RejectedTsigRequest::malformed)?;
+        let refuse = |error| RejectedTsigRequest::unsigned(error, &found.key, &tsig);
         // RFC 8945 §5.2.1
         let known = self
             .get(&found.key)
@@ -45,7 +45,7 @@ impl TsigKeyring {
         // below.
         let length = algorithm.length();
         if tsig.mac.len() > length || tsig.mac.len() < (length / 2).max(10) {
-            return Err(RejectedRequest::malformed());
+            return Err(RejectedTsigRequest::malformed());
         }
         let mut context = key.begin(algorithm);
         tsig.digest_message(message, found.start, &mut context);
@@ -58,10 +58,14 @@ impl TsigKeyring {
         let signer = TsigSigner::new(key.clone(), algorithm, tsig.mac);
         // RFC 8945 §5.2.3
         if now.abs_diff(tsig.time) > u64::from(tsig.fudge.min(MAX_FUDGE)) {
-            return Err(RejectedRequest::signed(TsigErrorCode::Time, signer, &tsig));
+            return Err(RejectedTsigRequest::signed(
+                TsigErrorCode::Time,
+                signer,
+                &tsig,
+            ));
         }
         if tsig.mac.len() < length {
-            return Err(RejectedRequest::signed(
+            return Err(RejectedTsigRequest::signed(
                 TsigErrorCode::Truncated,
                 signer,
                 &tsig,

@@ -16,12 +16,12 @@ mod record;
 mod refusal;
 mod signer;
 
-pub use algorithm::{TsigAlgorithm, UnknownAlgorithm};
+pub use algorithm::{TsigAlgorithm, UnknownAlgorithmError};
 pub use clock::unix_seconds;
 pub use exchange::{TsigExchange, TsigVerifyError};
 pub use key::TsigKey;
 pub use keys::TsigKeyring;
-pub use refusal::RejectedRequest;
+pub use refusal::RejectedTsigRequest;
 pub use signer::TsigSigner;
 
 /// The allowed clock difference in seconds (RFC 8945 §10).

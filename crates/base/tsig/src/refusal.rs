@@ -7,16 +7,16 @@ use crate::record::TsigRdata;
 
 /// The rejection of a request that failed TSIG verification, with the data for the error response.
 #[derive(Debug)]
-pub struct RejectedRequest {
+pub struct RejectedTsigRequest {
     /// The TSIG error, or `None` if the record is malformed.
     error: Option<TsigErrorCode>,
     /// The TSIG record for the error response, or `None` if the request's TSIG record is malformed.
-    record: Option<ErrorTsig>,
+    record: Option<TsigErrorRecord>,
 }
 
 /// The fields of the TSIG record in an error response, copied from the request.
 #[derive(Debug)]
-struct ErrorTsig {
+struct TsigErrorRecord {
     key: Name,
     algorithm: Name,
     /// The signing time of the request.
@@ -39,7 +39,7 @@ pub(crate) enum TsigErrorCode {
     Truncated = 22,
 }
 
-impl RejectedRequest {
+impl RejectedTsigRequest {
     /// Rejects a malformed request with a format error (RFC 8945 §5.1, §5.2).
     pub(crate) fn malformed() -> Box<Self> {
         Box::new(Self {
@@ -53,7 +53,7 @@ impl RejectedRequest {
     pub(crate) fn unsigned(error: TsigErrorCode, key: &Name, tsig: &TsigRdata<'_>) -> Box<Self> {
         Box::new(Self {
             error: Some(error),
-            record: Some(ErrorTsig::from_request(key.clone(), tsig, None)),
+            record: Some(TsigErrorRecord::from_request(key.clone(), tsig, None)),
         })
     }
 
@@ -66,7 +66,7 @@ impl RejectedRequest {
         let key = signer.key().clone();
         Box::new(Self {
             error: Some(error),
-            record: Some(ErrorTsig::from_request(key, tsig, Some(signer))),
+            record: Some(TsigErrorRecord::from_request(key, tsig, Some(signer))),
         })
     }
 
@@ -115,7 +115,7 @@ impl RejectedRequest {
     }
 }
 
-impl ErrorTsig {
+impl TsigErrorRecord {
     fn from_request(key: Name, tsig: &TsigRdata<'_>, signer: Option<TsigSigner>) -> Self {
         Self {
             key,

@@ -33,7 +33,7 @@ pub type NodeId = usize;
 /// The error for a document that exceeds the limit on nodes or lookup steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("more than {MAX_NODES} nodes, or too many references")]
-pub struct TooComplexError;
+pub struct YamlTooComplexError;
 
 impl<'a> YamlDocument<'a> {
     pub(crate) fn new() -> Self {
@@ -43,9 +43,9 @@ impl<'a> YamlDocument<'a> {
         }
     }
 
-    pub(crate) fn add(&mut self, node: YamlNode<'a>) -> Result<NodeId, TooComplexError> {
+    pub(crate) fn add(&mut self, node: YamlNode<'a>) -> Result<NodeId, YamlTooComplexError> {
         if self.nodes.len() == MAX_NODES {
-            return Err(TooComplexError);
+            return Err(YamlTooComplexError);
         }
         self.nodes.push(node);
         Ok(self.nodes.len() - 1)
@@ -78,7 +78,7 @@ impl<'a> YamlDocument<'a> {
 
     /// Looks up a key in a map, ignoring case as Traefik does. Returns `None` if the key is missing
     /// or the node is not a map.
-    pub fn value(&self, map: NodeId, key: &str) -> Result<Option<NodeId>, TooComplexError> {
+    pub fn value(&self, map: NodeId, key: &str) -> Result<Option<NodeId>, YamlTooComplexError> {
         let mut found = None;
         self.visit(map, |name, value| {
             if name.eq_ignore_ascii_case(key) {
@@ -91,7 +91,7 @@ impl<'a> YamlDocument<'a> {
 
     /// Returns the entries of a map, including merged ones. For a duplicate key the first value
     /// wins.
-    pub fn entries(&self, map: NodeId) -> Result<Vec<(&str, NodeId)>, TooComplexError> {
+    pub fn entries(&self, map: NodeId) -> Result<Vec<(&str, NodeId)>, YamlTooComplexError> {
         let mut seen = HashSet::new();
         let mut entries = Vec::new();
         self.visit(map, |name, value| {
@@ -109,7 +109,7 @@ impl<'a> YamlDocument<'a> {
         &'d self,
         map: NodeId,
         mut visitor: impl FnMut(&'d str, NodeId) -> bool,
-    ) -> Result<(), TooComplexError> {
+    ) -> Result<(), YamlTooComplexError> {
         let mut visited = HashSet::new();
         let mut waiting = vec![map];
         while let Some(id) = waiting.pop() {
@@ -145,12 +145,12 @@ impl<'a> YamlDocument<'a> {
     }
 
     /// Counts one step against the document's limit on lookup steps. Fails if the limit is reached.
-    fn spend_step(&self) -> Result<(), TooComplexError> {
+    fn spend_step(&self) -> Result<(), YamlTooComplexError> {
         let left = self
             .steps_left
             .get()
             .checked_sub(1)
-            .ok_or(TooComplexError)?;
+            .ok_or(YamlTooComplexError)?;
         self.steps_left.set(left);
         Ok(())
     }

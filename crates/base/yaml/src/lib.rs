@@ -5,5 +5,5 @@
 mod document;
 mod parse;
 
-pub use document::{NodeId, TooComplexError, YamlDocument};
+pub use document::{NodeId, YamlDocument, YamlTooComplexError};
 pub use parse::{YamlError, parse};

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use saphyr_parser::{Event, Parser, ScanError};
 
-use crate::document::{NodeId, TooComplexError, YamlDocument, YamlNode};
+use crate::document::{NodeId, YamlDocument, YamlNode, YamlTooComplexError};
 
 /// The error for text that cannot be parsed as a YAML document.
 #[derive(Debug, thiserror::Error)]
@@ -14,7 +14,7 @@ pub enum YamlError {
     Syntax(ScanError, Option<&'static str>),
     /// The document has too many nodes.
     #[error(transparent)]
-    TooComplex(#[from] TooComplexError),
+    TooComplex(#[from] YamlTooComplexError),
 }
 
 /// A builder that turns parser events into a document.
@@ -50,7 +50,7 @@ pub fn parse(text: &str) -> Result<YamlDocument<'_>, YamlError> {
 }
 
 impl<'a> DocumentBuilder<'a> {
-    fn on_event(&mut self, event: Event<'a>) -> Result<(), TooComplexError> {
+    fn on_event(&mut self, event: Event<'a>) -> Result<(), YamlTooComplexError> {
         match event {
             Event::Scalar(text, _, anchor, _) => {
                 self.add(YamlNode::Text(text), anchor)?;
@@ -81,7 +81,7 @@ impl<'a> DocumentBuilder<'a> {
     }
 
     /// Adds a node to the innermost open list or map. An `anchor` of 0 means none.
-    fn add(&mut self, node: YamlNode<'a>, anchor: usize) -> Result<NodeId, TooComplexError> {
+    fn add(&mut self, node: YamlNode<'a>, anchor: usize) -> Result<NodeId, YamlTooComplexError> {
         let id = self.document.add(node)?;
         if anchor != 0 {
             self.anchors.insert(anchor, id);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_proto::{Ede, Message, Rcode};
+use portolan_proto::{ExtendedDnsError, Message, Rcode};
 
 /// A response from an upstream or the cache, ready to be sent to the client.
 #[derive(Clone, Debug)]
@@ -11,7 +11,7 @@ pub struct ForwardAnswer {
     pub message: Message,
     /// The extended DNS error to add: our own for a stale answer or a cached failure, otherwise the
     /// upstream's.
-    pub ede: Option<Ede>,
+    pub ede: Option<ExtendedDnsError>,
     /// The upstream that answered, as `address:port`; `None` for a cached answer or a special-use
     /// name.
     pub upstream: Option<Arc<str>>,
@@ -24,7 +24,7 @@ pub struct ForwardError {
     /// The response code for the client: SERVFAIL or REFUSED.
     pub rcode: Rcode,
     /// The extended DNS error for clients that support EDNS.
-    pub ede: Option<Ede>,
+    pub ede: Option<ExtendedDnsError>,
     /// A description of the error for the log.
     pub message: String,
 }
@@ -44,7 +44,7 @@ impl ForwardError {
     pub(crate) fn unreachable(message: String) -> Self {
         Self {
             rcode: Rcode::SERVFAIL,
-            ede: Some(Ede::NO_REACHABLE_AUTHORITY),
+            ede: Some(ExtendedDnsError::NO_REACHABLE_AUTHORITY),
             message,
         }
     }
@@ -53,7 +53,7 @@ impl ForwardError {
     /// §4.24).
     pub(crate) fn network(message: String) -> Self {
         Self {
-            ede: Some(Ede::NETWORK_ERROR),
+            ede: Some(ExtendedDnsError::NETWORK_ERROR),
             ..Self::unreachable(message)
         }
     }
@@ -67,7 +67,7 @@ impl ForwardError {
     pub(crate) fn is_upstream_error(&self) -> bool {
         matches!(
             self.ede,
-            Some(Ede::NO_REACHABLE_AUTHORITY | Ede::NETWORK_ERROR)
+            Some(ExtendedDnsError::NO_REACHABLE_AUTHORITY | ExtendedDnsError::NETWORK_ERROR)
         )
     }
 

@@ -22,14 +22,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 pub use config::{
-    CacheConfig, CacheLabels, CacheStoreConfig, PrefetchConfig, ServeStaleConfig, StaleMode,
+    CacheConfig, CacheMetricLabels, CacheStoreConfig, PrefetchConfig, ServeStaleConfig,
+    ServeStaleMode,
 };
 pub(crate) use entry::CacheEntry;
 pub(crate) use key::CacheKey;
-pub(crate) use lifetime::ResponseKind;
-pub use names::FlushSelector;
-pub use peek::PeekedAnswer;
-use portolan_proto::{Ede, Flags, Message, Name, Qname, Rcode, Section};
+pub(crate) use lifetime::CachedResponseKind;
+pub use names::CacheFlushSelector;
+pub use peek::PeekedCacheAnswer;
+use portolan_proto::{ExtendedDnsError, Flags, Message, Name, Qname, Rcode, Section};
 use store::CacheStore;
 
 use crate::metrics::CacheMetrics;
@@ -77,7 +78,7 @@ pub struct CacheHit {
     entry: Arc<CacheEntry>,
     ttls: TtlAdjustment,
     /// The extended DNS error to add.
-    ede: Option<Ede>,
+    ede: Option<ExtendedDnsError>,
 }
 
 /// The rule for deriving the TTLs to send from those of a cached response.
@@ -90,7 +91,7 @@ enum TtlAdjustment {
 }
 
 /// A cache entry that is fresh or may be served stale, with its remaining lifetime.
-struct UsableEntry {
+struct UsableCacheEntry {
     entry: Arc<CacheEntry>,
     /// The remaining lifetime in seconds, or `None` if the entry has expired.
     remaining: Option<u32>,
@@ -102,7 +103,11 @@ struct UsableEntry {
 /// # Creation
 impl ResponseCache {
     /// Creates an empty cache.
-    pub fn new(config: CacheConfig, labels: &CacheLabels, context: &ForwardContext) -> Arc<Self> {
+    pub fn new(
+        config: CacheConfig,
+        labels: &CacheMetricLabels,
+        context: &ForwardContext,
+    ) -> Arc<Self> {
         let metrics = context
             .families
             .cache(&labels.server, &labels.zones, &labels.view);
@@ -121,7 +126,7 @@ impl ResponseCache {
     }
 
     /// Removes the entries that match `names`, and returns their number.
-    pub fn flush(&self, names: &FlushSelector) -> usize {
+    pub fn flush(&self, names: &CacheFlushSelector) -> usize {
         self.generation.fetch_add(1, Ordering::SeqCst);
         self.success.flush(names) + self.denial.flush(names)
     }
@@ -183,7 +188,8 @@ impl ResponseCache {
         question: &Question,
         message: &Message,
     ) -> bool {
-        let keeps_positive = || self.prefers_positive() && entry.kind() == ResponseKind::Success;
+        let keeps_positive =
+            || self.prefers_positive() && entry.kind() == CachedResponseKind::Success;
         // A truncated response is retried over TCP, and that result decides.
         let is_truncated = message.flags().has(Flags::TRUNCATED);
         lifetime::is_refresh(message)
@@ -211,7 +217,7 @@ impl ResponseCache {
         let ede = if entry.message().rcode() == Rcode::NXDOMAIN {
             STALE_NXDOMAIN
         } else {
-            Ede::STALE_ANSWER
+            ExtendedDnsError::STALE_ANSWER
         };
         CacheHit {
             entry: Arc::clone(entry),
@@ -229,7 +235,7 @@ impl ResponseCache {
     /// neither is usable. A negative answer wins, because it is newer than the positive entry,
     /// unless `prefer_positive` is set. A cached failure comes last, because it says nothing about
     /// the name.
-    fn find(&self, question: &Question, now: Instant) -> Option<UsableEntry> {
+    fn find(&self, question: &Question, now: Instant) -> Option<UsableCacheEntry> {
         self.find_by(CacheStore::get, question, now)
     }
 
@@ -240,13 +246,13 @@ impl ResponseCache {
         get: impl Fn(&CacheStore, &CacheKey) -> Option<Arc<CacheEntry>>,
         question: &Question,
         now: Instant,
-    ) -> Option<UsableEntry> {
+    ) -> Option<UsableCacheEntry> {
         let key = CacheKey::new(question);
         let usable = |store: &CacheStore| {
             let entry = get(store, &key)?;
             let remaining = entry.remaining(now);
             let usable = remaining.is_some() || self.may_serve_stale(&entry, now);
-            usable.then_some(UsableEntry {
+            usable.then_some(UsableCacheEntry {
                 entry,
                 remaining,
                 is_outdated: false,
@@ -260,10 +266,10 @@ impl ResponseCache {
         let denial = usable(&self.denial);
         let is_denied = denial
             .as_ref()
-            .is_some_and(|it| it.entry.kind() == ResponseKind::Denial);
+            .is_some_and(|it| it.entry.kind() == CachedResponseKind::Denial);
         match success {
             Some(success) if !is_denied => Some(success),
-            Some(success) if self.prefers_positive() => Some(UsableEntry {
+            Some(success) if self.prefers_positive() => Some(UsableCacheEntry {
                 is_outdated: denial.is_some_and(|it| it.remaining.is_some()),
                 ..success
             }),
@@ -275,7 +281,8 @@ impl ResponseCache {
     /// failures are never served stale.
     fn may_serve_stale(&self, entry: &CacheEntry, now: Instant) -> bool {
         self.config.serve_stale.as_ref().is_some_and(|stale| {
-            entry.kind() != ResponseKind::Failure && entry.time_since_expiry(now) < stale.duration
+            entry.kind() != CachedResponseKind::Failure
+                && entry.time_since_expiry(now) < stale.duration
         })
     }
 
@@ -294,7 +301,8 @@ impl ResponseCache {
         self.metrics.requests.inc();
         self.store_for(entry.kind()).metrics().hits.inc();
         let refresh = self.config.prefetch.as_ref().is_some_and(|prefetch| {
-            entry.kind() != ResponseKind::Failure && entry.wants_prefetch(prefetch, remaining, now)
+            entry.kind() != CachedResponseKind::Failure
+                && entry.wants_prefetch(prefetch, remaining, now)
         }) && entry.begin_refresh(now);
         if refresh {
             self.metrics.prefetches.inc();
@@ -313,21 +321,25 @@ impl ResponseCache {
             TtlAdjustment::Aged(entry.ttl().saturating_sub(remaining))
         };
         // The upstream's extended error is more informative than Cached Error.
-        let ede = entry
-            .message()
-            .ede()
-            .or_else(|| (entry.kind() == ResponseKind::Failure).then_some(Ede::CACHED_ERROR));
+        let ede = entry.message().ede().or_else(|| {
+            (entry.kind() == CachedResponseKind::Failure).then_some(ExtendedDnsError::CACHED_ERROR)
+        });
         CacheHit { entry, ttls, ede }
     }
 
     /// Answers from an expired entry, or returns `Verify` if the upstreams have to be queried
     /// first.
-    fn expired(&self, found: UsableEntry, stale: &ServeStaleConfig, now: Instant) -> CacheLookup {
+    fn expired(
+        &self,
+        found: UsableCacheEntry,
+        stale: &ServeStaleConfig,
+        now: Instant,
+    ) -> CacheLookup {
         if found.must_verify_now(stale, now) {
             return CacheLookup::Verify;
         }
         let verify = found.needs_verification(stale);
-        let UsableEntry {
+        let UsableCacheEntry {
             entry, is_outdated, ..
         } = found;
         self.metrics.requests.inc();
@@ -339,10 +351,10 @@ impl ResponseCache {
     }
 
     /// Returns the positive or the negative cache store, whichever holds responses of this kind.
-    fn store_for(&self, kind: ResponseKind) -> &CacheStore {
+    fn store_for(&self, kind: CachedResponseKind) -> &CacheStore {
         match kind {
-            ResponseKind::Success => &self.success,
-            ResponseKind::Denial | ResponseKind::Failure => &self.denial,
+            CachedResponseKind::Success => &self.success,
+            CachedResponseKind::Denial | CachedResponseKind::Failure => &self.denial,
         }
     }
 }
@@ -358,7 +370,7 @@ impl ResponseCache {
         message: &mut Message,
         now: Instant,
         epoch: u32,
-    ) -> Option<ResponseKind> {
+    ) -> Option<CachedResponseKind> {
         // A response to RD=0 contains only what the upstream happens to have cached.
         if !self.covers(&question.qname) || !question.recursion_desired {
             return None;
@@ -402,13 +414,16 @@ impl ResponseCache {
     pub(crate) fn store_failure(&self, question: &Question, now: Instant) {
         let ttl = FAILURE_TTL.min(self.config.servfail);
         let qname = &question.qname;
-        if ttl.is_zero() || !self.covers(qname) || self.is_disabled(ResponseKind::Failure, qname) {
+        if ttl.is_zero()
+            || !self.covers(qname)
+            || self.is_disabled(CachedResponseKind::Failure, qname)
+        {
             return;
         }
         if let Some(message) = failure_message(question) {
             self.insert(
                 question,
-                CacheEntry::new(message, ResponseKind::Failure, ttl, now),
+                CacheEntry::new(message, CachedResponseKind::Failure, ttl, now),
                 now,
             );
         }
@@ -418,11 +433,11 @@ impl ResponseCache {
     fn insert(&self, question: &Question, entry: CacheEntry, now: Instant) {
         let key = CacheKey::new(question);
         match entry.kind() {
-            ResponseKind::Success => self.denial.remove(&key),
-            ResponseKind::Denial if !self.prefers_positive() => self.success.remove(&key),
+            CachedResponseKind::Success => self.denial.remove(&key),
+            CachedResponseKind::Denial if !self.prefers_positive() => self.success.remove(&key),
             // A denial stays while it cannot be refreshed.
-            ResponseKind::Failure if self.is_denied(&key, now) => return,
-            ResponseKind::Denial | ResponseKind::Failure => {}
+            CachedResponseKind::Failure if self.is_denied(&key, now) => return,
+            CachedResponseKind::Denial | CachedResponseKind::Failure => {}
         }
         self.store_for(entry.kind()).insert(&key, entry);
     }
@@ -430,16 +445,16 @@ impl ResponseCache {
     /// Returns whether a negative answer is cached for `key` that is fresh or may be served stale.
     fn is_denied(&self, key: &CacheKey, now: Instant) -> bool {
         self.denial.get(key).is_some_and(|known| {
-            known.kind() == ResponseKind::Denial
+            known.kind() == CachedResponseKind::Denial
                 && (known.remaining(now).is_some() || self.may_serve_stale(&known, now))
         })
     }
 
     /// Returns whether caching of this kind of entry is disabled for `qname`.
-    fn is_disabled(&self, kind: ResponseKind, qname: &Qname) -> bool {
+    fn is_disabled(&self, kind: CachedResponseKind, qname: &Qname) -> bool {
         let zones: &[Name] = match kind {
-            ResponseKind::Success => &self.config.disable_success,
-            ResponseKind::Denial | ResponseKind::Failure => &self.config.disable_denial,
+            CachedResponseKind::Success => &self.config.disable_success,
+            CachedResponseKind::Denial | CachedResponseKind::Failure => &self.config.disable_denial,
         };
         zones.iter().any(|zone| qname.is_within(zone))
     }
@@ -452,7 +467,7 @@ impl ResponseCache {
         question: &Question,
         message: &Message,
         epoch: u32,
-    ) -> Option<(ResponseKind, Duration)> {
+    ) -> Option<(CachedResponseKind, Duration)> {
         let kind = lifetime::kind(message, question, epoch)?;
         if self.is_disabled(kind, &question.qname) {
             return None;
@@ -477,12 +492,12 @@ impl ResponseCache {
     }
 
     /// Clamps the TTLs of a cached response to the configured limits.
-    fn bound_ttls(&self, kind: ResponseKind, message: &mut Message) {
+    fn bound_ttls(&self, kind: CachedResponseKind, message: &mut Message) {
         let Some(limits) = self.limits(kind) else {
             return;
         };
         // RFC 2308 §5: a denial does not outlive the MINIMUM field of its SOA.
-        if kind == ResponseKind::Denial
+        if kind == CachedResponseKind::Denial
             && let Some(minimum) = lifetime::negative_ttl(message)
         {
             message.cap_ttls(Section::Authority, minimum);
@@ -491,21 +506,21 @@ impl ResponseCache {
     }
 
     /// Returns the TTL limits for a kind of response, or `None` for failures.
-    fn limits(&self, kind: ResponseKind) -> Option<&CacheStoreConfig> {
+    fn limits(&self, kind: CachedResponseKind) -> Option<&CacheStoreConfig> {
         match kind {
-            ResponseKind::Success => Some(&self.config.success),
-            ResponseKind::Denial => Some(&self.config.denial),
-            ResponseKind::Failure => None,
+            CachedResponseKind::Success => Some(&self.config.success),
+            CachedResponseKind::Denial => Some(&self.config.denial),
+            CachedResponseKind::Failure => None,
         }
     }
 }
 
-impl UsableEntry {
+impl UsableCacheEntry {
     /// Returns whether this expired entry is refreshed while a client waits, rather than in the
     /// background.
     fn needs_verification(&self, stale: &ServeStaleConfig) -> bool {
         // An entry with zero lifetime is only served during an outage.
-        matches!(stale.mode, StaleMode::Verify { .. }) || self.entry.lifetime().is_zero()
+        matches!(stale.mode, ServeStaleMode::Verify { .. }) || self.entry.lifetime().is_zero()
     }
 
     /// Returns whether the upstreams have to be queried before this expired entry is served.
@@ -527,7 +542,7 @@ impl CacheHit {
     }
 
     /// Returns the extended DNS error to add, if any.
-    pub fn ede(&self) -> Option<Ede> {
+    pub fn ede(&self) -> Option<ExtendedDnsError> {
         self.ede
     }
 
@@ -569,7 +584,7 @@ fn failure_message(question: &Question) -> Option<Message> {
 }
 
 /// The extended DNS error Stale NXDOMAIN Answer (RFC 8914 §4.20).
-const STALE_NXDOMAIN: Ede = Ede(19);
+const STALE_NXDOMAIN: ExtendedDnsError = ExtendedDnsError(19);
 
 #[cfg(test)]
 mod tests;

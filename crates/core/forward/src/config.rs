@@ -13,7 +13,7 @@ pub const MAX_UPSTREAMS: usize = 15;
 
 /// The order in which a `forward` directive tries its upstreams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum SelectionPolicy {
+pub enum UpstreamSelectionPolicy {
     /// A new random order for each query.
     #[default]
     Random,
@@ -36,7 +36,7 @@ pub struct ForwardConfig {
     /// The upstreams, which must expand to between 1 and [`MAX_UPSTREAMS`] addresses.
     pub upstreams: Vec<UpstreamConfig>,
     /// The order in which upstreams are tried. Default: random.
-    pub policy: SelectionPolicy,
+    pub policy: UpstreamSelectionPolicy,
     /// The number of consecutive failed probes above which an upstream is down; 0 disables probes.
     /// Default: 2.
     pub max_fails: u32,
@@ -194,7 +194,7 @@ impl Default for ForwardConfig {
             from: Name::root(),
             except: Vec::new(),
             upstreams: Vec::new(),
-            policy: SelectionPolicy::Random,
+            policy: UpstreamSelectionPolicy::Random,
             max_fails: 2,
             expire: Duration::from_secs(10),
             max_age: None,

@@ -9,7 +9,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::clients::NeighborNetworks;
 use crate::sockets::SocketRegistry;
-use crate::{ForwardFamilies, SocketBudget};
+use crate::{ForwardMetrics, SocketBudget};
 
 /// The default limit on queries waiting for upstreams, each of which uses about 10 kB. See
 /// [`ForwardContext::with_max_in_flight`].
@@ -28,7 +28,7 @@ pub struct ForwardContext {
     /// Cancels the background tasks.
     pub token: CancellationToken,
     /// The metric families of forwarding and caching.
-    pub families: ForwardFamilies,
+    pub families: ForwardMetrics,
     /// The tokio runtime for background tasks, regardless of which thread starts them. `None` if
     /// the context was created outside a runtime.
     runtime: Option<Handle>,
@@ -47,7 +47,7 @@ pub struct ForwardContext {
 impl ForwardContext {
     /// Creates a context that allows [`MAX_IN_FLIGHT`] queries. Background tasks run on the tokio
     /// runtime in which this is called.
-    pub fn new(tracker: TaskTracker, token: CancellationToken, families: ForwardFamilies) -> Self {
+    pub fn new(tracker: TaskTracker, token: CancellationToken, families: ForwardMetrics) -> Self {
         Self {
             tracker,
             token,

@@ -1,6 +1,6 @@
 //! Forwards queries over UDP on the thread that received them.
 //!
-//! An [`InlineForwarder`] serves a thread that reads datagrams in batches, without a task per query
+//! An [`InlineUdpForwarder`] serves a thread that reads datagrams in batches, without a task per query
 //! and without another thread. It sends only simple queries and accepts only final answers. It
 //! makes no decisions of its own: the choice of upstream, the validation of responses and caching
 //! use the same code as the query runtime. Other queries are not started here. A query whose
@@ -26,32 +26,32 @@ use portolan_proto::Message;
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags};
 use slab::Slab;
-use socket::{IdleSocketRef, InlineSocket, close};
+use socket::{IdleSocketRef, InlineUpstreamSocket, close};
 use tokio::time::Instant;
-use upstream::{InlineUpstream, SentQueryRef};
+use upstream::{SentQueryRef, WorkerUpstreamState};
 
-use crate::metrics::LocalUpstreamMetrics;
-use crate::question::UpstreamHop;
-use crate::resolver::{InlineQuery, InlineVerdict, UnfinishedQuery};
+use crate::metrics::WorkerUpstreamMetrics;
+use crate::question::UpstreamProtocol;
+use crate::resolver::{InlineUpstreamQuery, UnfinishedQuery, UpstreamDatagramKind};
 use crate::upstream::Upstream;
 use crate::upstream::exchange::UDP_PAYLOAD;
-use crate::upstream::udp::StartedExchange;
+use crate::upstream::udp::StartedUdpExchange;
 use crate::upstream::udp::idle::IdleSockets;
 use crate::{ForwardAnswer, Question, Resolver};
 
 /// Forwards queries over UDP for one worker thread, without tasks. `T` is the caller's state for
 /// each query.
 #[derive(Debug)]
-pub struct InlineForwarder<T> {
+pub struct InlineUdpForwarder<T> {
     /// The epoll instance that watches some of the upstream sockets. `None` if it could not be
     /// created, in which case async tasks forward all queries.
     epoll: Option<Epoll>,
     /// All open sockets. A socket's key is also its epoll token.
-    sockets: Slab<InlineSocket>,
+    sockets: Slab<InlineUpstreamSocket>,
     /// The queries that await a response.
-    pending: Slab<PendingQuery<T>>,
+    pending: Slab<PendingUpstreamQuery<T>>,
     /// The sockets and queries of each upstream.
-    upstreams: Vec<InlineUpstream>,
+    upstreams: Vec<WorkerUpstreamState>,
     /// The serial number of the most recently opened socket.
     number: u64,
     /// The number of calls to [`Self::poll`] since the last one that blocked.
@@ -61,9 +61,9 @@ pub struct InlineForwarder<T> {
     events: Box<[EpollEvent; MAX_EVENTS]>,
 }
 
-/// The caller's state for a query in an `InlineForwarder`, which gives access to its question and
+/// The caller's state for a query in an `InlineUdpForwarder`, which gives access to its question and
 /// resolver.
-pub trait InlineRequest {
+pub trait InlineForwardRequest {
     /// Returns the resolver that should answer the query, if there is one.
     fn resolver(&self) -> Option<&Resolver>;
 
@@ -78,7 +78,7 @@ pub trait InlineRequest {
 /// The result of forwarding a query on a UDP worker thread: an answer, or a query that an async
 /// task has to finish.
 #[derive(Debug)]
-pub enum InlineOutcome {
+pub enum InlineForwardOutcome {
     /// The upstream sent a final answer.
     Answer {
         /// The answer to send to the client.
@@ -92,11 +92,11 @@ pub enum InlineOutcome {
 
 /// A query that was sent upstream and awaits its response.
 #[derive(Debug)]
-struct PendingQuery<T> {
+struct PendingUpstreamQuery<T> {
     /// The caller's state for the query.
     item: T,
     /// The chosen upstream, and the state needed to cache the answer.
-    inline_query: InlineQuery,
+    inline_query: InlineUpstreamQuery,
     /// The DNS message id.
     id: u16,
     /// The time at which the query was sent.
@@ -105,7 +105,7 @@ struct PendingQuery<T> {
     refusals: u64,
 }
 
-impl<T: InlineRequest> InlineForwarder<T> {
+impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Creates a forwarder with no sockets.
     pub fn new() -> Self {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC).ok();
@@ -160,7 +160,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
             &mut self.send_buffer,
             id,
             edns.then_some(UDP_PAYLOAD),
-            UpstreamHop::Udp,
+            UpstreamProtocol::Udp,
         );
         let refusals = upstream.refusals();
         let index = self.index_of(upstream);
@@ -181,7 +181,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         if !socket.is_watched {
             state.unwatched.push_back(sent);
         }
-        socket.pending = Some(self.pending.insert(PendingQuery {
+        socket.pending = Some(self.pending.insert(PendingUpstreamQuery {
             item,
             inline_query,
             id,
@@ -204,7 +204,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
     pub fn poll(
         &mut self,
         wait_for: Option<BorrowedFd<'_>>,
-        mut each: impl FnMut(T, InlineOutcome),
+        mut each: impl FnMut(T, InlineForwardOutcome),
     ) {
         if let Some(socket) = wait_for {
             self.flush_metrics();
@@ -217,7 +217,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
     }
 
     /// Passes every pending query to `each` as unfinished, so that async tasks can continue them.
-    pub fn hand_over_all(&mut self, mut each: impl FnMut(T, InlineOutcome)) {
+    pub fn hand_over_all(&mut self, mut each: impl FnMut(T, InlineForwardOutcome)) {
         for index in 0..self.upstreams.len() {
             self.hand_over_sent(index, &mut each);
         }
@@ -250,15 +250,15 @@ impl<T: InlineRequest> InlineForwarder<T> {
 
     /// Returns the index of the state for `upstream`, creating the state if necessary.
     fn index_of(&mut self, upstream: &Arc<Upstream>) -> usize {
-        let is_it = |state: &InlineUpstream| Arc::ptr_eq(&state.upstream, upstream);
+        let is_it = |state: &WorkerUpstreamState| Arc::ptr_eq(&state.upstream, upstream);
         self.upstreams.iter().position(is_it).unwrap_or_else(|| {
-            self.upstreams.push(InlineUpstream {
+            self.upstreams.push(WorkerUpstreamState {
                 upstream: Arc::clone(upstream),
                 idle: IdleSockets::default(),
                 invalidations: upstream.transports.invalidations(),
                 sent: VecDeque::new(),
                 unwatched: VecDeque::new(),
-                tally: LocalUpstreamMetrics::new(upstream.transports.metrics()),
+                tally: WorkerUpstreamMetrics::new(upstream.transports.metrics()),
             });
             self.upstreams.len() - 1
         })
@@ -320,7 +320,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         self.epoll.as_ref()?;
         let connected = upstream.transports.connect().ok()?;
         self.number += 1;
-        Some(self.sockets.insert(InlineSocket {
+        Some(self.sockets.insert(InlineUpstreamSocket {
             connected,
             number: self.number,
             pending: None,
@@ -329,7 +329,12 @@ impl<T: InlineRequest> InlineForwarder<T> {
     }
 
     /// Reads one datagram from a socket. Returns `true` if no query waits on the socket any more.
-    fn read(&mut self, key: usize, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) -> bool {
+    fn read(
+        &mut self,
+        key: usize,
+        now: Instant,
+        each: &mut impl FnMut(T, InlineForwardOutcome),
+    ) -> bool {
         let Some(socket) = self.sockets.get_mut(key) else {
             return true;
         };
@@ -348,12 +353,12 @@ impl<T: InlineRequest> InlineForwarder<T> {
                     .inline_query
                     .read(pending.item.octets(), datagram, pending.id)
                 {
-                    InlineVerdict::Answer(message) => {
+                    UpstreamDatagramKind::Answer(message) => {
                         self.complete(key, message, now, each);
                         return true;
                     }
-                    InlineVerdict::Stray => return false,
-                    InlineVerdict::Other => Ok(datagram.to_vec()),
+                    UpstreamDatagramKind::Stray => return false,
+                    UpstreamDatagramKind::Other => Ok(datagram.to_vec()),
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
@@ -376,7 +381,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         key: usize,
         message: Message,
         now: Instant,
-        each: &mut impl FnMut(T, InlineOutcome),
+        each: &mut impl FnMut(T, InlineForwardOutcome),
     ) {
         let Some(socket) = self.sockets.get_mut(key) else {
             return;
@@ -408,11 +413,11 @@ impl<T: InlineRequest> InlineForwarder<T> {
         let question = || pending.item.question();
         let answer = pending.inline_query.answered(question, message, elapsed);
         let at = now.into_std();
-        each(pending.item, InlineOutcome::Answer { answer, at });
+        each(pending.item, InlineForwardOutcome::Answer { answer, at });
     }
 
     /// Passes the queries whose response is late to `each`, so that async tasks can continue them.
-    fn hand_over_late(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
+    fn hand_over_late(&mut self, now: Instant, each: &mut impl FnMut(T, InlineForwardOutcome)) {
         for index in 0..self.upstreams.len() {
             while let Some(state) = self.upstreams.get_mut(index)
                 && let Some(sent) = state.pop_late(&self.sockets, now)
@@ -424,7 +429,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
 
     /// Passes all queries that wait for the upstream at `index` to `each`, so that async tasks can
     /// continue them.
-    fn hand_over_sent(&mut self, index: usize, each: &mut impl FnMut(T, InlineOutcome)) {
+    fn hand_over_sent(&mut self, index: usize, each: &mut impl FnMut(T, InlineForwardOutcome)) {
         while let Some(state) = self.upstreams.get_mut(index)
             && let Some(sent) = state.pop_waiting(&self.sockets)
         {
@@ -438,7 +443,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         &mut self,
         key: usize,
         arrived: Option<io::Result<Vec<u8>>>,
-        each: &mut impl FnMut(T, InlineOutcome),
+        each: &mut impl FnMut(T, InlineForwardOutcome),
     ) {
         let Some(socket) = self.sockets.try_remove(key) else {
             return;
@@ -457,7 +462,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         if let Some(pending) = pending
             && let Some(question) = pending.item.question()
         {
-            let exchange = Box::new(StartedExchange {
+            let exchange = Box::new(StartedUdpExchange {
                 socket: socket.connected,
                 id: pending.id,
                 edns: pending.inline_query.first.edns,
@@ -468,13 +473,13 @@ impl<T: InlineRequest> InlineForwarder<T> {
             let unfinished = pending.inline_query.hand_over(question, exchange);
             each(
                 pending.item,
-                InlineOutcome::Unfinished(Box::new(unfinished)),
+                InlineForwardOutcome::Unfinished(Box::new(unfinished)),
             );
         }
     }
 }
 
-impl<T: InlineRequest> Default for InlineForwarder<T> {
+impl<T: InlineForwardRequest> Default for InlineUdpForwarder<T> {
     fn default() -> Self {
         Self::new()
     }

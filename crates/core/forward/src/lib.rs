@@ -42,23 +42,24 @@ mod upstream;
 
 pub use answer::{ForwardAnswer, ForwardError};
 pub use cache::{
-    CacheConfig, CacheHit, CacheLabels, CacheStoreConfig, FlushSelector, PeekedAnswer,
-    PrefetchConfig, ResponseCache, ServeStaleConfig, StaleMode, setup as cache_setup,
+    CacheConfig, CacheFlushSelector, CacheHit, CacheMetricLabels, CacheStoreConfig,
+    PeekedCacheAnswer, PrefetchConfig, ResponseCache, ServeStaleConfig, ServeStaleMode,
+    setup as cache_setup,
 };
 pub use clients::{AllowFrom, AllowedClients, HostInterfaceAddress, NeighborNetworks};
 pub use config::{
-    DohMethod, EncryptedTransport, ForwardConfig, HealthCheckConfig, MAX_UPSTREAMS,
-    SelectionPolicy, UpstreamConfig, UpstreamTlsConfig,
+    DohMethod, EncryptedTransport, ForwardConfig, HealthCheckConfig, MAX_UPSTREAMS, UpstreamConfig,
+    UpstreamSelectionPolicy, UpstreamTlsConfig,
 };
 pub use context::{ForwardContext, MAX_IN_FLIGHT};
-pub use inline::{InlineForwarder, InlineOutcome, InlineRequest};
-pub use metrics::ForwardFamilies;
+pub use inline::{InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder};
+pub use metrics::ForwardMetrics;
 pub use question::{Question, Transport};
 pub use resolver::loops::QueryOrigin;
 pub use resolver::{ForwardPreview, ImmediateAnswer, Resolver, UnfinishedQuery};
 pub use sockets::SocketBudget;
 pub use stanza::error::StanzaBuildError;
-pub use stanza::maintenance::{PreviousStanzas, UnstartedStanza};
+pub use stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
 pub use stanza::origin::interface_index;
 pub use stanza::race::TOTAL_BUDGET;
 pub use stanza::{ForwardStanza, setup as forward_setup};

@@ -8,23 +8,23 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cache::CacheFamilies;
-pub(crate) use cache::{CacheMetrics, StoreMetrics};
+use cache::CacheMetricFamilies;
+pub(crate) use cache::{CacheMetrics, CacheStoreMetrics};
 use portolan_proto::Rcode;
 use prometheus::core::Collector;
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry,
 };
-pub(crate) use tally::LocalUpstreamMetrics;
+pub(crate) use tally::WorkerUpstreamMetrics;
 
 /// The Prometheus metric families of forwarding and caching. Clones share them.
 #[derive(Clone)]
-pub struct ForwardFamilies {
-    inner: Arc<ForwardCollectors>,
+pub struct ForwardMetrics {
+    inner: Arc<ForwardMetricCollectors>,
 }
 
-/// The collectors behind a `ForwardFamilies` handle.
-struct ForwardCollectors {
+/// The collectors behind a `ForwardMetrics` handle.
+struct ForwardMetricCollectors {
     /// Queries that found every upstream down.
     broken: IntCounter,
     /// Queries refused because of the concurrency limit.
@@ -44,12 +44,12 @@ struct ForwardCollectors {
     /// Queries caught in a forwarding loop.
     loops: IntCounterVec,
     /// Duplicates of some metrics under the names that older CoreDNS dashboards use.
-    legacy: LegacyFamilies,
-    cache: CacheFamilies,
+    legacy: LegacyMetricFamilies,
+    cache: CacheMetricFamilies,
 }
 
 /// The metric families under the names that CoreDNS used before 1.11.
-struct LegacyFamilies {
+struct LegacyMetricFamilies {
     /// Queries sent.
     requests: IntCounterVec,
     responses: IntCounterVec,
@@ -63,7 +63,7 @@ struct LegacyFamilies {
 #[derive(Debug)]
 pub(crate) struct UpstreamMetrics {
     /// The metric families, for creating the series of a response code on first use.
-    families: ForwardFamilies,
+    families: ForwardMetrics,
     /// The upstream as `address:port`.
     to: Arc<str>,
     /// Queries sent.
@@ -83,7 +83,7 @@ pub(crate) struct UpstreamMetrics {
     /// Queries caught in a forwarding loop.
     loops: IntCounter,
     /// The response metrics, indexed by response code.
-    answers: [OnceLock<AnswerMetrics>; 16],
+    answers: [OnceLock<UpstreamRcodeMetrics>; 16],
 }
 
 /// The counters of TLS handshakes with one upstream.
@@ -97,20 +97,20 @@ pub(crate) struct HandshakeMetrics {
 
 /// The metric handles for one upstream and response code.
 #[derive(Debug)]
-struct AnswerMetrics {
+struct UpstreamRcodeMetrics {
     responses: IntCounter,
     /// The histograms of response times, under the current and the legacy metric name.
     durations: [Histogram; 2],
 }
 
-impl ForwardFamilies {
+impl ForwardMetrics {
     /// Registers the metric families with `registry`.
     ///
     /// # Errors
     ///
     /// Fails if a family of the same name is already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let inner = ForwardCollectors {
+        let inner = ForwardMetricCollectors {
             broken: register_family(
                 registry,
                 IntCounter::new(
@@ -167,8 +167,8 @@ impl ForwardFamilies {
                 "Queries that an upstream sent back to this server.",
                 &["to"],
             )?,
-            legacy: LegacyFamilies::register(registry)?,
-            cache: CacheFamilies::register(registry)?,
+            legacy: LegacyMetricFamilies::register(registry)?,
+            cache: CacheMetricFamilies::register(registry)?,
         };
         Ok(Self {
             inner: Arc::new(inner),
@@ -252,13 +252,13 @@ impl ForwardFamilies {
     }
 }
 
-impl fmt::Debug for ForwardFamilies {
+impl fmt::Debug for ForwardMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ForwardFamilies").finish_non_exhaustive()
+        f.debug_struct("ForwardMetrics").finish_non_exhaustive()
     }
 }
 
-impl LegacyFamilies {
+impl LegacyMetricFamilies {
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counters = |name, help, labels: &[&str]| counters(registry, name, help, labels);
         Ok(Self {
@@ -345,18 +345,18 @@ impl UpstreamMetrics {
     }
 
     /// Returns the handles for a response code, or `None` for an extended code.
-    fn answers_with(&self, rcode: Rcode) -> Option<&AnswerMetrics> {
+    fn answers_with(&self, rcode: Rcode) -> Option<&UpstreamRcodeMetrics> {
         let slot = self.answers.get(usize::from(rcode.0))?;
         Some(slot.get_or_init(|| self.answer(rcode)))
     }
 
     /// Creates the handles for a response code.
-    fn answer(&self, rcode: Rcode) -> AnswerMetrics {
+    fn answer(&self, rcode: Rcode) -> UpstreamRcodeMetrics {
         let inner = &self.families.inner;
         let rcode = rcode
             .mnemonic()
             .map_or_else(|| rcode.0.to_string(), str::to_owned);
-        AnswerMetrics {
+        UpstreamRcodeMetrics {
             responses: inner
                 .legacy
                 .responses
@@ -430,7 +430,7 @@ mod tests {
     #[test]
     fn metric_names_match_the_dashboards() {
         let registry = Registry::new();
-        let families = ForwardFamilies::register(&registry).unwrap();
+        let families = ForwardMetrics::register(&registry).unwrap();
         let upstream = families.upstream("192.0.2.53:53".parse().unwrap(), "tcp", false);
         upstream.sent();
         upstream.datagrams(true);
@@ -474,7 +474,7 @@ mod tests {
     #[test]
     fn the_families_cannot_be_registered_twice() {
         let registry = Registry::new();
-        ForwardFamilies::register(&registry).unwrap();
-        assert!(ForwardFamilies::register(&registry).is_err());
+        ForwardMetrics::register(&registry).unwrap();
+        assert!(ForwardMetrics::register(&registry).is_err());
     }
 }

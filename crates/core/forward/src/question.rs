@@ -47,7 +47,7 @@ pub enum Transport {
 
 /// The transport to an upstream, which determines the hop-by-hop EDNS options of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum UpstreamHop {
+pub(crate) enum UpstreamProtocol {
     Udp,
     Tcp,
     Tls,
@@ -61,7 +61,7 @@ const PADDING_BLOCK: usize = 128;
 const OPTION_PADDING: u16 = 12;
 
 /// The classification of a received datagram with respect to a pending query.
-pub(crate) enum DatagramMatch {
+pub(crate) enum UdpResponseMatch {
     /// A response to the query.
     Answer(Message),
     /// A bare header with an error code, from a server that could not parse the query.
@@ -136,7 +136,7 @@ impl Question {
         out: &mut Vec<u8>,
         id: u16,
         edns: Option<u16>,
-        hop: UpstreamHop,
+        hop: UpstreamProtocol,
     ) {
         // RFC 6840 §5.7: setting AD requests AD in the response, which the cache keeps for clients
         // that want it.
@@ -156,7 +156,7 @@ impl Question {
     }
 
     /// Appends the EDNS options to the query in `out`.
-    fn write_options(&self, out: &mut Vec<u8>, hop: UpstreamHop) {
+    fn write_options(&self, out: &mut Vec<u8>, hop: UpstreamProtocol) {
         if let Some(options) = &self.options {
             out.extend_from_slice(options);
         }
@@ -177,7 +177,7 @@ impl Question {
     }
 
     /// Classifies a datagram with respect to the query with the message id `id`.
-    pub(crate) fn read(&self, datagram: &[u8], id: u16) -> DatagramMatch {
+    pub(crate) fn read(&self, datagram: &[u8], id: u16) -> UdpResponseMatch {
         read(self.octets(), datagram, id)
     }
 
@@ -237,7 +237,7 @@ impl Default for Question {
     }
 }
 
-impl UpstreamHop {
+impl UpstreamProtocol {
     /// Returns whether the query carries the TCP keepalive option. RFC 7828 §3.2.1 forbids it over
     /// UDP, and HTTP has its own mechanism.
     fn requests_keepalive(self) -> bool {
@@ -251,13 +251,13 @@ impl UpstreamHop {
 }
 
 /// Classifies a datagram with respect to the query with this `question` section and message `id`.
-pub(crate) fn read(question: &[u8], datagram: &[u8], id: u16) -> DatagramMatch {
+pub(crate) fn read(question: &[u8], datagram: &[u8], id: u16) -> UdpResponseMatch {
     if is_answered_by(question, datagram, id) {
-        Message::parse(datagram.to_vec()).map_or(DatagramMatch::Stray, DatagramMatch::Answer)
+        Message::parse(datagram.to_vec()).map_or(UdpResponseMatch::Stray, UdpResponseMatch::Answer)
     } else if is_header_error(datagram, id) {
-        DatagramMatch::HeaderError
+        UdpResponseMatch::HeaderError
     } else {
-        DatagramMatch::Stray
+        UdpResponseMatch::Stray
     }
 }
 
@@ -366,7 +366,7 @@ mod tests {
         question.dnssec_ok = true;
         question.checking_disabled = true;
         let mut out = Vec::new();
-        question.write_query(&mut out, 0x1234, Some(1232), UpstreamHop::Udp);
+        question.write_query(&mut out, 0x1234, Some(1232), UpstreamProtocol::Udp);
         let query = Query::read(&out).unwrap();
         assert_eq!(query.id, 0x1234);
         assert!(
@@ -377,7 +377,7 @@ mod tests {
         assert_eq!(query.edns.unwrap().udp_payload, 1232);
         assert!(query.dnssec_ok());
         question.recursion_desired = false;
-        question.write_query(&mut out, 1, None, UpstreamHop::Tls);
+        question.write_query(&mut out, 1, None, UpstreamProtocol::Tls);
         let query = Query::read(&out).unwrap();
         assert!(!query.flags.has(Flags::RECURSION_DESIRED));
         assert!(query.edns.is_none());
@@ -385,9 +385,12 @@ mod tests {
 
     #[test]
     fn padded_queries_have_a_multiple_of_128_octets_and_can_be_read() {
-        for (length, hop) in
-            (1..=63).flat_map(|length| [(length, UpstreamHop::Tls), (length, UpstreamHop::Https)])
-        {
+        for (length, hop) in (1..=63).flat_map(|length| {
+            [
+                (length, UpstreamProtocol::Tls),
+                (length, UpstreamProtocol::Https),
+            ]
+        }) {
             let name = format!("{}.example.org", "a".repeat(length));
             let mut out = Vec::new();
             question(&name, Rtype::A).write_query(&mut out, 7, Some(1232), hop);
@@ -398,7 +401,7 @@ mod tests {
         }
         let name = [["a"; 31].join("a"), ["b"; 31].join("b")].join(".");
         let mut out = Vec::new();
-        question(&name, Rtype::A).write_query(&mut out, 7, Some(1232), UpstreamHop::Tls);
+        question(&name, Rtype::A).write_query(&mut out, 7, Some(1232), UpstreamProtocol::Tls);
         assert_eq!(out.len(), 256);
     }
 
@@ -406,10 +409,10 @@ mod tests {
     fn the_keepalive_option_is_sent_only_over_tcp_and_tls() {
         let question = question("example.org", Rtype::A);
         for (hop, asks) in [
-            (UpstreamHop::Udp, false),
-            (UpstreamHop::Tcp, true),
-            (UpstreamHop::Tls, true),
-            (UpstreamHop::Https, false),
+            (UpstreamProtocol::Udp, false),
+            (UpstreamProtocol::Tcp, true),
+            (UpstreamProtocol::Tls, true),
+            (UpstreamProtocol::Https, false),
         ] {
             let mut out = Vec::new();
             question.write_query(&mut out, 7, Some(1232), hop);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use fetcher::{UpstreamFetcher, clock};
 pub use inline_query::UnfinishedQuery;
-pub(crate) use inline_query::{InlineQuery, InlineVerdict};
+pub(crate) use inline_query::{InlineUpstreamQuery, UpstreamDatagramKind};
 use portolan_proto::{Qname, Rtype};
 pub use preview::ForwardPreview;
 
@@ -44,7 +44,7 @@ pub enum ImmediateAnswer {
 
 /// A guard that ends the refresh of a cache entry when dropped. If the refresh is cancelled, for
 /// example by a reload, the next one may start immediately.
-struct RefreshGuard {
+struct CacheRefreshGuard {
     entry: Arc<CacheEntry>,
     /// The delay before the next refresh after a failure.
     recheck: Duration,
@@ -176,7 +176,7 @@ impl Resolver {
         &self,
         question: &Question,
         now: tokio::time::Instant,
-    ) -> Option<InlineQuery> {
+    ) -> Option<InlineUpstreamQuery> {
         let fetcher = &self.fetcher;
         if matches!(question.qtype, Rtype::AXFR | Rtype::IXFR)
             || fetcher.loops.intercepts(question, now)
@@ -187,7 +187,7 @@ impl Resolver {
         let (_, stanza) = fetcher.matching_stanza(&question.qname, 0)?;
         let guard = fetcher.in_flight.begin_inline(question, now)?;
         let first = stanza.first_attempt(question, now)?;
-        Some(InlineQuery {
+        Some(InlineUpstreamQuery {
             fetcher: Arc::clone(fetcher),
             guard,
             first,
@@ -198,7 +198,7 @@ impl Resolver {
     /// Refreshes an entry in the background.
     fn spawn_refresh(&self, question: Question, entry: Arc<CacheEntry>) {
         let fetcher = Arc::clone(&self.fetcher);
-        let guard = RefreshGuard {
+        let guard = CacheRefreshGuard {
             entry,
             recheck: fetcher.recheck(),
             success: true,
@@ -211,7 +211,7 @@ impl Resolver {
     }
 }
 
-impl Drop for RefreshGuard {
+impl Drop for CacheRefreshGuard {
     fn drop(&mut self) {
         self.entry.end_refresh(self.success, clock(), self.recheck);
     }

@@ -18,7 +18,7 @@ use crate::{ForwardAnswer, Question};
 
 /// The purpose of a special-use zone, which determines how its names are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SpecialUseKind {
+pub(crate) enum SpecialUseZoneKind {
     /// This host (RFC 6761 §6.3).
     Localhost,
     /// The reverse zone of this host's own addresses (RFC 6303 §4.2).
@@ -36,7 +36,7 @@ pub(crate) enum SpecialUseKind {
 pub(crate) struct SpecialUseZone<'q> {
     /// The zone's apex, in wire form.
     apex: &'q [u8],
-    pub(crate) kind: SpecialUseKind,
+    pub(crate) kind: SpecialUseZoneKind,
 }
 
 /// Returns the special-use zone that contains `qname`, if any.
@@ -83,11 +83,11 @@ pub(crate) fn answer(question: &Question, zone: SpecialUseZone<'_>) -> Option<Fo
     }
     let is_apex = question.qname.as_wire() == zone.apex;
     let data: Option<Vec<u8>> = match (zone.kind, question.qtype) {
-        (SpecialUseKind::Localhost, Rtype::A) => Some(vec![127, 0, 0, 1]),
-        (SpecialUseKind::Localhost, Rtype::AAAA) => {
+        (SpecialUseZoneKind::Localhost, Rtype::A) => Some(vec![127, 0, 0, 1]),
+        (SpecialUseZoneKind::Localhost, Rtype::AAAA) => {
             Some(vec![0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1])
         }
-        (SpecialUseKind::Loopback, Rtype::PTR) if is_own_address(&question.qname) => {
+        (SpecialUseZoneKind::Loopback, Rtype::PTR) if is_own_address(&question.qname) => {
             Some(LOCALHOST.to_vec())
         }
         (_, Rtype::SOA) if is_apex => Some(soa(zone.apex)),
@@ -95,9 +95,9 @@ pub(crate) fn answer(question: &Question, zone: SpecialUseZone<'_>) -> Option<Fo
     };
     let exists = is_apex
         || match zone.kind {
-            SpecialUseKind::Localhost | SpecialUseKind::Resolver => true,
-            SpecialUseKind::Loopback => is_own_address(&question.qname),
-            SpecialUseKind::Never | SpecialUseKind::Private => false,
+            SpecialUseZoneKind::Localhost | SpecialUseZoneKind::Resolver => true,
+            SpecialUseZoneKind::Loopback => is_own_address(&question.qname),
+            SpecialUseZoneKind::Never | SpecialUseZoneKind::Private => false,
         };
     let rcode = if exists {
         Rcode::NOERROR
@@ -160,43 +160,47 @@ static LOOPBACK_REVERSE_NAMES: LazyLock<[Name; 2]> = LazyLock::new(|| {
 });
 
 /// The special-use zones, by their apex in wire form.
-static ZONES: LazyLock<BTreeMap<Box<[u8]>, SpecialUseKind>> = LazyLock::new(|| {
+static ZONES: LazyLock<BTreeMap<Box<[u8]>, SpecialUseZoneKind>> = LazyLock::new(|| {
     let reverse = |prefix: String| format!("{prefix}.in-addr.arpa");
-    let mut zones: Vec<(String, SpecialUseKind)> = [
-        ("localhost", SpecialUseKind::Localhost),
-        ("127.in-addr.arpa", SpecialUseKind::Loopback),
-        (LOOPBACK_6, SpecialUseKind::Loopback),
+    let mut zones: Vec<(String, SpecialUseZoneKind)> = [
+        ("localhost", SpecialUseZoneKind::Localhost),
+        ("127.in-addr.arpa", SpecialUseZoneKind::Loopback),
+        (LOOPBACK_6, SpecialUseZoneKind::Loopback),
         // RFC 6761 §6.4, RFC 7686, RFC 9462 §6.4.
-        ("invalid", SpecialUseKind::Never),
-        ("onion", SpecialUseKind::Never),
-        ("resolver.arpa", SpecialUseKind::Resolver),
+        ("invalid", SpecialUseZoneKind::Never),
+        ("onion", SpecialUseZoneKind::Never),
+        ("resolver.arpa", SpecialUseZoneKind::Resolver),
         // RFC 6303 §4.2, §4.3: addresses that no host has.
-        ("0.in-addr.arpa", SpecialUseKind::Never),
-        ("255.255.255.255.in-addr.arpa", SpecialUseKind::Never),
-        (UNSPECIFIED_6, SpecialUseKind::Never),
+        ("0.in-addr.arpa", SpecialUseZoneKind::Never),
+        ("255.255.255.255.in-addr.arpa", SpecialUseZoneKind::Never),
+        (UNSPECIFIED_6, SpecialUseZoneKind::Never),
         // RFC 6762 §22.1, RFC 8375.
-        ("local", SpecialUseKind::Private),
-        ("home.arpa", SpecialUseKind::Private),
+        ("local", SpecialUseZoneKind::Private),
+        ("home.arpa", SpecialUseZoneKind::Private),
         // RFC 6303 §4.1, §4.2: private, link-local and documentation.
-        ("10.in-addr.arpa", SpecialUseKind::Private),
-        ("168.192.in-addr.arpa", SpecialUseKind::Private),
-        ("254.169.in-addr.arpa", SpecialUseKind::Private),
-        ("2.0.192.in-addr.arpa", SpecialUseKind::Private),
-        ("100.51.198.in-addr.arpa", SpecialUseKind::Private),
-        ("113.0.203.in-addr.arpa", SpecialUseKind::Private),
+        ("10.in-addr.arpa", SpecialUseZoneKind::Private),
+        ("168.192.in-addr.arpa", SpecialUseZoneKind::Private),
+        ("254.169.in-addr.arpa", SpecialUseZoneKind::Private),
+        ("2.0.192.in-addr.arpa", SpecialUseZoneKind::Private),
+        ("100.51.198.in-addr.arpa", SpecialUseZoneKind::Private),
+        ("113.0.203.in-addr.arpa", SpecialUseZoneKind::Private),
         // RFC 6303 §4.4 to §4.6.
-        ("d.f.ip6.arpa", SpecialUseKind::Private),
-        ("8.e.f.ip6.arpa", SpecialUseKind::Private),
-        ("9.e.f.ip6.arpa", SpecialUseKind::Private),
-        ("a.e.f.ip6.arpa", SpecialUseKind::Private),
-        ("b.e.f.ip6.arpa", SpecialUseKind::Private),
-        ("8.b.d.0.1.0.0.2.ip6.arpa", SpecialUseKind::Private),
+        ("d.f.ip6.arpa", SpecialUseZoneKind::Private),
+        ("8.e.f.ip6.arpa", SpecialUseZoneKind::Private),
+        ("9.e.f.ip6.arpa", SpecialUseZoneKind::Private),
+        ("a.e.f.ip6.arpa", SpecialUseZoneKind::Private),
+        ("b.e.f.ip6.arpa", SpecialUseZoneKind::Private),
+        ("8.b.d.0.1.0.0.2.ip6.arpa", SpecialUseZoneKind::Private),
     ]
     .map(|(zone, kind)| (zone.to_owned(), kind))
     .to_vec();
-    zones.extend((16..32).map(|octet| (reverse(format!("{octet}.172")), SpecialUseKind::Private)));
+    zones.extend(
+        (16..32).map(|octet| (reverse(format!("{octet}.172")), SpecialUseZoneKind::Private)),
+    );
     // RFC 7793: shared addresses.
-    zones.extend((64..128).map(|octet| (reverse(format!("{octet}.100")), SpecialUseKind::Private)));
+    zones.extend(
+        (64..128).map(|octet| (reverse(format!("{octet}.100")), SpecialUseZoneKind::Private)),
+    );
     zones
         .into_iter()
         .map(|(zone, kind)| {
@@ -224,17 +228,23 @@ mod tests {
     #[test]
     fn special_use_names_are_recognized() {
         for (name, kind) in [
-            ("localhost", Some(SpecialUseKind::Localhost)),
-            ("a.b.localhost", Some(SpecialUseKind::Localhost)),
-            ("x.invalid", Some(SpecialUseKind::Never)),
-            ("x.onion", Some(SpecialUseKind::Never)),
-            ("_dns.resolver.arpa", Some(SpecialUseKind::Resolver)),
-            ("printer.local", Some(SpecialUseKind::Private)),
-            ("nas.home.arpa", Some(SpecialUseKind::Private)),
-            ("1.1.168.192.in-addr.arpa", Some(SpecialUseKind::Private)),
-            ("1.1.31.172.in-addr.arpa", Some(SpecialUseKind::Private)),
-            ("1.1.100.100.in-addr.arpa", Some(SpecialUseKind::Private)),
-            ("1.0.0.127.in-addr.arpa", Some(SpecialUseKind::Loopback)),
+            ("localhost", Some(SpecialUseZoneKind::Localhost)),
+            ("a.b.localhost", Some(SpecialUseZoneKind::Localhost)),
+            ("x.invalid", Some(SpecialUseZoneKind::Never)),
+            ("x.onion", Some(SpecialUseZoneKind::Never)),
+            ("_dns.resolver.arpa", Some(SpecialUseZoneKind::Resolver)),
+            ("printer.local", Some(SpecialUseZoneKind::Private)),
+            ("nas.home.arpa", Some(SpecialUseZoneKind::Private)),
+            (
+                "1.1.168.192.in-addr.arpa",
+                Some(SpecialUseZoneKind::Private),
+            ),
+            ("1.1.31.172.in-addr.arpa", Some(SpecialUseZoneKind::Private)),
+            (
+                "1.1.100.100.in-addr.arpa",
+                Some(SpecialUseZoneKind::Private),
+            ),
+            ("1.0.0.127.in-addr.arpa", Some(SpecialUseZoneKind::Loopback)),
             ("1.1.32.172.in-addr.arpa", None),
             ("1.1.63.100.in-addr.arpa", None),
             ("8.8.8.8.in-addr.arpa", None),

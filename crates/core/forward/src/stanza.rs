@@ -26,22 +26,22 @@ use tokio_util::sync::DropGuard;
 
 use crate::clients::AllowedClients;
 use crate::problems::UpstreamOutage;
-use crate::special_use::SpecialUseKind;
+use crate::special_use::SpecialUseZoneKind;
 use crate::stanza::hedge::HedgeBudget;
-use crate::stanza::maintenance::{PreviousStanzas, UnstartedStanza};
-use crate::stanza::origin::{SourceAddresses, origins, targets};
-use crate::stanza::policy::{AttemptPlan, PlannedAttempt, UpstreamCandidate};
+use crate::stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
+use crate::stanza::origin::{ResolvedUpstreamAddresses, origins, targets};
+use crate::stanza::policy::{PlannedUpstreamAttempt, UpstreamAttemptPlan, UpstreamCandidate};
 use crate::stanza::race::{
-    HedgeTimer, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET, UpstreamRace, is_repeat,
+    HedgeTimer, HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET, is_repeat,
     triggers_failover,
 };
 use crate::stanza::refusals::RefusedClients;
 use crate::stanza::upstreams::UpstreamSet;
 use crate::upstream::Upstream;
-use crate::upstream::health::HealthState;
+use crate::upstream::health::UpstreamHealthState;
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::target::UpstreamTarget;
-use crate::upstream::udp::StartedExchange;
+use crate::upstream::udp::StartedUdpExchange;
 use crate::{
     ForwardAnswer, ForwardConfig, ForwardContext, ForwardError, MAX_UPSTREAMS, Question,
     StanzaBuildError, Transport, UpstreamStatus,
@@ -61,7 +61,7 @@ pub struct ForwardStanza {
     /// the server block.
     scope: Vec<Name>,
     /// The current addresses of the configured host names and files.
-    origins: ArcSwap<Vec<SourceAddresses>>,
+    origins: ArcSwap<Vec<ResolvedUpstreamAddresses>>,
     /// The configured upstream host names and resolv.conf files that currently yield no address.
     unavailable: ArcSwap<Vec<UpstreamOutage>>,
     /// The clients that were refused recently.
@@ -81,7 +81,7 @@ pub struct ForwardStanza {
 
 /// The answer from one `forward` directive, and whether the query falls through to the next one.
 #[derive(Debug)]
-pub(crate) struct StanzaAnswer {
+pub(crate) struct ForwardStanzaAnswer {
     pub(crate) answer: ForwardAnswer,
     /// Whether the `next` or `next_on_nodata` property passes the query on to the following
     /// `forward` directive.
@@ -91,13 +91,13 @@ pub(crate) struct StanzaAnswer {
 /// The first attempt of a query that a UDP worker thread sends upstream itself, with the plan for
 /// any further attempts.
 #[derive(Debug)]
-pub(crate) struct FirstAttempt {
+pub(crate) struct FirstUpstreamAttempt {
     stanza: Arc<ForwardStanza>,
     /// The upstreams at the time of the query.
     upstreams: Arc<Vec<Arc<Upstream>>>,
     /// The remaining attempts.
-    plan: AttemptPlan,
-    attempt: PlannedAttempt,
+    plan: UpstreamAttemptPlan,
+    attempt: PlannedUpstreamAttempt,
     /// Whether the query has an OPT record.
     pub(crate) edns: bool,
 }
@@ -130,7 +130,7 @@ impl ForwardStanza {
     ) -> Result<Arc<Self>, StanzaBuildError> {
         let unstarted = Self::prepare(zones, config, context).await?;
         let forward = Arc::clone(&unstarted.forward);
-        UnstartedStanza::start(vec![unstarted], &PreviousStanzas::default()).await;
+        UnstartedForwardStanza::start(vec![unstarted], &PreviousForwardStanzas::default()).await;
         Ok(forward)
     }
 
@@ -144,7 +144,7 @@ impl ForwardStanza {
         zones: impl Into<Arc<[Name]>>,
         config: ForwardConfig,
         context: &ForwardContext,
-    ) -> Result<UnstartedStanza, StanzaBuildError> {
+    ) -> Result<UnstartedForwardStanza, StanzaBuildError> {
         let origins = origins(&config).await?;
         let targets = targets(&origins);
         if origins.is_empty() {
@@ -180,7 +180,7 @@ impl ForwardStanza {
             context: context.clone(),
             _cancel_on_drop: token.drop_guard(),
         });
-        Ok(UnstartedStanza { forward, origins })
+        Ok(UnstartedForwardStanza { forward, origins })
     }
 
     /// Returns whether this `forward` directive handles queries for `qname`.
@@ -194,9 +194,9 @@ impl ForwardStanza {
     }
 
     /// Returns whether a special-use name that this stanza matches is forwarded anyway.
-    pub(crate) fn forwards_special(&self, qname: &Qname, kind: SpecialUseKind) -> bool {
+    pub(crate) fn forwards_special(&self, qname: &Qname, kind: SpecialUseZoneKind) -> bool {
         self.forwards_explicitly(qname)
-            || kind == SpecialUseKind::Private && self.upstreams.load().has_private()
+            || kind == SpecialUseZoneKind::Private && self.upstreams.load().has_private()
     }
 
     /// Returns whether the configuration explicitly forwards `qname`, even if it is special-use: by
@@ -252,7 +252,7 @@ impl ForwardStanza {
         question: &Arc<Question>,
         deadline: Instant,
         late: Option<impl LateAnswerHandler>,
-    ) -> Result<StanzaAnswer, ForwardError> {
+    ) -> Result<ForwardStanzaAnswer, ForwardError> {
         let _slot = self.slot()?;
         let upstreams = self.upstreams_for(&question.qname);
         let plan = self.plan(&upstreams, question)?;
@@ -268,13 +268,14 @@ impl ForwardStanza {
         self: &Arc<Self>,
         question: &Question,
         now: Instant,
-    ) -> Option<FirstAttempt> {
+    ) -> Option<FirstUpstreamAttempt> {
         if self.config.max_concurrent > 0 || self.may_fall_through() {
             return None;
         }
         let upstreams = self.upstreams_for(&question.qname);
         let candidates = candidates(&upstreams, question, now);
-        let is_good = |candidate: &UpstreamCandidate| candidate.health_state == HealthState::Good;
+        let is_good =
+            |candidate: &UpstreamCandidate| candidate.health_state == UpstreamHealthState::Good;
         if !candidates.iter().any(is_good) {
             return None;
         }
@@ -290,7 +291,7 @@ impl ForwardStanza {
         let is_first_good = candidates.get(attempt.upstream).is_some_and(is_good);
         let upstream = upstreams.get(attempt.upstream)?;
         let edns = upstream.transports.is_offered_edns(question, 0, now);
-        is_first_good.then(|| FirstAttempt {
+        is_first_good.then(|| FirstUpstreamAttempt {
             stanza: Arc::clone(self),
             upstreams,
             plan,
@@ -303,11 +304,11 @@ impl ForwardStanza {
     /// caches an answer that arrives after the deadline.
     pub(crate) async fn resume(
         question: &Arc<Question>,
-        first: FirstAttempt,
-        resumed: Box<StartedExchange>,
+        first: FirstUpstreamAttempt,
+        resumed: Box<StartedUdpExchange>,
         late: Option<impl LateAnswerHandler>,
     ) -> Result<ForwardAnswer, ForwardError> {
-        let FirstAttempt {
+        let FirstUpstreamAttempt {
             stanza,
             upstreams,
             plan,
@@ -327,12 +328,12 @@ impl ForwardStanza {
         &self,
         question: &Arc<Question>,
         upstreams: &[Arc<Upstream>],
-        plan: AttemptPlan,
-        resumed: Option<(PlannedAttempt, Box<StartedExchange>)>,
+        plan: UpstreamAttemptPlan,
+        resumed: Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
         deadline: Instant,
         late: Option<impl LateAnswerHandler>,
-    ) -> Result<StanzaAnswer, ForwardError> {
-        let race = UpstreamRace {
+    ) -> Result<ForwardStanzaAnswer, ForwardError> {
+        let race = HedgedUpstreamQuery {
             upstreams,
             question,
             hedging: &self.hedging,
@@ -344,7 +345,7 @@ impl ForwardStanza {
         };
         let answer = race.run(plan, resumed).await?;
         let next = self.falls_through(&answer.message);
-        Ok(StanzaAnswer { answer, next })
+        Ok(ForwardStanzaAnswer { answer, next })
     }
 
     /// Counts a query toward `max_concurrent`, or fails if that limit is exceeded.
@@ -363,7 +364,7 @@ impl ForwardStanza {
         &self,
         upstreams: &[Arc<Upstream>],
         question: &Question,
-    ) -> Result<AttemptPlan, ForwardError> {
+    ) -> Result<UpstreamAttemptPlan, ForwardError> {
         let candidates = candidates(upstreams, question, Instant::now());
         let plan = self.plan_for(&candidates, self.turn.fetch_add(1, Ordering::Relaxed));
         if plan.all_down() {
@@ -379,8 +380,8 @@ impl ForwardStanza {
     }
 
     /// Plans the attempts of one query from the upstreams' current state.
-    fn plan_for(&self, candidates: &[UpstreamCandidate], turn: usize) -> AttemptPlan {
-        AttemptPlan::new(
+    fn plan_for(&self, candidates: &[UpstreamCandidate], turn: usize) -> UpstreamAttemptPlan {
+        UpstreamAttemptPlan::new(
             self.config.policy,
             candidates,
             turn,
@@ -442,7 +443,7 @@ impl ForwardStanza {
     }
 }
 
-impl FirstAttempt {
+impl FirstUpstreamAttempt {
     /// Returns the upstream to query.
     pub(crate) fn upstream(&self) -> &Arc<Upstream> {
         let upstream = self.upstreams.get(self.attempt.upstream);
@@ -552,14 +553,14 @@ mod tests {
 
     use super::*;
     use crate::stanza::resolv_conf::CHECK_INTERVAL;
-    use crate::{ForwardFamilies, UpstreamConfig};
+    use crate::{ForwardMetrics, UpstreamConfig};
 
     #[tokio::test(start_paused = true)]
     async fn upstreams_follow_changes_to_their_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("resolv.conf");
         std::fs::write(&path, "nameserver 192.0.2.1\n").unwrap();
-        let families = ForwardFamilies::register(&Registry::new()).unwrap();
+        let families = ForwardMetrics::register(&Registry::new()).unwrap();
         let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
         let config = ForwardConfig {
             upstreams: vec![

@@ -25,15 +25,15 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
-use crate::upstream::evidence::SharedFailureEvidence;
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
+use crate::upstream::evidence::SharedUpstreamFailures;
 use crate::upstream::exchange::{UDP_PAYLOAD, is_usable_rcode};
-use crate::upstream::health::{HealthState, HealthTracker, SharedHealth};
+use crate::upstream::health::{SharedUpstreamHealth, UpstreamHealthState, UpstreamHealthTracker};
 use crate::upstream::settings::UpstreamSettings;
-use crate::upstream::state::LastFailure;
+use crate::upstream::state::LastUpstreamFailure;
 use crate::upstream::target::UpstreamTarget;
-use crate::upstream::transports::{SendOptions, UpstreamTransports};
-use crate::upstream::udp::StartedExchange;
+use crate::upstream::transports::{UpstreamSendOptions, UpstreamTransports};
+use crate::upstream::udp::StartedUdpExchange;
 use crate::{ForwardContext, Question, Transport};
 
 /// The timeout for a control query, which tests a failing upstream with a question that it should
@@ -49,7 +49,7 @@ pub(crate) struct Upstream {
     /// The settings that all upstreams of the `forward` directive share.
     settings: Arc<UpstreamSettings>,
     /// The health state and the probe schedule.
-    health: SharedHealth,
+    health: SharedUpstreamHealth,
     /// Notified when a probe may be due earlier than [`probe_loop`] has scheduled it.
     failure: Arc<Notify>,
     /// Notified when the upstream refuses a datagram (ICMP).
@@ -57,9 +57,9 @@ pub(crate) struct Upstream {
     /// The number of datagrams that the upstream has refused (ICMP unreachable).
     refusals: AtomicU64,
     /// The failures that health checks do not detect, such as error responses and loops.
-    pub(crate) evidence: SharedFailureEvidence,
+    pub(crate) evidence: SharedUpstreamFailures,
     /// The most recent error, for status reports.
-    last_failure: LastFailure,
+    last_failure: LastUpstreamFailure,
 }
 
 impl Upstream {
@@ -70,12 +70,15 @@ impl Upstream {
     ) -> Self {
         Self {
             label: target.addr.to_string().into(),
-            health: SharedHealth::new(HealthTracker::new(settings.max_fails, settings.interval)),
+            health: SharedUpstreamHealth::new(UpstreamHealthTracker::new(
+                settings.max_fails,
+                settings.interval,
+            )),
             failure: Arc::default(),
             refusal: Notify::new(),
             refusals: AtomicU64::new(0),
-            evidence: SharedFailureEvidence::default(),
-            last_failure: LastFailure::default(),
+            evidence: SharedUpstreamFailures::default(),
+            last_failure: LastUpstreamFailure::default(),
             transports: UpstreamTransports::new(target, Arc::clone(&settings), context),
             settings,
         }
@@ -90,7 +93,7 @@ impl Upstream {
     }
 
     /// Returns the health state by which queries order the upstreams.
-    pub(crate) fn health_state(&self, now: Instant) -> HealthState {
+    pub(crate) fn health_state(&self, now: Instant) -> UpstreamHealthState {
         self.health.health_state(now.into_std())
     }
 
@@ -105,8 +108,8 @@ impl Upstream {
     pub(crate) async fn attempt(
         self: &Arc<Self>,
         question: &Question,
-        options: SendOptions,
-        resumed: Option<Box<StartedExchange>>,
+        options: UpstreamSendOptions,
+        resumed: Option<Box<StartedUdpExchange>>,
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
         let started = match &resumed {
@@ -157,7 +160,7 @@ impl Upstream {
                 self.last_failure.note(error);
                 if transport == self.transports.transport(question) {
                     if error.network == "tcp"
-                        && error.step == ExchangeStep::Dial
+                        && error.step == UpstreamExchangeStep::Dial
                         && self.is_probed_over_udp()
                     {
                         self.evidence
@@ -206,7 +209,7 @@ impl Upstream {
         question: &Question,
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
-        let options = SendOptions {
+        let options = UpstreamSendOptions {
             transport: self.transports.transport(question),
             new_socket: true,
             edns: self.transports.is_offered_edns(question, 0, Instant::now()),
@@ -319,7 +322,7 @@ impl Upstream {
         let result = self.transports.probe(question).await;
         let result = match result {
             Ok(Rcode::SERVFAIL) if self.settings.is_strict => Err(ExchangeError {
-                step: ExchangeStep::Read,
+                step: UpstreamExchangeStep::Read,
                 network: self.target().network(self.transports.transport(question)),
                 local: None,
                 peer: self.target().addr,
@@ -351,7 +354,7 @@ impl Upstream {
 async fn probe_loop(upstream: Weak<Upstream>, failure: Arc<Notify>, token: CancellationToken) {
     loop {
         let due = match upstream.upgrade() {
-            Some(upstream) => upstream.health.change(HealthTracker::poll_timeout),
+            Some(upstream) => upstream.health.change(UpstreamHealthTracker::poll_timeout),
             None => None,
         };
         let Some(due) = due else {
@@ -367,7 +370,7 @@ async fn probe_loop(upstream: Weak<Upstream>, failure: Arc<Notify>, token: Cance
         };
         let now = Instant::now().into_std();
         let jitter = rand::random();
-        let is_due = |health: &mut HealthTracker| health.handle_timeout(now, jitter);
+        let is_due = |health: &mut UpstreamHealthTracker| health.handle_timeout(now, jitter);
         if upstream.health.change(is_due) {
             upstream.probe().await;
         }

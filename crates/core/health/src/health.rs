@@ -9,11 +9,11 @@
 
 use std::time::Duration;
 
-use portolan_target::CheckTiming;
+use portolan_target::HealthCheckTiming;
 
 /// The health state of one address, derived from its probe results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ProbeHealth {
+pub struct AddressHealth {
     /// Whether the address is up, or `None` if that is not yet known.
     pub is_up: Option<bool>,
     /// The number of failed probes since the address last passed the configured number (`rise`) of
@@ -23,7 +23,7 @@ pub struct ProbeHealth {
     successes: u8,
 }
 
-impl ProbeHealth {
+impl AddressHealth {
     /// Returns whether recent results contradict the current state.
     pub fn is_transitioning(self) -> bool {
         match self.is_up {
@@ -33,7 +33,7 @@ impl ProbeHealth {
     }
 
     /// Updates the state with one probe result.
-    pub(crate) fn record_result(&mut self, has_passed: bool, timing: &CheckTiming) {
+    pub(crate) fn record_result(&mut self, has_passed: bool, timing: &HealthCheckTiming) {
         if has_passed {
             self.successes = self.successes.saturating_add(1).min(timing.rise);
             self.is_up.get_or_insert(true);
@@ -51,7 +51,12 @@ impl ProbeHealth {
 
     /// Returns the delay until the next probe, after one that ran for `took`. `random` is in 0 to 1
     /// and adds jitter.
-    pub(crate) fn next_delay(self, timing: &CheckTiming, took: Duration, random: f64) -> Duration {
+    pub(crate) fn next_delay(
+        self,
+        timing: &HealthCheckTiming,
+        took: Duration,
+        random: f64,
+    ) -> Duration {
         let interval = timing.interval;
         if self.is_transitioning() {
             return (interval / 5).max(Duration::from_secs(1)).min(interval);
@@ -82,9 +87,9 @@ mod tests {
 
     #[test]
     fn by_default_a_refusal_is_detected_within_14_seconds_and_a_timeout_within_20() {
-        let timing = CheckTiming::default();
+        let timing = HealthCheckTiming::default();
         for (took, max_seconds) in [(Duration::ZERO, 13.75), (timing.timeout, 19.75)] {
-            let mut health = ProbeHealth::default();
+            let mut health = AddressHealth::default();
             health.record_result(true, &timing);
             let mut time = Duration::ZERO;
             while health.is_up == Some(true) {
@@ -97,9 +102,9 @@ mod tests {
 
     /// Returns the state after each result, in lower case while it is transitioning.
     fn states(results: &str) -> String {
-        let mut health = ProbeHealth::default();
+        let mut health = AddressHealth::default();
         let states = results.chars().map(|result| {
-            health.record_result(result == '+', &CheckTiming::default());
+            health.record_result(result == '+', &HealthCheckTiming::default());
             let state = health
                 .is_up
                 .map_or('?', |is_up| if is_up { 'U' } else { 'D' });

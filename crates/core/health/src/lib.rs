@@ -15,6 +15,6 @@ mod prober;
 mod schedule;
 mod send;
 
-pub use health::ProbeHealth;
+pub use health::AddressHealth;
 pub use probe::HealthProbe;
 pub use prober::HealthProber;

@@ -3,16 +3,16 @@
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use portolan_target::{CheckTiming, HealthCheck};
+use portolan_target::{HealthCheck, HealthCheckTiming};
 
-use crate::health::ProbeHealth;
+use crate::health::AddressHealth;
 
 /// A recurring health check of one address, which runs for as long as a handle to it exists.
 #[derive(Debug)]
 pub struct HealthProbe {
     pub(crate) key: ProbeKey,
     /// The health state and the cause of the last failure.
-    results: Mutex<(ProbeHealth, Option<String>)>,
+    results: Mutex<(AddressHealth, Option<String>)>,
 }
 
 /// The identity of a probe. Probes with equal keys are shared.
@@ -20,7 +20,7 @@ pub struct HealthProbe {
 pub(crate) struct ProbeKey {
     pub(crate) address: IpAddr,
     pub(crate) check: Arc<HealthCheck>,
-    pub(crate) timing: CheckTiming,
+    pub(crate) timing: HealthCheckTiming,
 }
 
 impl HealthProbe {
@@ -37,7 +37,7 @@ impl HealthProbe {
     }
 
     /// Returns the current health state.
-    pub fn health(&self) -> ProbeHealth {
+    pub fn health(&self) -> AddressHealth {
         self.lock().0
     }
 
@@ -59,7 +59,7 @@ impl HealthProbe {
         before != (health.is_up, health.is_transitioning())
     }
 
-    fn lock(&self) -> MutexGuard<'_, (ProbeHealth, Option<String>)> {
+    fn lock(&self) -> MutexGuard<'_, (AddressHealth, Option<String>)> {
         self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use portolan_target::{CheckTiming, HealthCheck};
+use portolan_target::{HealthCheck, HealthCheckTiming};
 use prometheus::Registry;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
@@ -84,7 +84,7 @@ impl HealthProber {
         &self,
         address: IpAddr,
         check: &Arc<HealthCheck>,
-        timing: CheckTiming,
+        timing: HealthCheckTiming,
     ) -> Arc<HealthProbe> {
         self.0.start.call_once(|| {
             self.0.tasks.spawn(self.clone().run());

@@ -103,7 +103,7 @@ impl ProbeSchedule {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use portolan_target::{CheckTiming, HealthCheck};
+    use portolan_target::{HealthCheck, HealthCheckTiming};
 
     use super::*;
 
@@ -161,7 +161,7 @@ mod tests {
         ProbeKey {
             address: Ipv4Addr::from_bits(number.into()).into(),
             check: Arc::new(HealthCheck::Tcp(number % 2)),
-            timing: CheckTiming::default(),
+            timing: HealthCheckTiming::default(),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use portolan_client::{GetRequest, TlsVerification, connect_udp};
 use portolan_proto::{Flags, Message, Name, Rcode, ResponseWriter, Rtype};
-use portolan_target::{HealthCheck, HttpCheck};
+use portolan_target::{HealthCheck, HttpHealthCheck};
 use socket2::SockRef;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
@@ -88,7 +88,7 @@ async fn hold(mut stream: TcpStream) -> Result<(), ProbeError> {
 }
 
 /// Sends an HTTP request and checks the status and body.
-async fn http(server: SocketAddr, http: &HttpCheck) -> Result<(), ProbeError> {
+async fn http(server: SocketAddr, http: &HttpHealthCheck) -> Result<(), ProbeError> {
     let trust = if http.is_insecure {
         TlsVerification::Insecure
     } else {

@@ -12,14 +12,15 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Name, Rdata};
 use portolan_server::{
-    BatchResponder, BlockComponents, BlockHooks, Families, ListenerRouting, LocalLayer,
-    RuntimeBlock,
+    ListenerRouting, LocalRecordLayer, QueryBatchResponder, RuntimeServerBlock,
+    ServerBlockComponents, ServerBlockTelemetry, ServerMetrics,
 };
 use portolan_table::{
-    LayerId, LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder,
+    RecordRow, RecordSource, RecordTable, SourceRecordsUpdate, TableBuilder, TableLayerId,
+    TableLayerOptions,
 };
 use prometheus::Registry;
 
@@ -72,7 +73,7 @@ enum QueryKind {
 }
 
 /// Answers `count` queries in batches, cycling through `queries`.
-fn answer(responder: &mut BatchResponder, queries: &[Vec<u8>], count: usize) {
+fn answer(responder: &mut QueryBatchResponder, queries: &[Vec<u8>], count: usize) {
     let client = SocketAddr::from((Ipv4Addr::LOCALHOST, 4000));
     let mut rest = queries.iter().map(Vec::as_slice).cycle().take(count);
     let mut octets = 0;
@@ -94,44 +95,47 @@ fn answer(responder: &mut BatchResponder, queries: &[Vec<u8>], count: usize) {
 }
 
 /// Builds a responder whose table contains `size` names.
-fn responder(size: u32) -> BatchResponder {
+fn responder(size: u32) -> QueryBatchResponder {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
-    builder.add_layer(LAYER, LayerOptions::default());
+    builder.add_layer(LAYER, TableLayerOptions::default());
     let rows = (0..size).map(|number| RecordRow {
         owner: owner(number).parse().expect("the names here are names"),
         rdata: Rdata::A(Ipv4Addr::from(0x0a00_0000 + number)),
         ttl: 60,
     });
-    builder.apply(SourceChange {
+    builder.apply(SourceRecordsUpdate {
         layer: LAYER,
         source: RecordSource::Inline,
         rows: rows.collect(),
     });
     builder.publish();
-    let families = Families::register(&Registry::new()).expect("the registry is empty");
-    let layer = LocalLayer {
+    let families = ServerMetrics::register(&Registry::new()).expect("the registry is empty");
+    let layer = LocalRecordLayer {
         layer: LAYER,
         plugin: "hosts",
         zones: vec![Name::root()],
         fallthrough: None,
         fallthrough_unsupported: false,
-        unknown: UnknownAction::NxDomain,
+        unknown: UnknownNameAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 5,
         networks: None,
     };
-    let block = BlockComponents {
+    let block = ServerBlockComponents {
         local: vec![layer],
-        hooks: BlockHooks {
+        hooks: ServerBlockTelemetry {
             metrics: Some(families.block("dns://:53", ".", "")),
-            ..BlockHooks::default()
+            ..ServerBlockTelemetry::default()
         },
-        ..BlockComponents::default()
+        ..ServerBlockComponents::default()
     };
-    let routing = ListenerRouting::new([(Name::root(), Arc::new(RuntimeBlock::new(block)))], None);
-    BatchResponder::new(table, families, routing)
+    let routing = ListenerRouting::new(
+        [(Name::root(), Arc::new(RuntimeServerBlock::new(block)))],
+        None,
+    );
+    QueryBatchResponder::new(table, families, routing)
 }
 
 /// Returns one query for each name, in scattered order.
@@ -164,7 +168,7 @@ fn now() -> Instant {
     Instant::now()
 }
 
-const LAYER: LayerId = LayerId(0);
+const LAYER: TableLayerId = TableLayerId(0);
 
 const BATCH_SIZE: usize = 32;
 

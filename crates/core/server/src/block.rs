@@ -17,32 +17,32 @@ use portolan_forward::Resolver;
 use portolan_proto::{Class, Name, Qname, Query, Rtype, is_private};
 
 use self::access::AccessRules;
-use crate::metrics::BlockMetrics;
+use crate::metrics::ServerBlockMetrics;
 use crate::pipeline::writer::UDP_PAYLOAD;
 use crate::{
-    ClientNetworks, DnsRequest, ErrorLog, LocalLayer, LookupLog, NotifyHandler, QueryFilter,
-    QueryLog, RefusedClientLog, ResponseFilter, Stage, StartupProgress, TransferHandler,
+    ClientNetworks, DnsRequest, ErrorLog, LocalRecordLayer, LookupLog, NotifyHandler, QueryFilter,
+    QueryLog, QueryStage, RefusedClientLog, ResponseFilter, SourceStartupProgress, TransferHandler,
     TsigPolicy, ViewConditions,
 };
 
 /// The components of a server block, in the order in which they process a query.
 #[derive(Debug, Default)]
-pub struct BlockComponents {
+pub struct ServerBlockComponents {
     /// The view that selects the queries for this block.
     pub view: ViewConditions,
     /// Filters that allow, deny or rewrite a query before any stage sees it.
     pub query_filters: Vec<Arc<dyn QueryFilter>>,
     /// The query handlers that run before the lookup in the local record table.
-    pub early_stages: Vec<Arc<dyn Stage>>,
+    pub early_stages: Vec<Arc<dyn QueryStage>>,
     /// The record table layers (`hosts`, `docker-cluster`, `traefik-externals`), in lookup order.
-    pub local: Vec<LocalLayer>,
+    pub local: Vec<LocalRecordLayer>,
     /// The query handlers that serve authoritative zones. They run after `hosts` and before the
     /// other record table layers.
-    pub zones: Vec<Arc<dyn Stage>>,
+    pub zones: Vec<Arc<dyn QueryStage>>,
     /// The resolver for `cache` and `forward`, if the block forwards.
     pub resolver: Option<Resolver>,
     /// The query handlers that run last, for queries that are not forwarded.
-    pub late_stages: Vec<Arc<dyn Stage>>,
+    pub late_stages: Vec<Arc<dyn QueryStage>>,
     /// Filters that modify responses before they are sent.
     pub response_filters: Vec<Arc<dyn ResponseFilter>>,
     /// The TSIG keys and policy, if the block handles signed messages.
@@ -55,18 +55,18 @@ pub struct BlockComponents {
     pub notify_handler: Option<Arc<dyn NotifyHandler>>,
     /// The initial loading progress of the block's record sources, such as containers and hosts
     /// files.
-    pub startup: StartupProgress,
+    pub startup: SourceStartupProgress,
     /// The logging and metrics hooks.
-    pub hooks: BlockHooks,
+    pub hooks: ServerBlockTelemetry,
 }
 
 /// The zones of a listener, each with its server block.
-pub(crate) type ZoneRoutes = [(Name, Arc<RuntimeBlock>)];
+pub(crate) type ZoneRoutes = [(Name, Arc<RuntimeServerBlock>)];
 
 /// A server block: the filters, stages and resolver that process queries for a set of zones.
 #[derive(Debug)]
-pub struct RuntimeBlock {
-    parts: BlockComponents,
+pub struct RuntimeServerBlock {
+    parts: ServerBlockComponents,
     /// Whether a simple query may go straight to the local record table and the upstreams, skipping
     /// all other components of the block.
     allows_fast_path: bool,
@@ -86,27 +86,27 @@ pub struct RuntimeBlock {
 
 /// The logging and metrics hooks of a server block.
 #[derive(Clone, Default)]
-pub struct BlockHooks {
+pub struct ServerBlockTelemetry {
     /// The query log of the `log` directive.
     pub log: Option<Arc<dyn QueryLog>>,
     /// The error log of the `errors` directive.
     pub errors: Option<Arc<dyn ErrorLog>>,
     /// The metrics of the `prometheus` directive.
-    pub metrics: Option<Arc<BlockMetrics>>,
+    pub metrics: Option<Arc<ServerBlockMetrics>>,
     /// The hit and miss counters of the directives that answer from the local record table.
     pub lookups: Option<Arc<dyn LookupLog>>,
     /// The tracker of clients that `forward` refused.
     pub refused_clients: Arc<RefusedClientLog>,
 }
 
-impl RuntimeBlock {
+impl RuntimeServerBlock {
     /// Creates a block from its components. They are destructured exhaustively, so that adding one
     /// forces a decision on whether the fast path may skip it.
-    pub fn new(mut parts: BlockComponents) -> Self {
+    pub fn new(mut parts: ServerBlockComponents) -> Self {
         // Drop a UDP size limit that equals the default, so that it does not disable the fast path.
         let has_effect = |filter: &Arc<dyn QueryFilter>| filter.udp_limit() != Some(UDP_PAYLOAD);
         parts.query_filters.retain(has_effect);
-        let BlockComponents {
+        let ServerBlockComponents {
             view,
             query_filters,
             early_stages,
@@ -125,7 +125,7 @@ impl RuntimeBlock {
             query_timeout: _,
             startup: _,
         } = &parts;
-        let BlockHooks {
+        let ServerBlockTelemetry {
             // The query log needs each complete query, which the fast path does not provide.
             log,
             errors: _,
@@ -169,12 +169,12 @@ impl RuntimeBlock {
         &self.parts.query_filters
     }
 
-    pub(crate) fn early_stages(&self) -> &[Arc<dyn Stage>] {
+    pub(crate) fn early_stages(&self) -> &[Arc<dyn QueryStage>] {
         &self.parts.early_stages
     }
 
     #[inline]
-    pub(crate) fn local(&self) -> &[LocalLayer] {
+    pub(crate) fn local(&self) -> &[LocalRecordLayer] {
         &self.parts.local
     }
 
@@ -186,7 +186,7 @@ impl RuntimeBlock {
     }
 
     /// Returns the query handlers that serve authoritative zones, which run after `hosts`.
-    pub(crate) fn zones(&self) -> &[Arc<dyn Stage>] {
+    pub(crate) fn zones(&self) -> &[Arc<dyn QueryStage>] {
         &self.parts.zones
     }
 
@@ -195,7 +195,7 @@ impl RuntimeBlock {
         self.parts.resolver.as_ref()
     }
 
-    pub(crate) fn late_stages(&self) -> &[Arc<dyn Stage>] {
+    pub(crate) fn late_stages(&self) -> &[Arc<dyn QueryStage>] {
         &self.parts.late_stages
     }
 
@@ -223,12 +223,12 @@ impl RuntimeBlock {
         self.parts.query_timeout
     }
 
-    pub(crate) fn startup(&self) -> &StartupProgress {
+    pub(crate) fn startup(&self) -> &SourceStartupProgress {
         &self.parts.startup
     }
 
     #[inline]
-    pub(crate) fn hooks(&self) -> &BlockHooks {
+    pub(crate) fn hooks(&self) -> &ServerBlockTelemetry {
         &self.parts.hooks
     }
 
@@ -269,7 +269,7 @@ impl RuntimeBlock {
     /// Returns whether the server block contains anything that can answer a query: a stage, a
     /// record table layer or a resolver.
     pub(crate) fn has_handler(&self) -> bool {
-        let BlockComponents {
+        let ServerBlockComponents {
             early_stages,
             local,
             zones,
@@ -327,11 +327,11 @@ impl RuntimeBlock {
             .query_filters
             .iter()
             .filter(|it| it.controls_access());
-        Self::new(BlockComponents {
+        Self::new(ServerBlockComponents {
             view: self.parts.view.clone(),
             query_filters: acls.cloned().collect(),
             tsig: self.parts.tsig.clone(),
-            ..BlockComponents::default()
+            ..ServerBlockComponents::default()
         })
     }
 
@@ -378,7 +378,7 @@ impl RuntimeBlock {
 pub(crate) fn route_query<'r>(
     zones: &'r ZoneRoutes,
     request: &DnsRequest<'_>,
-) -> Option<(&'r Name, &'r Arc<RuntimeBlock>)> {
+) -> Option<(&'r Name, &'r Arc<RuntimeServerBlock>)> {
     let query = request.query;
     closest_route(zones, &query.qname, query.qtype, |block| {
         block.matches_view(request)
@@ -392,8 +392,8 @@ pub(crate) fn closest_route<'r>(
     zones: &'r ZoneRoutes,
     qname: &Qname,
     qtype: Rtype,
-    accepts: impl Fn(&RuntimeBlock) -> bool,
-) -> Option<(&'r Name, &'r Arc<RuntimeBlock>)> {
+    accepts: impl Fn(&RuntimeServerBlock) -> bool,
+) -> Option<(&'r Name, &'r Arc<RuntimeServerBlock>)> {
     let mut matching = zones
         .iter()
         .filter(|(zone, block)| qname.is_within(zone) && accepts(block))
@@ -413,9 +413,9 @@ pub(crate) fn closest_route<'r>(
     last
 }
 
-impl fmt::Debug for BlockHooks {
+impl fmt::Debug for ServerBlockTelemetry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BlockHooks")
+        f.debug_struct("ServerBlockTelemetry")
             .field("log", &self.log.is_some())
             .field("errors", &self.errors.is_some())
             .field("metrics", &self.metrics.is_some())

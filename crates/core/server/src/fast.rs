@@ -15,17 +15,19 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use portolan_forward::Question;
-use portolan_proto::{Qname, Rcode, ResponseHeader, ResponseWriter, RrsetRef, Rtype, SimpleQuery};
+use portolan_proto::{
+    FastPathQuery, Qname, Rcode, ResponseHeader, ResponseWriter, RrsetRef, Rtype,
+};
 use portolan_table::{NameEntries, TableSnapshot};
 
-use crate::local::{ChainEnd, LocalLayer, LocalLookup};
+use crate::local::{CnameChainEnd, LocalLookupResult, LocalRecordLayer};
 use crate::metrics::tally::{QuerySample, WorkerMetrics};
 use crate::pipeline::received::ServerState;
 use crate::pipeline::writer::{NegativeSoaParams, UDP_PAYLOAD};
-use crate::{ListenerRouting, RuntimeBlock, local};
+use crate::{ListenerRouting, RuntimeServerBlock, local};
 
 /// Buffers that a UDP worker reuses from one batch to the next.
-pub(crate) struct WorkerScratch {
+pub(crate) struct UdpWorkerBuffers {
     /// The lower-case names of the current batch's queries.
     pub(crate) qnames: Box<[Qname; MAX_PARSED_BATCH]>,
     /// The buffer for a response that cannot be written directly into the send buffer.
@@ -47,8 +49,8 @@ pub(crate) struct FastPathContext<'a> {
 /// A batch of queries that were parsed and looked up together. An entry is `None` if the message is
 /// not a simple query.
 #[derive(Default)]
-pub(crate) struct ParsedBatch<'m, 's> {
-    queries: [Option<SimpleQuery<'m>>; MAX_PARSED_BATCH],
+pub(crate) struct ParsedQueryBatch<'m, 's> {
+    queries: [Option<FastPathQuery<'m>>; MAX_PARSED_BATCH],
     /// The record table entries for each query's name.
     entries: [NameEntries<'s>; MAX_PARSED_BATCH],
 }
@@ -56,7 +58,7 @@ pub(crate) struct ParsedBatch<'m, 's> {
 /// One parsed query of a batch, with the record table entries for its name.
 #[derive(Clone, Copy)]
 pub(crate) struct ParsedQuery<'r, 'm, 's> {
-    query: &'r SimpleQuery<'m>,
+    query: &'r FastPathQuery<'m>,
     qname: &'r Qname,
     entries: NameEntries<'s>,
 }
@@ -68,7 +70,7 @@ pub(crate) enum FastPathResult<'b> {
     Response,
     /// The query must be forwarded to the upstreams of this server block. The miss in the local
     /// record table has been counted in the metrics.
-    Upstreams(&'b Arc<RuntimeBlock>),
+    Upstreams(&'b Arc<RuntimeServerBlock>),
     /// The query must go through the full query pipeline instead of the fast path. Nothing has been
     /// counted in the metrics.
     Fallback,
@@ -77,7 +79,7 @@ pub(crate) enum FastPathResult<'b> {
 /// The maximum number of queries that are parsed together.
 pub(crate) const MAX_PARSED_BATCH: usize = 32;
 
-impl Default for WorkerScratch {
+impl Default for UdpWorkerBuffers {
     fn default() -> Self {
         Self {
             qnames: Box::new([Qname::default(); MAX_PARSED_BATCH]),
@@ -97,14 +99,14 @@ impl<'a> FastPathContext<'a> {
         &self,
         messages: impl Iterator<Item = &'m [u8]>,
         qnames: &mut [Qname; MAX_PARSED_BATCH],
-        parsed: &mut ParsedBatch<'m, 'a>,
+        parsed: &mut ParsedQueryBatch<'m, 'a>,
     ) {
-        let ParsedBatch { queries, entries } = parsed;
+        let ParsedQueryBatch { queries, entries } = parsed;
         let mut count = 0;
         let slots = queries.iter_mut().zip(qnames.iter_mut());
         for_each_catching_panics(messages.zip(slots), |(message, (query, qname))| {
             count += 1;
-            *query = SimpleQuery::read(message, qname);
+            *query = FastPathQuery::read(message, qname);
         });
         let mut names = [&[][..]; MAX_PARSED_BATCH];
         let read = qnames.iter().zip(queries.iter()).take(count);
@@ -159,18 +161,18 @@ impl<'a> FastPathContext<'a> {
             ..ResponseHeader::new(Rcode::NOERROR)
         };
         let (layer, rcode) = match &found {
-            LocalLookup::Known { layer, chain, end } if chain.is_empty() => match end {
-                ChainEnd::Answer(set)
+            LocalLookupResult::Known { layer, chain, end } if chain.is_empty() => match end {
+                CnameChainEnd::Answer(set)
                     if layer.serves_whole_set(*set) && self.write_answer(read, *set, head, out) =>
                 {
                     (*layer, Rcode::NOERROR)
                 }
-                ChainEnd::NoData if self.write_negative(read, layer, head, out) => {
+                CnameChainEnd::NoData if self.write_negative(read, layer, head, out) => {
                     (*layer, Rcode::NOERROR)
                 }
                 _ => return FastPathResult::Fallback,
             },
-            LocalLookup::Unknown { layer, exists } => match layer.negative_rcode(*exists) {
+            LocalLookupResult::Unknown { layer, exists } => match layer.negative_rcode(*exists) {
                 Some(rcode)
                     if self.write_negative(read, layer, ResponseHeader { rcode, ..head }, out) =>
                 {
@@ -179,11 +181,13 @@ impl<'a> FastPathContext<'a> {
                 _ => return FastPathResult::Fallback,
             },
             // An upstream may lead to names that access rules protect.
-            LocalLookup::Next if block.claims(qname) && block.access().is_none() => {
+            LocalLookupResult::Next if block.claims(qname) && block.access().is_none() => {
                 Self::count_lookup(block, query.qtype, &found);
                 return FastPathResult::Upstreams(block);
             }
-            LocalLookup::Known { .. } | LocalLookup::Next => return FastPathResult::Fallback,
+            LocalLookupResult::Known { .. } | LocalLookupResult::Next => {
+                return FastPathResult::Fallback;
+            }
         };
         Self::count_lookup(block, query.qtype, &found);
         if let Some(metrics) = &block.hooks().metrics {
@@ -204,7 +208,7 @@ impl<'a> FastPathContext<'a> {
 
     /// Reports the result of a local lookup to the block's lookup log, if it has one.
     #[inline]
-    fn count_lookup(block: &RuntimeBlock, qtype: Rtype, found: &LocalLookup<'_>) {
+    fn count_lookup(block: &RuntimeServerBlock, qtype: Rtype, found: &LocalLookupResult<'_>) {
         if let Some(lookups) = &block.hooks().lookups {
             lookups.record_lookup(qtype, found.plugin());
         }
@@ -237,7 +241,7 @@ impl<'a> FastPathContext<'a> {
     fn write_negative(
         &self,
         ParsedQuery { query, qname, .. }: ParsedQuery<'_, '_, '_>,
-        layer: &LocalLayer,
+        layer: &LocalRecordLayer,
         head: ResponseHeader,
         out: &mut Vec<u8>,
     ) -> bool {
@@ -251,7 +255,7 @@ impl<'a> FastPathContext<'a> {
     }
 }
 
-impl<'m, 's> ParsedBatch<'m, 's> {
+impl<'m, 's> ParsedQueryBatch<'m, 's> {
     /// Iterates over the parsed queries. `qnames` must be the array that their names were read
     /// into.
     #[inline]

@@ -13,7 +13,7 @@
 //! A query is first handled inline, on the thread or task that read it, which is enough for local
 //! names and cache hits. A query that needs an upstream becomes a `PendingQuery` and finishes on
 //! the query runtime, subject to a concurrency limit. So does a query for a name that a source may
-//! still be loading ([`StartupProgress`]).
+//! still be loading ([`SourceStartupProgress`]).
 
 #![forbid(unsafe_code)]
 
@@ -34,38 +34,38 @@ mod zones;
 
 pub use block::refused_clients::RefusedClientLog;
 pub use block::routing::ListenerRouting;
-pub use block::startup::StartupProgress;
+pub use block::startup::SourceStartupProgress;
 pub use block::tsig::{TsigPolicy, setup as tsig};
 pub use block::view::{ViewConditions, setup as view};
-pub use block::{BlockComponents, BlockHooks, RuntimeBlock, cancel};
+pub use block::{RuntimeServerBlock, ServerBlockComponents, ServerBlockTelemetry, cancel};
 pub use host_name::host_name;
 pub use listen::address::{BindError, ListenAddr, ListenScheme};
-pub use listen::discovery::{DesignatedResolver, DiscoveryStage};
+pub use listen::discovery::{DesignatedResolver, ResolverDiscoveryStage};
 pub use listen::https::setup as https;
 pub use listen::limits::ClientLimits;
 pub use listen::proxyproto::setup as proxyproto;
 pub use listen::quic::setup as quic;
-pub use listen::responder::BatchResponder;
+pub use listen::responder::QueryBatchResponder;
 pub use listen::rrl::{RateLimiter, setup as rrl};
 pub use listen::settings::ListenerSettings;
 pub use listen::{bind, multisocket, timeouts, tls};
-pub use local::LocalLayer;
+pub use local::LocalRecordLayer;
 pub use local::networks::{ClientNetworks, HostNetworks};
-pub use local::rotation::RotationCounters;
+pub use local::rotation::RoundRobinCounters;
 pub use metrics::totals::QueryTotals;
-pub use metrics::{BlockMetrics, Families};
+pub use metrics::{ServerBlockMetrics, ServerMetrics};
 pub use plugin::event::{ErrorLog, LookupLog, QueryEvent, QueryLog, Transport};
 pub use plugin::notify::NotifyHandler;
-pub use plugin::query_filter::{FilterVerdict, QueryFilter, ResponseRewriter, RewrittenQuery};
+pub use plugin::query_filter::{QueryFilter, QueryFilterVerdict, ResponseRewriter, RewrittenQuery};
 pub use plugin::request::DnsRequest;
 pub use plugin::response_filter::ResponseFilter;
-pub use plugin::stage::{Chase, ChaseKind, Stage, StageResult};
+pub use plugin::stage::{PartialResponse, PartialResponseKind, QueryStage, QueryStageResult};
 pub use server::{PreparedListeners, Server};
 pub use trace::{
-    AnswerRecord, LayerTrace, LocalTrace, LocalTraceResult, QueryTrace, StepOutcome, TraceRequest,
-    TraceResult, TraceStep,
+    AnswerRecord, LayerLookupTrace, LocalLookupTrace, QueryTrace, QueryTraceRequest,
+    QueryTraceResult, QueryTraceStep, TraceStepOutcome, TracedLookupResult,
 };
 pub use zones::served::ServedZones;
 pub use zones::signing::{SigningJob, SigningQueue};
 pub use zones::transfer::{TransferHandler, TransferLimiter};
-pub use zones::{ZoneSigning, ZoneStage};
+pub use zones::{ZoneQueryStage, ZoneSigningContext};

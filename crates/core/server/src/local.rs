@@ -7,18 +7,18 @@ pub(crate) mod ttl_limit;
 use std::net::IpAddr;
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Name, Qname, Rcode, Rrset, RrsetRef, Rtype};
-use portolan_table::{LayerId, LayerLookup, MAX_CHAIN, NameEntries, TableSnapshot};
+use portolan_table::{LayerLookupResult, MAX_CHAIN, NameEntries, TableLayerId, TableSnapshot};
 
 use crate::ClientNetworks;
 use crate::local::networks::is_address_type;
 
 /// One layer of the record table, with the settings by which a server block answers from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalLayer {
+pub struct LocalRecordLayer {
     /// The ID of the layer in the record table.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The name of the directive that fills this record table layer, for metrics and logs.
     pub plugin: &'static str,
     /// The zones whose names are looked up in this record table layer.
@@ -30,7 +30,7 @@ pub struct LocalLayer {
     /// HTTPS and SVCB queries do so only in the `hosts` layer.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name that does not fall through.
-    pub unknown: UnknownAction,
+    pub unknown: UnknownNameAction,
     /// Whether this is the layer of the `hosts` directive. As in CoreDNS, it handles PTR queries
     /// regardless of `zones`, and unknown PTR names fall through regardless of `fallthrough`.
     pub is_hosts: bool,
@@ -47,21 +47,21 @@ pub struct LocalLayer {
 
 /// The result of looking up a question in a server block's record table layers.
 #[derive(Debug)]
-pub(crate) enum LocalLookup<'a> {
+pub(crate) enum LocalLookupResult<'a> {
     /// The name was found, possibly at the start of a CNAME chain.
     Known {
         /// The record table layer that contains the queried name.
-        layer: &'a LocalLayer,
+        layer: &'a LocalRecordLayer,
         /// The CNAME records that were followed, in order.
         chain: Vec<RrsetRef<'a>>,
         /// The result for the last name of the chain.
-        end: ChainEnd<'a>,
+        end: CnameChainEnd<'a>,
     },
     /// The name was not found, and a record table layer without fallthrough determines the
     /// response.
     Unknown {
         /// The record table layer that determines the response.
-        layer: &'a LocalLayer,
+        layer: &'a LocalRecordLayer,
         /// Whether the name exists nevertheless, because there are names below it (RFC 8020) or
         /// because a layer has other types for it and fell through.
         exists: bool,
@@ -73,7 +73,7 @@ pub(crate) enum LocalLookup<'a> {
 /// The result for the last name of a local CNAME chain, or for the queried name if there is no
 /// CNAME.
 #[derive(Debug)]
-pub(crate) enum ChainEnd<'a> {
+pub(crate) enum CnameChainEnd<'a> {
     /// The requested records.
     Answer(RrsetRef<'a>),
     /// The name has no records of that type.
@@ -86,7 +86,7 @@ pub(crate) enum ChainEnd<'a> {
     Loop,
 }
 
-impl LocalLookup<'_> {
+impl LocalLookupResult<'_> {
     /// Returns the name of the directive whose records contain the queried name, or `None` if it
     /// was not found.
     pub(crate) fn plugin(&self) -> Option<&'static str> {
@@ -102,7 +102,7 @@ pub(crate) fn is_covered(fallthrough: Option<&Fallthrough>, qname: &Qname) -> bo
     fallthrough.is_some_and(|it| it.zones.iter().any(|zone| qname.is_within(zone)))
 }
 
-impl LocalLayer {
+impl LocalRecordLayer {
     /// Returns whether this record table layer is consulted for the question.
     pub(crate) fn serves(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.zones.iter().any(|zone| qname.is_within(zone)) || self.is_hosts && qtype == Rtype::PTR
@@ -123,15 +123,17 @@ impl LocalLayer {
     }
 
     /// Returns the response code for an unknown name if the response carries an SOA record, and
-    /// otherwise `None`. `exists` is as in [`LocalLookup::Unknown`].
+    /// otherwise `None`. `exists` is as in [`LocalLookupResult::Unknown`].
     pub(crate) fn negative_rcode(&self, exists: bool) -> Option<Rcode> {
         match self.unknown {
             // RFC 8020 §2: NXDOMAIN would deny the name's other types, and the
             // names below it, as well.
-            UnknownAction::NxDomain if exists => Some(Rcode::NOERROR),
-            UnknownAction::NxDomain => Some(Rcode::NXDOMAIN),
-            UnknownAction::NoData => Some(Rcode::NOERROR),
-            UnknownAction::Drop | UnknownAction::Refused | UnknownAction::ServFail => None,
+            UnknownNameAction::NxDomain if exists => Some(Rcode::NOERROR),
+            UnknownNameAction::NxDomain => Some(Rcode::NXDOMAIN),
+            UnknownNameAction::NoData => Some(Rcode::NOERROR),
+            UnknownNameAction::Drop | UnknownNameAction::Refused | UnknownNameAction::ServFail => {
+                None
+            }
         }
     }
 
@@ -158,14 +160,14 @@ impl LocalLayer {
 /// name answers. If none does, the first layer without fallthrough determines the response. `find`
 /// returns the table entries for `qname` and is called at most once.
 pub(crate) fn look_up<'a>(
-    layers: &'a [LocalLayer],
+    layers: &'a [LocalRecordLayer],
     snapshot: &'a TableSnapshot,
     find: impl Fn() -> NameEntries<'a>,
     qname: &Qname,
     qtype: Rtype,
-) -> LocalLookup<'a> {
+) -> LocalLookupResult<'a> {
     let mut entries = None;
-    let mut decider: Option<&LocalLayer> = None;
+    let mut decider: Option<&LocalRecordLayer> = None;
     let mut exists = false;
     for layer in layers.iter().filter(|layer| layer.serves(qname, qtype)) {
         let entries = *entries.get_or_insert_with(&find);
@@ -173,37 +175,37 @@ pub(crate) fn look_up<'a>(
             continue;
         }
         match snapshot.lookup_in(entries, layer.layer, qname.as_wire(), qtype) {
-            LayerLookup::Answer(set) => {
-                return LocalLookup::Known {
+            LayerLookupResult::Answer(set) => {
+                return LocalLookupResult::Known {
                     layer,
                     chain: Vec::new(),
-                    end: ChainEnd::Answer(set),
+                    end: CnameChainEnd::Answer(set),
                 };
             }
-            LayerLookup::Cname(set) => {
+            LayerLookupResult::Cname(set) => {
                 let (chain, end) = chase(layers, snapshot, set, qtype);
-                return LocalLookup::Known { layer, chain, end };
+                return LocalLookupResult::Known { layer, chain, end };
             }
-            LayerLookup::Any => {
-                return LocalLookup::Known {
+            LayerLookupResult::Any => {
+                return LocalLookupResult::Known {
                     layer,
                     chain: Vec::new(),
-                    end: ChainEnd::Any,
+                    end: CnameChainEnd::Any,
                 };
             }
-            LayerLookup::NoData => {
+            LayerLookupResult::NoData => {
                 if layer.missing_type_falls_through(qname, qtype) {
                     exists = true;
                     continue;
                 }
-                return LocalLookup::Known {
+                return LocalLookupResult::Known {
                     layer,
                     chain: Vec::new(),
-                    end: ChainEnd::NoData,
+                    end: CnameChainEnd::NoData,
                 };
             }
-            LayerLookup::EmptyNonTerminal => exists = true,
-            LayerLookup::Unknown => {}
+            LayerLookupResult::EmptyNonTerminal => exists = true,
+            LayerLookupResult::Unknown => {}
         }
         if decider.is_none() && !layer.falls_through(qname, qtype) {
             decider = Some(layer);
@@ -212,49 +214,53 @@ pub(crate) fn look_up<'a>(
     if matches!(qtype, Rtype::HTTPS | Rtype::SVCB)
         && let Some(layer) = service_host_layer(layers, snapshot, qname, qtype)
     {
-        return LocalLookup::Known {
+        return LocalLookupResult::Known {
             layer,
             chain: Vec::new(),
-            end: ChainEnd::NoData,
+            end: CnameChainEnd::NoData,
         };
     }
     match decider {
-        Some(layer) => LocalLookup::Unknown { layer, exists },
-        None => LocalLookup::Next,
+        Some(layer) => LocalLookupResult::Unknown { layer, exists },
+        None => LocalLookupResult::Next,
     }
 }
 
 /// Returns whether to skip the record table layer `layer`, because it has at most a wildcard for a
 /// name that the layer of automatically generated names contains exactly.
 #[inline]
-fn yields_to_derived(layers: &[LocalLayer], layer: &LocalLayer, entries: NameEntries<'_>) -> bool {
+fn yields_to_derived(
+    layers: &[LocalRecordLayer],
+    layer: &LocalRecordLayer,
+    entries: NameEntries<'_>,
+) -> bool {
     let derived = layers.last().filter(|last| last.is_derived);
     derived.is_some_and(|last| {
         last.layer != layer.layer && entries.has(last.layer) && !entries.has(layer.layer)
     })
 }
 
-/// Finds the layer that responds to a PTR query which fell through ([`LocalLookup::Next`]) but
-/// which no later stage handles, and whether the name exists as in [`LocalLookup::Unknown`].
+/// Finds the layer that responds to a PTR query which fell through ([`LocalLookupResult::Next`]) but
+/// which no later stage handles, and whether the name exists as in [`LocalLookupResult::Unknown`].
 ///
 /// That is the `hosts` layer, if it fell through implicitly. Returns `None` if the operator
 /// configured the fallthrough or the layer's action is SERVFAIL: the chain of stages then has a gap
 /// that should be reported.
 pub(crate) fn unhandled_fallthrough<'a>(
-    layers: &'a [LocalLayer],
+    layers: &'a [LocalRecordLayer],
     snapshot: &TableSnapshot,
     qname: &Qname,
     qtype: Rtype,
-) -> Option<(&'a LocalLayer, bool)> {
+) -> Option<(&'a LocalRecordLayer, bool)> {
     let consulted = || layers.iter().filter(|layer| layer.serves(qname, qtype));
     let layer = consulted().find(|layer| {
         let is_implicit =
             layer.falls_through(qname, qtype) && !is_covered(layer.fallthrough.as_ref(), qname);
-        is_implicit && layer.unknown != UnknownAction::ServFail
+        is_implicit && layer.unknown != UnknownNameAction::ServFail
     })?;
     let exists = consulted().any(|layer| {
         let found = snapshot.lookup(layer.layer, qname.as_wire(), qtype);
-        !matches!(found, LayerLookup::Unknown)
+        !matches!(found, LayerLookupResult::Unknown)
     });
     Some((layer, exists))
 }
@@ -264,11 +270,11 @@ pub(crate) fn unhandled_fallthrough<'a>(
 /// served locally, so no other source may answer for its services, unless the layer lets that type
 /// fall through.
 fn service_host_layer<'a>(
-    layers: &'a [LocalLayer],
+    layers: &'a [LocalRecordLayer],
     snapshot: &TableSnapshot,
     qname: &Qname,
     qtype: Rtype,
-) -> Option<&'a LocalLayer> {
+) -> Option<&'a LocalRecordLayer> {
     let mut name = qname.as_wire();
     while let [length, b'_', ..] = name {
         name = name.get(1 + usize::from(*length)..)?;
@@ -283,22 +289,25 @@ fn service_host_layer<'a>(
 }
 
 /// Returns whether a lookup found no records at all for the name.
-fn is_unknown(found: &LayerLookup<'_>) -> bool {
-    matches!(found, LayerLookup::Unknown | LayerLookup::EmptyNonTerminal)
+fn is_unknown(found: &LayerLookupResult<'_>) -> bool {
+    matches!(
+        found,
+        LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal
+    )
 }
 
 /// Follows a CNAME chain through the layers of one record table snapshot.
 pub(crate) fn chase<'a>(
-    layers: &[LocalLayer],
+    layers: &[LocalRecordLayer],
     snapshot: &'a TableSnapshot,
     first: RrsetRef<'a>,
     qtype: Rtype,
-) -> (Vec<RrsetRef<'a>>, ChainEnd<'a>) {
+) -> (Vec<RrsetRef<'a>>, CnameChainEnd<'a>) {
     let mut chain = vec![first];
     let mut last = first;
     while chain.len() <= MAX_CHAIN {
         let Some(target) = last.target() else {
-            return (chain, ChainEnd::NoData);
+            return (chain, CnameChainEnd::NoData);
         };
         let entries = snapshot.find(target.as_wire());
         let found = layers
@@ -309,16 +318,16 @@ pub(crate) fn chase<'a>(
             .map(|layer| snapshot.lookup_in(entries, layer.layer, target.as_wire(), qtype))
             .find(|found| !is_unknown(found));
         match found {
-            Some(LayerLookup::Answer(set)) => return (chain, ChainEnd::Answer(set)),
-            Some(LayerLookup::Cname(set)) => {
+            Some(LayerLookupResult::Answer(set)) => return (chain, CnameChainEnd::Answer(set)),
+            Some(LayerLookupResult::Cname(set)) => {
                 chain.push(set);
                 last = set;
             }
-            Some(_) => return (chain, ChainEnd::NoData),
-            None => return (chain, ChainEnd::External(target.to_name())),
+            Some(_) => return (chain, CnameChainEnd::NoData),
+            None => return (chain, CnameChainEnd::External(target.to_name())),
         }
     }
-    (chain, ChainEnd::Loop)
+    (chain, CnameChainEnd::Loop)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use listeners::ListenerFamilies;
+use listeners::ListenerMetrics;
 use portolan_proto::Rtype;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
@@ -19,7 +19,7 @@ use crate::{QueryEvent, Transport};
 
 /// The Prometheus metric families of the server.
 #[derive(Clone, Debug)]
-pub struct Families {
+pub struct ServerMetrics {
     /// `coredns_dns_requests_total`
     requests: IntCounterVec,
     /// `coredns_dns_request_duration_seconds`
@@ -49,7 +49,7 @@ pub struct Families {
     /// `portolan_tcp_connections_evicted_total`
     pub(crate) evicted: IntCounter,
     /// The metrics of encrypted listeners and of the PROXY protocol.
-    pub(crate) listeners: ListenerFamilies,
+    pub(crate) listeners: ListenerMetrics,
     /// `portolan_cname_loops_total`
     pub(crate) cname_loops: IntCounter,
     /// `portolan_send_errors_total`
@@ -58,9 +58,9 @@ pub struct Families {
 
 /// The metric handles of one server block on one listener.
 #[derive(Debug)]
-pub struct BlockMetrics {
+pub struct ServerBlockMetrics {
     /// The server's metric families, from which further metric handles are created on demand.
-    families: Families,
+    families: ServerMetrics,
     /// Values of the labels `server`, `zone` and `view`.
     labels: [String; 3],
     duration: IntHistogram,
@@ -118,7 +118,7 @@ static DURATION_SCALE: HistogramScale = HistogramScale {
     per_unit: 1e9,
 };
 
-impl Families {
+impl ServerMetrics {
     /// Creates the server's metric families and registers them with `registry`.
     ///
     /// # Errors
@@ -200,7 +200,7 @@ impl Families {
                 "portolan_tcp_connections_evicted_total",
                 "TCP connections closed to make room for others.",
             )?,
-            listeners: ListenerFamilies::register(registry)?,
+            listeners: ListenerMetrics::register(registry)?,
             cname_loops: IntCounter::new(
                 "portolan_cname_loops_total",
                 "Queries for local aliases whose CNAME chain loops or is too long.",
@@ -235,10 +235,10 @@ impl Families {
 
     /// Creates the metric handles of a server block, and one request series so that the metric
     /// exists from the start. `view` is the name of the block's view, or empty.
-    pub fn block(&self, server: &str, zone: &str, view: &str) -> Arc<BlockMetrics> {
+    pub fn block(&self, server: &str, zone: &str, view: &str) -> Arc<ServerBlockMetrics> {
         let labels = [server, zone, view].map(str::to_owned);
         let values = [server, zone, view];
-        let metrics = BlockMetrics {
+        let metrics = ServerBlockMetrics {
             families: self.clone(),
             duration: self.duration.with_label_values(&values),
             sizes: [const { OnceLock::new() }; Transport::COUNT],
@@ -252,7 +252,7 @@ impl Families {
     }
 }
 
-impl BlockMetrics {
+impl ServerBlockMetrics {
     /// Records one finished query in all metrics.
     pub(crate) fn observe(&self, event: &QueryEvent<'_>) {
         let v6 = matches!(event.client.ip(), IpAddr::V6(_));
@@ -385,7 +385,7 @@ mod tests {
 
     #[test]
     fn every_pair_of_code_and_directive_has_its_own_count() {
-        let families = Families::register(&Registry::new()).unwrap();
+        let families = ServerMetrics::register(&Registry::new()).unwrap();
         let metrics = families.block("dns://:54", ".", "");
         let rcodes = ["NOERROR", "NXDOMAIN", "REFUSED", "SERVFAIL"];
         let plugins = ["", "hosts", "docker-cluster", "cache", "forward"];

@@ -5,19 +5,21 @@ use std::sync::Arc;
 
 use portolan_forward::Question;
 use portolan_proto::{
-    DecodedReply, Ede, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter, append_options,
+    DecodedReply, ExtendedDnsError, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter,
+    append_options,
 };
 use portolan_table::TableSnapshot;
 
 use self::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::with_question;
-use crate::pipeline::outcome::{OutcomeKind, QueryOutcome};
+use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::pending::{OriginalQuery, PendingQuery};
 use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
-use crate::pipeline::stages::StageRunner;
+use crate::pipeline::stages::QueryStageRunner;
 use crate::pipeline::writer::{FLAGS_RANGE, ResponseParams, write_flags};
 use crate::{
-    DnsRequest, FilterVerdict, QueryFilter, ResponseRewriter, RewrittenQuery, RuntimeBlock,
+    DnsRequest, QueryFilter, QueryFilterVerdict, ResponseRewriter, RewrittenQuery,
+    RuntimeServerBlock,
 };
 
 pub(crate) mod aliases;
@@ -40,7 +42,7 @@ pub(crate) struct QueryContext<'a> {
     pub(crate) shared: &'a ServerState,
     /// The snapshot of the record table, shared by all queries of a batch.
     pub(crate) snapshot: &'a TableSnapshot,
-    pub(crate) block: &'a Arc<RuntimeBlock>,
+    pub(crate) block: &'a Arc<RuntimeServerBlock>,
     pub(crate) query: &'a Query<'a>,
     pub(crate) received: &'a ReceivedMessage<'a>,
     /// The buffer for the response.
@@ -60,7 +62,7 @@ pub(crate) enum QueryProgress {
 }
 
 /// The query that results from all rewrites of the client's query so far.
-struct RewriteChain {
+struct QueryRewriteChain {
     /// The rewritten query message.
     message: Vec<u8>,
     /// The rewriters that convert the response back into one for the client's query, in the order
@@ -72,7 +74,7 @@ struct RewriteChain {
 pub(crate) fn run(mut context: QueryContext<'_>) -> QueryProgress {
     let block = context.block;
     if block.query_filters().is_empty() && !block.changes_responses() {
-        return StageRunner::new(&context).run(context.out, context.missed);
+        return QueryStageRunner::new(&context).run(context.out, context.missed);
     }
     let progress = context.process(None);
     if context.may_follow_up() {
@@ -85,7 +87,7 @@ pub(crate) fn run(mut context: QueryContext<'_>) -> QueryProgress {
 impl QueryContext<'_> {
     /// Runs the query, or its rewritten form `changed`, through the query filters, stages and
     /// response filters.
-    fn process(&mut self, changed: Option<RewriteChain>) -> QueryProgress {
+    fn process(&mut self, changed: Option<QueryRewriteChain>) -> QueryProgress {
         let (block, query, received) = (self.block, self.query, self.received);
         let params = response_params(Some(block), query, received);
         let request = received.request(query);
@@ -109,7 +111,7 @@ impl QueryContext<'_> {
                     missed: self.missed,
                     ..*self
                 };
-                let stages = StageRunner::new(&rewritten).with_rewriters(reverts);
+                let stages = QueryStageRunner::new(&rewritten).with_rewriters(reverts);
                 stages.run(rewritten.out, rewritten.missed)
             }
             Err(_) => {
@@ -155,7 +157,7 @@ impl QueryContext<'_> {
 /// Applies the query filters to a query that the stages do not answer, such as a transfer request.
 /// On error, any response for the client is already in `out`.
 pub(crate) fn check_query_filters(
-    block: &RuntimeBlock,
+    block: &RuntimeServerBlock,
     query: &Query<'_>,
     received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
@@ -195,33 +197,33 @@ fn apply_query_filters(
     filters: &[Arc<dyn QueryFilter>],
     request: &DnsRequest<'_>,
     message: &[u8],
-    mut changed: Option<RewriteChain>,
-) -> Result<Option<RewriteChain>, QueryOutcome> {
+    mut changed: Option<QueryRewriteChain>,
+) -> Result<Option<QueryRewriteChain>, QueryOutcome> {
     for filter in filters {
         let query = Query::read(changed.as_ref().map_or(message, |c| &c.message));
         let refusal = |rcode| QueryOutcome {
-            kind: OutcomeKind::Filtered,
+            kind: QueryOutcomeKind::Filtered,
             ..QueryOutcome::answered(filter.plugin(), rcode)
         };
         let Ok(query) = &query else {
             return Err(refusal(Rcode::SERVFAIL).with_error(REWRITE_FAILED));
         };
         match filter.check(&DnsRequest { query, ..*request }) {
-            FilterVerdict::Pass => {}
-            FilterVerdict::Drop => {
+            QueryFilterVerdict::Pass => {}
+            QueryFilterVerdict::Drop => {
                 return Err(QueryOutcome {
                     rcode: None,
                     ..refusal(Rcode::NOERROR)
                 });
             }
-            FilterVerdict::Deny { rcode, ede } => {
+            QueryFilterVerdict::Deny { rcode, ede } => {
                 return Err(QueryOutcome {
                     ede: Some((ede, "".into())),
                     ..refusal(rcode)
                 });
             }
-            FilterVerdict::Fail(why) => return Err(refusal(Rcode::SERVFAIL).with_error(why)),
-            FilterVerdict::Rewrite(RewrittenQuery {
+            QueryFilterVerdict::Fail(why) => return Err(refusal(Rcode::SERVFAIL).with_error(why)),
+            QueryFilterVerdict::Rewrite(RewrittenQuery {
                 flags,
                 question,
                 options,
@@ -235,7 +237,7 @@ fn apply_query_filters(
                 write_flags(&mut message, flags);
                 let mut reverts = changed.take().map_or_else(Vec::new, |c| c.reverts);
                 reverts.push(revert);
-                changed = Some(RewriteChain { message, reverts });
+                changed = Some(QueryRewriteChain { message, reverts });
             }
         }
     }
@@ -258,7 +260,7 @@ fn with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
 /// reverts rewrites, runs the response filters and truncates to the size limit. Returns the
 /// response code.
 pub(crate) fn finish(
-    block: &RuntimeBlock,
+    block: &RuntimeServerBlock,
     reverts: &[Arc<dyn ResponseRewriter>],
     query: &Query<'_>,
     received: &ReceivedMessage<'_>,
@@ -297,7 +299,7 @@ pub(crate) fn finish(
         authentic_data: flags.has(Flags::AUTHENTIC_DATA),
     };
     let ede = message.ede().filter(|_| params.ede.is_none());
-    let params = ede.map_or(*params, |ede: Ede| params.with_ede(ede, ""));
+    let params = ede.map_or(*params, |ede: ExtendedDnsError| params.with_ede(ede, ""));
     let (limit, edns) = (params.limit, params.edns());
     ResponseWriter::relay(out, request.query, head, &message, limit, &edns);
     if let Some([f0, f1]) = out.get(FLAGS_RANGE) {

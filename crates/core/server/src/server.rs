@@ -21,14 +21,14 @@ use crate::listen::connections::ConnectionRegistry;
 use crate::listen::handshakes::HandshakeLimiter;
 use crate::listen::udp::UdpWorker;
 use crate::listen::{problems, quic, tcp};
-use crate::local::rotation::RotationCounters;
-use crate::metrics::top_names::TopNames;
+use crate::local::rotation::RoundRobinCounters;
+use crate::metrics::top_names::TopNamesSampler;
 use crate::multisocket::SocketOptions;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::ServerState;
 use crate::{
-    BindError, ClientLimits, Families, ListenAddr, ListenScheme, ListenerRouting, QueryTrace,
-    TraceRequest, trace,
+    BindError, ClientLimits, ListenAddr, ListenScheme, ListenerRouting, QueryTrace,
+    QueryTraceRequest, ServerMetrics, trace,
 };
 
 /// The running DNS server: its listeners and their shared state.
@@ -77,7 +77,7 @@ impl Server {
     pub fn new(
         runtime: Handle,
         table: Arc<RecordTable>,
-        families: Families,
+        families: ServerMetrics,
         limits: ClientLimits,
         workers: usize,
     ) -> Self {
@@ -86,8 +86,8 @@ impl Server {
             shared: Arc::new(ServerState {
                 table,
                 families,
-                rotation: RotationCounters::default(),
-                top_names: TopNames::default(),
+                rotation: RoundRobinCounters::default(),
+                top_names: TopNamesSampler::default(),
             }),
             queries: Arc::new(QueryRunner::new(runtime, &limits)),
             handshakes: Arc::new(HandshakeLimiter::new()),
@@ -164,7 +164,7 @@ impl Server {
     /// Traces how a query would be answered at the listener `to`, or at the first listener if `to`
     /// is `None`. Returns `None` if there is no such listener. Tracing does not affect metrics or
     /// logs.
-    pub fn trace(&self, request: &TraceRequest, to: Option<ListenAddr>) -> Option<QueryTrace> {
+    pub fn trace(&self, request: &QueryTraceRequest, to: Option<ListenAddr>) -> Option<QueryTrace> {
         let (listener, routing) = {
             let listeners = self.lock();
             let mut listeners = listeners.iter();

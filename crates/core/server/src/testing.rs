@@ -3,22 +3,23 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Class, DecodedReply, Message, Name, Query, Rcode, Rdata, Rtype, Section};
 use portolan_table::{
-    LayerId, LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder,
+    RecordRow, RecordSource, RecordTable, SourceRecordsUpdate, TableBuilder, TableLayerId,
+    TableLayerOptions,
 };
 use prometheus::Registry;
 
 use crate::clock::now;
-use crate::local::rotation::RotationCounters;
-use crate::metrics::top_names::TopNames;
+use crate::local::rotation::RoundRobinCounters;
+use crate::metrics::top_names::TopNamesSampler;
 use crate::pipeline::handle;
-use crate::pipeline::handle::HandleResult;
+use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::{
-    BlockComponents, DnsRequest, ErrorLog, Families, ListenerRouting, LocalLayer, ResponseFilter,
-    RuntimeBlock, Stage, StageResult, Transport,
+    DnsRequest, ErrorLog, ListenerRouting, LocalRecordLayer, QueryStage, QueryStageResult,
+    ResponseFilter, RuntimeServerBlock, ServerBlockComponents, ServerMetrics, Transport,
 };
 
 /// An error log that records each report as a line of text.
@@ -68,7 +69,7 @@ pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
     for layer in 0..=rows.iter().map(|row| row.0).max().unwrap_or(0) {
-        builder.add_layer(LayerId(layer), LayerOptions::default());
+        builder.add_layer(TableLayerId(layer), TableLayerOptions::default());
         let of_layer = rows.iter().filter(|row| row.0 == layer);
         let rows = of_layer
             .map(|(_, owner, rdata)| RecordRow {
@@ -77,8 +78,8 @@ pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
                 ttl: 60,
             })
             .collect();
-        builder.apply(SourceChange {
-            layer: LayerId(layer),
+        builder.apply(SourceRecordsUpdate {
+            layer: TableLayerId(layer),
             source: RecordSource::Inline,
             rows,
         });
@@ -88,14 +89,14 @@ pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
 }
 
 /// Returns a layer for all names that has no fallthrough and answers unknown names with NXDOMAIN.
-pub(crate) fn layer(id: u16) -> LocalLayer {
-    LocalLayer {
-        layer: LayerId(id),
+pub(crate) fn layer(id: u16) -> LocalRecordLayer {
+    LocalRecordLayer {
+        layer: TableLayerId(id),
         plugin: "hosts",
         zones: vec![Name::root()],
         fallthrough: None,
         fallthrough_unsupported: false,
-        unknown: UnknownAction::NxDomain,
+        unknown: UnknownNameAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 30,
@@ -104,26 +105,29 @@ pub(crate) fn layer(id: u16) -> LocalLayer {
 }
 
 /// Returns the components of a block that has only local layers.
-pub(crate) fn block(local: Vec<LocalLayer>) -> BlockComponents {
-    BlockComponents {
+pub(crate) fn block(local: Vec<LocalRecordLayer>) -> ServerBlockComponents {
+    ServerBlockComponents {
         local,
-        ..BlockComponents::default()
+        ..ServerBlockComponents::default()
     }
 }
 
 /// Routes every name to one block.
-pub(crate) fn routing(parts: BlockComponents) -> ListenerRouting {
-    ListenerRouting::new([(Name::root(), Arc::new(RuntimeBlock::new(parts)))], None)
+pub(crate) fn routing(parts: ServerBlockComponents) -> ListenerRouting {
+    ListenerRouting::new(
+        [(Name::root(), Arc::new(RuntimeServerBlock::new(parts)))],
+        None,
+    )
 }
 
 /// Creates the shared server state for `table`.
 pub(crate) fn shared(table: Arc<RecordTable>) -> ServerState {
-    let families = Families::register(&Registry::new()).unwrap();
+    let families = ServerMetrics::register(&Registry::new()).unwrap();
     ServerState {
         table,
         families,
-        rotation: RotationCounters::default(),
-        top_names: TopNames::default(),
+        rotation: RoundRobinCounters::default(),
+        top_names: TopNamesSampler::default(),
     }
 }
 
@@ -158,10 +162,10 @@ pub(crate) fn answer(
         &mut None,
         None,
     ) {
-        HandleResult::Respond => Some(out),
-        HandleResult::NoResponse => None,
-        HandleResult::Transfer(sending) => panic!("a transfer: {sending:?}"),
-        HandleResult::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
+        MessageDisposition::Respond => Some(out),
+        MessageDisposition::NoResponse => None,
+        MessageDisposition::Transfer(sending) => panic!("a transfer: {sending:?}"),
+        MessageDisposition::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
     }
 }
 
@@ -196,7 +200,7 @@ impl ErrorLog for RecordingErrorLog {
 #[derive(Debug)]
 pub(crate) struct EmptyAnswerStage(pub(crate) fn(&Query<'_>) -> bool);
 
-impl Stage for EmptyAnswerStage {
+impl QueryStage for EmptyAnswerStage {
     fn plugin(&self) -> &'static str {
         "empty"
     }
@@ -209,11 +213,11 @@ impl Stage for EmptyAnswerStage {
         true
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         if self.0(request.query) {
-            StageResult::Reply(DecodedReply::default(), None)
+            QueryStageResult::Reply(DecodedReply::default(), None)
         } else {
-            StageResult::Next
+            QueryStageResult::Next
         }
     }
 }

@@ -14,28 +14,28 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 pub use answers::AnswerRecord;
-pub use blocks::{StepOutcome, TraceStep};
-use blocks::{TraceRecorder, TracedBlocks};
-pub use local::{LayerTrace, LocalTrace, LocalTraceResult};
-use portolan_forward::{ForwardPreview, PeekedAnswer};
+use blocks::{QueryTraceRecorder, TracedServerBlocks};
+pub use blocks::{QueryTraceStep, TraceStepOutcome};
+pub use local::{LayerLookupTrace, LocalLookupTrace, TracedLookupResult};
+use portolan_forward::{ForwardPreview, PeekedCacheAnswer};
 use portolan_proto::{Class, Flags, Message, Name, Query, Rcode, ResponseWriter, Rtype};
 use portolan_table::RecordTable;
 use prometheus::Registry;
 
 use crate::clock::now;
-use crate::local::rotation::RotationCounters;
-use crate::metrics::top_names::TopNames;
+use crate::local::rotation::RoundRobinCounters;
+use crate::metrics::top_names::TopNamesSampler;
 use crate::pipeline::QueryContext;
 use crate::pipeline::QueryProgress::{Done, Pending};
-use crate::pipeline::outcome::{OutcomeKind, QueryOutcome};
+use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
-use crate::{Families, ListenAddr, ListenerRouting, RuntimeBlock, Transport, pipeline};
+use crate::{ListenAddr, ListenerRouting, RuntimeServerBlock, ServerMetrics, Transport, pipeline};
 
 /// A query to trace, with the client address to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TraceRequest {
+pub struct QueryTraceRequest {
     /// The name to query.
     pub qname: Name,
     /// The type to query.
@@ -53,24 +53,24 @@ pub struct QueryTrace {
     /// The zone of the server block that best matches the name; `None` if no server block matches.
     pub zone: Option<Name>,
     /// The server block that handles the query, if any.
-    pub block: Option<Arc<RuntimeBlock>>,
+    pub block: Option<Arc<RuntimeServerBlock>>,
     /// The name that is looked up, after any rewriting by query filters.
     pub effective_name: Name,
     /// The record type that is looked up, after any rewriting by query filters.
     pub effective_type: Rtype,
     /// The results of the query filters and stages, in the order in which they ran.
-    pub steps: Vec<TraceStep>,
+    pub steps: Vec<QueryTraceStep>,
     /// The result of looking the name up in the record table, whether or not the query gets that
     /// far.
-    pub local: LocalTrace,
+    pub local: LocalLookupTrace,
     /// The directive that answers, refuses or drops the query; empty if none does.
     pub plugin: &'static str,
     /// The result that the client gets.
-    pub result: TraceResult,
+    pub result: QueryTraceResult,
     /// The reason for a failure response, if there is one.
     pub error: Option<String>,
     /// The cache entry that the response is built from, if any.
-    pub cached: Option<PeekedAnswer>,
+    pub cached: Option<PeekedCacheAnswer>,
     /// Whether the response is the built-in one for a special-use name.
     pub is_special: bool,
     /// The upstreams that would be queried, if the query is forwarded.
@@ -81,12 +81,12 @@ pub struct QueryTrace {
     pub is_client_refused: bool,
     /// The pending query and the recorder for its forwarding error, if the trace stopped before
     /// querying the upstreams.
-    pending: Option<(Box<PendingQuery>, TraceRecorder)>,
+    pending: Option<(Box<PendingQuery>, QueryTraceRecorder)>,
 }
 
 /// The final result of a traced query.
 #[derive(Debug)]
-pub enum TraceResult {
+pub enum QueryTraceResult {
     /// The client gets this response.
     Response(Message),
     /// The client gets no response.
@@ -99,8 +99,8 @@ impl QueryTrace {
     /// Returns the response code, or `None` if there is no response yet.
     pub fn rcode(&self) -> Option<Rcode> {
         match &self.result {
-            TraceResult::Response(message) => Some(message.rcode()),
-            TraceResult::NoResponse | TraceResult::Upstreams => None,
+            QueryTraceResult::Response(message) => Some(message.rcode()),
+            QueryTraceResult::NoResponse | QueryTraceResult::Upstreams => None,
         }
     }
 
@@ -124,13 +124,13 @@ pub(crate) fn trace(
     table: &Arc<RecordTable>,
     routing: &ListenerRouting,
     listener: ListenAddr,
-    trace_request: &TraceRequest,
+    trace_request: &QueryTraceRequest,
 ) -> QueryTrace {
     let over = |transport| trace_over(table, routing, listener, trace_request, transport);
     let trace = over(Transport::Udp);
     match &trace.result {
         // A client would retry over TCP (RFC 7766 §5).
-        TraceResult::Response(message) if message.flags().has(Flags::TRUNCATED) => {
+        QueryTraceResult::Response(message) if message.flags().has(Flags::TRUNCATED) => {
             over(Transport::Tcp)
         }
         _ => trace,
@@ -142,16 +142,16 @@ fn trace_over(
     table: &Arc<RecordTable>,
     routing: &ListenerRouting,
     listener: ListenAddr,
-    trace_request: &TraceRequest,
+    trace_request: &QueryTraceRequest,
     transport: Transport,
 ) -> QueryTrace {
-    let TraceRequest {
+    let QueryTraceRequest {
         qname,
         qtype,
         client,
     } = trace_request;
-    let recorder = TraceRecorder::default();
-    let blocks = TracedBlocks::new(routing, &recorder);
+    let recorder = QueryTraceRecorder::default();
+    let blocks = TracedServerBlocks::new(routing, &recorder);
     let message = query(qname, *qtype);
     let local = listener.ip.unwrap_or(LOCALHOST);
     let received = ReceivedMessage {
@@ -177,9 +177,9 @@ fn trace_over(
         effective_name: qname.clone(),
         effective_type: *qtype,
         steps: Vec::new(),
-        local: LocalTrace::default(),
+        local: LocalLookupTrace::default(),
         plugin: "",
-        result: TraceResult::NoResponse,
+        result: QueryTraceResult::NoResponse,
         error: None,
         cached: None,
         is_special: false,
@@ -213,7 +213,7 @@ fn trace_over(
     if let Some(question) = recorder.effective_question() {
         (trace.effective_name, trace.effective_type) = question;
     }
-    trace.local = LocalTrace::look_up(
+    trace.local = LocalLookupTrace::look_up(
         &trace.effective_name,
         trace.effective_type,
         block.local(),
@@ -224,7 +224,7 @@ fn trace_over(
 }
 
 /// Returns the index of the first `forward` directive that covers a name.
-fn stanza(block: &RuntimeBlock, name: &Name, qtype: Rtype) -> Option<usize> {
+fn stanza(block: &RuntimeServerBlock, name: &Name, qtype: Rtype) -> Option<usize> {
     let message = query(name, qtype);
     let question = forward::question(block, &Query::read(&message).ok()?, Transport::Udp);
     Some(block.resolver()?.preview(&question)?.stanza)
@@ -235,12 +235,12 @@ impl QueryTrace {
     fn record_outcome(&mut self, outcome: QueryOutcome, out: Vec<u8>) {
         self.plugin = outcome.plugin;
         self.error = outcome.error.map(Into::into);
-        self.is_client_refused = outcome.kind == OutcomeKind::RecursionRefused;
+        self.is_client_refused = outcome.kind == QueryOutcomeKind::RecursionRefused;
         if outcome.rcode.is_some() {
             self.result = parse_result(out);
         }
         // The traced blocks have no cache, so such an answer can only be for a special-use name.
-        self.is_special = outcome.kind == OutcomeKind::Cached;
+        self.is_special = outcome.kind == QueryOutcomeKind::Cached;
     }
 
     /// Records a pending query in the trace. The result is that upstreams are needed, unless the
@@ -248,8 +248,8 @@ impl QueryTrace {
     fn record_pending(
         &mut self,
         pending: Box<PendingQuery>,
-        blocks: &TracedBlocks,
-        recorder: &TraceRecorder,
+        blocks: &TracedServerBlocks,
+        recorder: &QueryTraceRecorder,
         shared: &ServerState,
     ) {
         self.plugin = pending.plugin();
@@ -263,7 +263,7 @@ impl QueryTrace {
         self.is_special = special.is_some();
         // The cached answer is not final if `rewrite` changes its CNAME target.
         let is_final =
-            |cached: &PeekedAnswer| !self.is_special && !pending.redirects(&cached.answer);
+            |cached: &PeekedCacheAnswer| !self.is_special && !pending.redirects(&cached.answer);
         self.cached = resolver.peek(&question, now()).filter(is_final);
         let cached = self.cached.as_ref().map(|cached| cached.answer.clone());
         if let Some(answer) = special.or(cached) {
@@ -277,24 +277,24 @@ impl QueryTrace {
             return;
         }
         self.preview = resolver.preview(&question);
-        self.result = TraceResult::Upstreams;
+        self.result = QueryTraceResult::Upstreams;
         self.pending = Some((pending, recorder.clone()));
     }
 }
 
 /// Parses a response buffer. An empty or invalid buffer means that there is no response.
-fn parse_result(out: Vec<u8>) -> TraceResult {
-    Message::parse(out).map_or(TraceResult::NoResponse, TraceResult::Response)
+fn parse_result(out: Vec<u8>) -> QueryTraceResult {
+    Message::parse(out).map_or(QueryTraceResult::NoResponse, QueryTraceResult::Response)
 }
 
 /// Creates server state with a private metrics registry, so that tracing affects no real metrics.
 fn shared(table: &Arc<RecordTable>) -> ServerState {
-    let families = Families::register(&Registry::new());
+    let families = ServerMetrics::register(&Registry::new());
     ServerState {
         table: Arc::clone(table),
         families: families.expect("a new registry has no families"),
-        rotation: RotationCounters::default(),
-        top_names: TopNames::default(),
+        rotation: RoundRobinCounters::default(),
+        top_names: TopNamesSampler::default(),
     }
 }
 

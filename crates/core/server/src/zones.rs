@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_proto::{
-    Class, DecodedReply, Ede, HEADER_LEN, Name, Qname, Query, Rcode, ReplyRecord, Rtype, Section,
+    Class, DecodedReply, ExtendedDnsError, HEADER_LEN, Name, Qname, Query, Rcode, ReplyRecord,
+    Rtype, Section,
 };
 use portolan_zone::dnssec::{UnsignedRrset, add_signatures};
 use portolan_zone::{LookupOutcome, ZoneAnswer};
@@ -17,13 +18,13 @@ use prometheus::IntCounter;
 use crate::clock::signature_time;
 use crate::local::is_covered;
 use crate::{
-    Chase, ChaseKind, ClientNetworks, DnsRequest, ResponseFilter, ServedZones, SigningJob,
-    SigningQueue, Stage, StageResult,
+    ClientNetworks, DnsRequest, PartialResponse, PartialResponseKind, QueryStage, QueryStageResult,
+    ResponseFilter, ServedZones, SigningJob, SigningQueue,
 };
 
 /// A stage that answers from a set of zones, which may be updated while it serves them.
 #[derive(Debug)]
-pub struct ZoneStage {
+pub struct ZoneQueryStage {
     /// The directive that the zones belong to.
     plugin: &'static str,
     /// The filter that chooses which addresses of a health-checked `pool` are answered, if any.
@@ -33,14 +34,14 @@ pub struct ZoneStage {
     /// getting NXDOMAIN.
     fallthrough: Vec<(Name, Option<Fallthrough>)>,
     /// The resources for online signing, if any zone is signed here.
-    signing: Option<ZoneSigning>,
+    signing: Option<ZoneSigningContext>,
     /// Whether answers come with the NS records of their zone.
     adds_name_servers: bool,
 }
 
 /// The queue, settings and metrics that a zone stage needs for online DNSSEC signing.
 #[derive(Debug)]
-pub struct ZoneSigning {
+pub struct ZoneSigningContext {
     /// The queue of the signing thread.
     pub queue: SigningQueue,
     /// The networks used to answer each client with the addresses in its own network, or `None` if
@@ -52,7 +53,7 @@ pub struct ZoneSigning {
     pub misses: IntCounter,
 }
 
-impl ZoneStage {
+impl ZoneQueryStage {
     /// Creates a stage that answers from `zones` for the directive `plugin`. `fallthrough` lists,
     /// for each apex, the nonexistent names that go on to the next stage. The first entry for an
     /// apex applies.
@@ -82,7 +83,7 @@ impl ZoneStage {
 
     /// Sets the resources for online signing.
     #[must_use]
-    pub fn with_signing(self, signing: Option<ZoneSigning>) -> Self {
+    pub fn with_signing(self, signing: Option<ZoneSigningContext>) -> Self {
         Self { signing, ..self }
     }
 
@@ -104,7 +105,7 @@ impl ZoneStage {
     }
 }
 
-impl Stage for ZoneStage {
+impl QueryStage for ZoneQueryStage {
     fn plugin(&self) -> &'static str {
         self.plugin
     }
@@ -122,10 +123,10 @@ impl Stage for ZoneStage {
             .is_some_and(|signer| signer.is_compact())
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let query = request.query;
         if query.qclass != Class::IN {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         }
         let zones = self.zones.current();
         let qname = query.qname.to_name();
@@ -143,7 +144,7 @@ impl Stage for ZoneStage {
             unsigned,
         }) = answer
         else {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         };
         if let Some(signing) = self.signing.as_ref().filter(|_| !unsigned.is_empty())
             && let Some(result) = signing.sign(&mut reply, unsigned, request)
@@ -155,33 +156,36 @@ impl Stage for ZoneStage {
         let (target, kind) = match outcome {
             LookupOutcome::Found if adds_name_servers && reply.rcode == Rcode::NOERROR => {
                 add_name_servers(&mut reply, query, zones.name_servers(&qname));
-                return StageResult::Reply(reply, None);
+                return QueryStageResult::Reply(reply, None);
             }
             LookupOutcome::CompactDenial if !query.compact_ok() => {
                 reply.rcode = Rcode::NOERROR;
-                return StageResult::Reply(reply, None);
+                return QueryStageResult::Reply(reply, None);
             }
             LookupOutcome::InvalidType => {
-                return StageResult::Reply(reply, Some((Ede::INVALID_QUERY_TYPE, String::new())));
+                return QueryStageResult::Reply(
+                    reply,
+                    Some((ExtendedDnsError::INVALID_QUERY_TYPE, String::new())),
+                );
             }
             // Another stage may have the CNAME's target.
             LookupOutcome::Denied { .. } if let Some(target) = missing_target(&reply) => {
-                (target, ChaseKind::Alias)
+                (target, PartialResponseKind::Alias)
             }
             LookupOutcome::Denied { passes: true } if self.falls_through(&reply, request) => {
-                return StageResult::Denied(reply);
+                return QueryStageResult::Denied(reply);
             }
-            LookupOutcome::Outside { target } => (target, ChaseKind::Alias),
-            LookupOutcome::Referral { target } => (target, ChaseKind::Referral),
+            LookupOutcome::Outside { target } => (target, PartialResponseKind::Alias),
+            LookupOutcome::Referral { target } => (target, PartialResponseKind::Referral),
             LookupOutcome::Loop => {
-                return StageResult::Failed("the CNAME chain loops or is too long".to_owned());
+                return QueryStageResult::Failed("the CNAME chain loops or is too long".to_owned());
             }
             LookupOutcome::Absent(reason) => {
-                return StageResult::Reply(reply, Some((reason.into(), String::new())));
+                return QueryStageResult::Reply(reply, Some((reason.into(), String::new())));
             }
-            _ => return StageResult::Reply(reply, None),
+            _ => return QueryStageResult::Reply(reply, None),
         };
-        StageResult::Chase(Chase {
+        QueryStageResult::Chase(PartialResponse {
             reply,
             target,
             kind,
@@ -189,7 +193,7 @@ impl Stage for ZoneStage {
     }
 }
 
-impl ZoneSigning {
+impl ZoneSigningContext {
     /// Adds the signatures to `reply`. If some are missing or signing fails, returns the result to
     /// use instead.
     fn sign(
@@ -197,7 +201,7 @@ impl ZoneSigning {
         reply: &mut DecodedReply,
         unsigned: Vec<UnsignedRrset>,
         request: &DnsRequest<'_>,
-    ) -> Option<StageResult> {
+    ) -> Option<QueryStageResult> {
         // A signature covers exactly the addresses that the client gets.
         if let Some(networks) = &self.networks {
             networks.retain_for_client(request.client.ip(), reply);
@@ -211,9 +215,9 @@ impl ZoneSigning {
             Ok(missing) => {
                 self.misses.inc_by(missing.len() as u64);
                 let queue = self.queue.clone();
-                Some(StageResult::Unsigned(SigningJob { missing, queue }))
+                Some(QueryStageResult::Unsigned(SigningJob { missing, queue }))
             }
-            Err(error) => Some(StageResult::Failed(format!("cannot sign: {error}"))),
+            Err(error) => Some(QueryStageResult::Failed(format!("cannot sign: {error}"))),
         }
     }
 }

@@ -9,18 +9,19 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_forward::{
-    CacheConfig, CacheLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
+    CacheConfig, CacheMetricLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
     ResponseCache, UpstreamConfig,
 };
 use portolan_proto::{Name, Rdata};
 use portolan_server::{
-    BlockComponents, BlockHooks, ClientLimits, Families, ListenAddr, ListenerRouting, LocalLayer,
-    RuntimeBlock, Server,
+    ClientLimits, ListenAddr, ListenerRouting, LocalRecordLayer, RuntimeServerBlock, Server,
+    ServerBlockComponents, ServerBlockTelemetry, ServerMetrics,
 };
 use portolan_table::{
-    LayerId, LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder,
+    RecordRow, RecordSource, RecordTable, SourceRecordsUpdate, TableBuilder, TableLayerId,
+    TableLayerOptions,
 };
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::FakeUpstream;
@@ -40,7 +41,7 @@ fn a_simple_query_allocates_nothing() {
         .build()
         .unwrap();
     let registry = Registry::new();
-    let families = Families::register(&registry).unwrap();
+    let families = ServerMetrics::register(&registry).unwrap();
     let limits = ClientLimits::default();
     let server = Server::new(
         runtime.handle().clone(),
@@ -153,7 +154,7 @@ fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
 
 /// Builds a caching resolver with one upstream.
 async fn resolver(upstream: &FakeUpstream) -> Resolver {
-    let families = portolan_forward::ForwardFamilies::register(&Registry::new())
+    let families = portolan_forward::ForwardMetrics::register(&Registry::new())
         .expect("the registry is empty");
     let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
     let config = ForwardConfig {
@@ -162,42 +163,49 @@ async fn resolver(upstream: &FakeUpstream) -> Resolver {
     };
     let stanza = ForwardStanza::build(config, &context).await;
     let stanza = stanza.expect("the upstream has an address");
-    let cache = ResponseCache::new(CacheConfig::default(), &CacheLabels::default(), &context);
+    let cache = ResponseCache::new(
+        CacheConfig::default(),
+        &CacheMetricLabels::default(),
+        &context,
+    );
     Resolver::new(Some(cache), vec![stanza], &context)
 }
 
 /// Builds the routing for one block with metrics, which serves the zone `test` locally and forwards
 /// other names.
-fn routing(families: &Families, resolver: &Resolver, port: u16) -> ListenerRouting {
-    let layer = LocalLayer {
+fn routing(families: &ServerMetrics, resolver: &Resolver, port: u16) -> ListenerRouting {
+    let layer = LocalRecordLayer {
         layer: LAYER,
         plugin: "hosts",
         zones: vec!["test".parse().expect("a name")],
         fallthrough: None,
         fallthrough_unsupported: false,
-        unknown: UnknownAction::NxDomain,
+        unknown: UnknownNameAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 5,
         networks: None,
     };
-    let block = BlockComponents {
+    let block = ServerBlockComponents {
         local: vec![layer],
         resolver: Some(resolver.clone()),
-        hooks: BlockHooks {
+        hooks: ServerBlockTelemetry {
             metrics: Some(families.block(&format!("dns://:{port}"), ".", "")),
-            ..BlockHooks::default()
+            ..ServerBlockTelemetry::default()
         },
-        ..BlockComponents::default()
+        ..ServerBlockComponents::default()
     };
-    ListenerRouting::new([(Name::root(), Arc::new(RuntimeBlock::new(block)))], None)
+    ListenerRouting::new(
+        [(Name::root(), Arc::new(RuntimeServerBlock::new(block)))],
+        None,
+    )
 }
 
 /// A table of a few names.
 fn table() -> Arc<RecordTable> {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
-    builder.add_layer(LAYER, LayerOptions::default());
+    builder.add_layer(LAYER, TableLayerOptions::default());
     let row = |owner: &str, address: &str| RecordRow {
         owner: owner.parse().expect("the names here are names"),
         rdata: match address.parse().expect("the addresses here are addresses") {
@@ -206,7 +214,7 @@ fn table() -> Arc<RecordTable> {
         },
         ttl: 60,
     };
-    builder.apply(SourceChange {
+    builder.apply(SourceRecordsUpdate {
         layer: LAYER,
         source: RecordSource::Inline,
         rows: vec![
@@ -220,4 +228,4 @@ fn table() -> Arc<RecordTable> {
     table
 }
 
-const LAYER: LayerId = LayerId(0);
+const LAYER: TableLayerId = TableLayerId(0);

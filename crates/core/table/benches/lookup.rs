@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use portolan_proto::{Name, Rdata, Rtype};
 use portolan_table::{
-    LayerId, LayerLookup, LayerOptions, NameEntries, RecordRow, RecordSource, RecordTable,
-    SourceChange, TableBuilder,
+    LayerLookupResult, NameEntries, RecordRow, RecordSource, RecordTable, SourceRecordsUpdate,
+    TableBuilder, TableLayerId, TableLayerOptions,
 };
 
 /// Prints the measurements.
@@ -76,12 +76,12 @@ fn fill(size: u32) -> FilledTable {
     let before = resident();
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
-    builder.add_layer(LAYER, LayerOptions::default());
+    builder.add_layer(LAYER, TableLayerOptions::default());
     let numbers: Vec<u32> = (0..size).collect();
     let start = now();
     for chunk in numbers.chunks(1_000) {
         let first = chunk.first().copied().unwrap_or_default();
-        builder.apply(SourceChange {
+        builder.apply(SourceRecordsUpdate {
             layer: LAYER,
             source: RecordSource::HostsFile(format!("/etc/hosts.d/{first}").into()),
             rows: chunk
@@ -94,7 +94,7 @@ fn fill(size: u32) -> FilledTable {
     let build = nanoseconds(start.elapsed()) / 1e6;
     drop(numbers);
     let bytes_per_name = f64::from(resident().saturating_sub(before)) * 1024.0 / f64::from(size);
-    builder.apply(SourceChange {
+    builder.apply(SourceRecordsUpdate {
         layer: LAYER,
         source: RecordSource::Inline,
         rows: vec![address(name("*.wild.example.org"), 0)],
@@ -109,7 +109,11 @@ fn fill(size: u32) -> FilledTable {
 }
 
 /// Measures one lookup, in nanoseconds.
-fn lookup(filled: &FilledTable, qnames: &[Name], is_expected: fn(&LayerLookup<'_>) -> bool) -> f64 {
+fn lookup(
+    filled: &FilledTable,
+    qnames: &[Name],
+    is_expected: fn(&LayerLookupResult<'_>) -> bool,
+) -> f64 {
     let snapshot = filled.table.load();
     best_of_rounds(|| {
         let start = now();
@@ -162,7 +166,7 @@ fn change(filled: &mut FilledTable) -> f64 {
         let start = now();
         for number in 0..CHANGES {
             for rows in [vec![address(container(number), number)], Vec::new()] {
-                filled.builder.apply(SourceChange {
+                filled.builder.apply(SourceRecordsUpdate {
                     layer: LAYER,
                     source: RecordSource::Container {
                         member: "local".into(),
@@ -214,12 +218,12 @@ fn address(owner: Name, number: u32) -> RecordRow {
     }
 }
 
-fn is_answer(found: &LayerLookup<'_>) -> bool {
-    matches!(found, LayerLookup::Answer(_))
+fn is_answer(found: &LayerLookupResult<'_>) -> bool {
+    matches!(found, LayerLookupResult::Answer(_))
 }
 
-fn is_unknown(found: &LayerLookup<'_>) -> bool {
-    matches!(found, LayerLookup::Unknown)
+fn is_unknown(found: &LayerLookupResult<'_>) -> bool {
+    matches!(found, LayerLookupResult::Unknown)
 }
 
 /// Returns the resident set size in KiB.
@@ -248,7 +252,7 @@ fn per(count: usize) -> f64 {
 }
 
 /// The layer of all names.
-const LAYER: LayerId = LayerId(0);
+const LAYER: TableLayerId = TableLayerId(0);
 
 const SIZES: [u32; 4] = [1_000, 10_000, 100_000, 1_000_000];
 

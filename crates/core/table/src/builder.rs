@@ -16,18 +16,19 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use layer::LayerState;
+use layer::TableLayerState;
 use portolan_proto::Name;
-use sources::SourceRegistry;
+use sources::RecordSourceRegistry;
 
 use crate::change_log::ChangeLog;
-use crate::claim::{RowClaims, claims_at};
+use crate::claim::{SourcedRecords, claims_at};
 use crate::listing::explain;
 use crate::packed::PackedRows;
 use crate::snapshot::LayerLookupParams;
 use crate::{
-    LayerId, LayerOptions, LayerStats, NameChange, NameCounts, RecordSource, RecordTable,
-    RowExplanation, RowListing, SourceChange, TableSnapshot, TableStats,
+    NameChange, NameCounts, RecordServingStatus, RecordSource, RecordTable, SourceRecordsUpdate,
+    TableLayerId, TableLayerOptions, TableLayerStats, TableRecordListing, TableSnapshot,
+    TableStats,
 };
 
 /// The single writer of a [`RecordTable`], which applies changes from sources and publishes
@@ -44,10 +45,10 @@ pub struct TableBuilder {
     /// Replaced snapshots that a reader still held, oldest first. They are kept here so that no
     /// query has to free a large snapshot.
     retired: Vec<Arc<TableSnapshot>>,
-    layers: BTreeMap<LayerId, LayerState>,
-    sources: SourceRegistry,
+    layers: BTreeMap<TableLayerId, TableLayerState>,
+    sources: RecordSourceRegistry,
     /// The new rows of each changed source, until they are published.
-    pending: BTreeMap<LayerId, BTreeMap<RecordSource, PackedRows>>,
+    pending: BTreeMap<TableLayerId, BTreeMap<RecordSource, PackedRows>>,
     /// The most recently added and removed names.
     change_log: ChangeLog<NameChange>,
     name_counts: NameCounts,
@@ -64,7 +65,7 @@ impl TableBuilder {
             written: BTreeSet::new(),
             retired: Vec::new(),
             layers: BTreeMap::new(),
-            sources: SourceRegistry::default(),
+            sources: RecordSourceRegistry::default(),
             pending: BTreeMap::new(),
             change_log: ChangeLog::default(),
             name_counts: NameCounts::default(),
@@ -72,15 +73,15 @@ impl TableBuilder {
     }
 
     /// Adds a layer to the record table, or updates the options of an existing one.
-    pub fn add_layer(&mut self, id: LayerId, options: LayerOptions) {
+    pub fn add_layer(&mut self, id: TableLayerId, options: TableLayerOptions) {
         self.layers
             .entry(id)
             .and_modify(|layer| layer.options = options)
-            .or_insert_with(|| LayerState::new(options));
+            .or_insert_with(|| TableLayerState::new(options));
     }
 
     /// Removes a layer and all its records from the table.
-    pub fn remove_layer(&mut self, id: LayerId) {
+    pub fn remove_layer(&mut self, id: TableLayerId) {
         let nothing = |source| (source, PackedRows::default());
         let gone = self.sources.of_layer(id).into_iter().map(nothing);
         self.pending.insert(id, gone.collect());
@@ -92,7 +93,7 @@ impl TableBuilder {
     ///
     /// Returns `false` and drops the change if its table layer does not exist, so that late updates
     /// cannot bring back a removed layer.
-    pub fn apply(&mut self, change: SourceChange) -> bool {
+    pub fn apply(&mut self, change: SourceRecordsUpdate) -> bool {
         let is_known = self.layers.contains_key(&change.layer);
         if is_known {
             let of_layer = self.pending.entry(change.layer).or_default();
@@ -147,18 +148,18 @@ impl TableBuilder {
     }
 
     /// Returns a listing of all rows and their sources as of the last publish.
-    pub fn listing(&self) -> RowListing {
+    pub fn listing(&self) -> TableRecordListing {
         // Use the draft, because `current` is not replaced when another source takes over the same
         // records.
-        RowListing::new(self.draft.draft(), self.sources.all())
+        TableRecordListing::new(self.draft.draft(), self.sources.all())
     }
 
     /// Returns the records of a name in all table layers, each with the source that provides it.
-    pub(crate) fn claims(&self, name: &Name) -> RowClaims<'_> {
+    pub(crate) fn claims(&self, name: &Name) -> SourcedRecords<'_> {
         let hash_slot = self.draft.hash_slot(name.as_wire());
         let shard = self.draft.shard(hash_slot.shard);
         let at = shard.position(hash_slot.tag, name.as_wire());
-        at.map_or_else(|_| RowClaims::new(), |at| claims_at(shard, at))
+        at.map_or_else(|_| SourcedRecords::new(), |at| claims_at(shard, at))
     }
 
     pub(crate) fn source(&self, number: u32) -> Option<&RecordSource> {
@@ -167,7 +168,7 @@ impl TableBuilder {
 
     /// Returns all records of a name as of the last publish, with their sources, sorted by table
     /// layer and value. A wildcard's records are listed under the wildcard's own name.
-    pub fn explain(&self, name: &Name) -> Vec<RowExplanation> {
+    pub fn explain(&self, name: &Name) -> Vec<RecordServingStatus> {
         explain(&self.claims(name), |number| self.source(number))
     }
 
@@ -175,7 +176,7 @@ impl TableBuilder {
     /// of names.
     pub fn stats(&self) -> TableStats {
         let layers = self.layers.iter().map(|(&id, layer)| layer.stats(id));
-        let layers: Vec<LayerStats> = layers.collect();
+        let layers: Vec<TableLayerStats> = layers.collect();
         TableStats {
             names: layers.iter().map(|layer| layer.names).sum(),
             rows: layers.iter().map(|layer| layer.rows).sum(),

@@ -120,14 +120,14 @@ pub fn now() -> SystemTime {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{LayerId, RecordSource};
+    use crate::{RecordSource, TableLayerId};
 
     #[test]
     fn a_removal_is_reported_until_the_name_returns_and_old_changes_are_dropped() {
         let log = NameChangeLog::default();
         let change = |name: &str, is_added| NameChange {
             name: name.parse().unwrap(),
-            layer: LayerId(0),
+            layer: TableLayerId(0),
             source: RecordSource::Inline,
             is_added,
         };

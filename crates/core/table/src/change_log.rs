@@ -5,7 +5,7 @@ use std::collections::vec_deque::IntoIter;
 
 use portolan_proto::Name;
 
-use crate::{LayerId, RecordSource};
+use crate::{RecordSource, TableLayerId};
 
 /// The addition or removal of a name in one layer of the record table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub struct NameChange {
     /// The name that was added or removed.
     pub name: Name,
     /// The record table layer in which the name was added or removed.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The source that added the name, or that last provided it.
     pub source: RecordSource,
     /// Whether the name was added rather than removed.

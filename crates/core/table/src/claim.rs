@@ -7,32 +7,32 @@
 use portolan_proto::{Name, Rdata};
 use smallvec::SmallVec;
 
-use crate::LayerId;
+use crate::TableLayerId;
 use crate::packed::PackedRow;
 use crate::row::{DOWN, STANDBY, seconds};
-use crate::row_type::RowType;
-use crate::shard::{EntryKind, EntrySlice, Provenance, ShardView};
+use crate::row_type::StoredRecordType;
+use crate::shard::{ShardEntryKind, ShardEntrySlice, ShardRecordProvenance, ShardView};
 
 /// One record of a name together with the source that provides it, also called a claim. Claims are
 /// ordered by table layer and value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RowClaim<'a> {
-    pub(crate) layer: LayerId,
-    pub(crate) kind: RowType,
+pub(crate) struct SourcedRecord<'a> {
+    pub(crate) layer: TableLayerId,
+    pub(crate) kind: StoredRecordType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
-    /// The source's number in the `SourceRegistry`.
+    /// The source's number in the `RecordSourceRegistry`.
     pub(crate) source: u32,
     /// The TTL from the source, with the standby and down flags in its two highest bits.
     pub(crate) ttl: u32,
 }
 
 /// The records of one owner name, each with its source. There are usually few.
-pub(crate) type RowClaims<'a> = SmallVec<[RowClaim<'a>; 4]>;
+pub(crate) type SourcedRecords<'a> = SmallVec<[SourcedRecord<'a>; 4]>;
 
 /// The priority of a record. Of a name's records, only those with the best priority are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RowPriority {
+pub(crate) enum RecordPriority {
     /// A normal row.
     Active,
     /// The row fails its health check.
@@ -43,27 +43,29 @@ pub(crate) enum RowPriority {
     Placeholder,
 }
 
-impl<'a> RowClaim<'a> {
+impl<'a> SourcedRecord<'a> {
     pub(crate) fn rdata(&self) -> Option<Rdata> {
         let name = || Name::from_wire(self.value).ok();
         match self.kind {
-            RowType::A => Some(Rdata::A(self.value.first_chunk::<4>().copied()?.into())),
-            RowType::Aaaa => Some(Rdata::Aaaa(self.value.first_chunk::<16>().copied()?.into())),
-            RowType::Cname => name().map(Rdata::Cname),
-            RowType::Ptr => name().map(Rdata::Ptr),
+            StoredRecordType::A => Some(Rdata::A(self.value.first_chunk::<4>().copied()?.into())),
+            StoredRecordType::Aaaa => {
+                Some(Rdata::Aaaa(self.value.first_chunk::<16>().copied()?.into()))
+            }
+            StoredRecordType::Cname => name().map(Rdata::Cname),
+            StoredRecordType::Ptr => name().map(Rdata::Ptr),
         }
     }
 
     /// Returns the row's priority, derived from the flags in its TTL.
-    pub(crate) fn rank(&self) -> RowPriority {
+    pub(crate) fn rank(&self) -> RecordPriority {
         if self.ttl & STANDBY == 0 {
-            RowPriority::Active
-        } else if self.kind == RowType::A && self.value == [0; 4] {
-            RowPriority::Placeholder
+            RecordPriority::Active
+        } else if self.kind == StoredRecordType::A && self.value == [0; 4] {
+            RecordPriority::Placeholder
         } else if self.ttl & DOWN != 0 {
-            RowPriority::Down
+            RecordPriority::Down
         } else {
-            RowPriority::Standby
+            RecordPriority::Standby
         }
     }
 
@@ -88,8 +90,8 @@ impl<'a> RowClaim<'a> {
         let [l0, l1, kind, s0, s1, s2, s3, t0, t1, t2, t3, length] = *fixed;
         let (value, rest) = rest.split_at_checked(usize::from(length))?;
         let claim = Self {
-            layer: LayerId(u16::from_le_bytes([l0, l1])),
-            kind: RowType::read(kind)?,
+            layer: TableLayerId(u16::from_le_bytes([l0, l1])),
+            kind: StoredRecordType::read(kind)?,
             value,
             source: u32::from_le_bytes([s0, s1, s2, s3]),
             ttl: u32::from_le_bytes([t0, t1, t2, t3]),
@@ -100,14 +102,14 @@ impl<'a> RowClaim<'a> {
 
 /// Returns the records of the name at index `at` of the shard, each with its source, sorted by
 /// table layer and value.
-pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> RowClaims<'_> {
+pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> SourcedRecords<'_> {
     match shard.provenance(at) {
-        Provenance::NoSource => RowClaims::new(),
-        Provenance::SingleSource(source) => implied_claims(shard.entries_at(at), source),
-        Provenance::PerRow => {
+        ShardRecordProvenance::NoSource => SourcedRecords::new(),
+        ShardRecordProvenance::SingleSource(source) => implied_claims(shard.entries_at(at), source),
+        ShardRecordProvenance::PerRow => {
             let mut rest = shard.chunk(at);
             std::iter::from_fn(|| {
-                let (claim, next) = RowClaim::split(rest)?;
+                let (claim, next) = SourcedRecord::split(rest)?;
                 rest = next;
                 Some(claim)
             })
@@ -117,11 +119,11 @@ pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> RowClaims<'_> {
 }
 
 /// Returns the records of the RRsets in `run`, all attributed to `source`, the name's only source.
-fn implied_claims(run: EntrySlice<'_>, source: u32) -> RowClaims<'_> {
-    run.of_kind(EntryKind::Own)
-        .filter_map(|entry| Some((RowType::from_rtype(entry.rrset.rtype())?, entry)))
+fn implied_claims(run: ShardEntrySlice<'_>, source: u32) -> SourcedRecords<'_> {
+    run.of_kind(ShardEntryKind::Own)
+        .filter_map(|entry| Some((StoredRecordType::from_rtype(entry.rrset.rtype())?, entry)))
         .flat_map(|(kind, entry)| {
-            entry.rrset.rdata().map(move |value| RowClaim {
+            entry.rrset.rdata().map(move |value| SourcedRecord {
                 layer: entry.layer,
                 kind,
                 value,
@@ -135,36 +137,42 @@ fn implied_claims(run: EntrySlice<'_>, source: u32) -> RowClaims<'_> {
 /// Encodes which sources provide a name's records, in the most compact form. `claims` must be
 /// sorted. Returns the provenance and the encoded claims, which are empty unless the source is
 /// stored for each record.
-pub(crate) fn encode_provenance(claims: &[RowClaim<'_>], entries: &[u8]) -> (Provenance, Vec<u8>) {
+pub(crate) fn encode_provenance(
+    claims: &[SourcedRecord<'_>],
+    entries: &[u8],
+) -> (ShardRecordProvenance, Vec<u8>) {
     let Some(first) = claims.first() else {
-        return (Provenance::NoSource, Vec::new());
+        return (ShardRecordProvenance::NoSource, Vec::new());
     };
     if claims.iter().all(|claim| claim.source == first.source)
-        && implied_claims(EntrySlice::new(entries), first.source)[..] == *claims
+        && implied_claims(ShardEntrySlice::new(entries), first.source)[..] == *claims
     {
-        return (Provenance::SingleSource(first.source), Vec::new());
+        return (
+            ShardRecordProvenance::SingleSource(first.source),
+            Vec::new(),
+        );
     }
     let mut chunk = Vec::new();
     for claim in claims {
         claim.write_to(&mut chunk);
     }
-    (Provenance::PerRow, chunk)
+    (ShardRecordProvenance::PerRow, chunk)
 }
 
 /// Converts the records of one owner name, each paired with its source number, to a sorted
-/// `RowClaims` list.
+/// `SourcedRecords` list.
 pub(crate) fn claims_of<'a>(
     rows: impl Iterator<Item = (u32, PackedRow<'a>)>,
-    layer: LayerId,
-) -> RowClaims<'a> {
-    let claim = |(source, row): (u32, PackedRow<'a>)| RowClaim {
+    layer: TableLayerId,
+) -> SourcedRecords<'a> {
+    let claim = |(source, row): (u32, PackedRow<'a>)| SourcedRecord {
         layer,
         kind: row.kind,
         value: row.value,
         source,
         ttl: row.ttl,
     };
-    let mut claims: RowClaims<'a> = rows.map(claim).collect();
+    let mut claims: SourcedRecords<'a> = rows.map(claim).collect();
     claims.sort_unstable();
     claims
 }
@@ -177,10 +185,10 @@ mod tests {
 
     #[test]
     fn row_types_survive_a_round_trip_through_an_octet() {
-        let kinds = (0..=u8::MAX).filter_map(|octet| Some((octet, RowType::read(octet)?)));
+        let kinds = (0..=u8::MAX).filter_map(|octet| Some((octet, StoredRecordType::read(octet)?)));
         let kinds: Vec<_> = kinds.collect();
         for rtype in [Rtype::A, Rtype::AAAA, Rtype::CNAME, Rtype::PTR] {
-            let kind = RowType::from_rtype(rtype).unwrap();
+            let kind = StoredRecordType::from_rtype(rtype).unwrap();
             assert_eq!(kind.rtype(), rtype);
             assert!(kinds.contains(&(kind.octet(), kind)), "{rtype}");
         }

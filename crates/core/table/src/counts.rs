@@ -12,14 +12,14 @@ pub struct NameCounts {
     /// The number of distinct names across all sources and table layers.
     pub names: usize,
     /// The number of names by origin. A name is counted once for each source that provides it.
-    pub origins: BTreeMap<SourceGroup, usize>,
+    pub origins: BTreeMap<RecordSourceGroup, usize>,
     /// A counter that increases whenever rows change, even if the answers stay the same.
     pub revision: u64,
 }
 
 /// A group of sources that is shown to users as one, such as all containers of a Docker endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SourceGroup {
+pub enum RecordSourceGroup {
     /// The containers of a Docker endpoint.
     Engine(Arc<str>),
     /// Another member of the cluster, by id.
@@ -37,7 +37,7 @@ pub enum SourceGroup {
 impl NameCounts {
     /// Updates the count for a source whose number of names changed from `before` to `now`.
     pub(crate) fn recount(&mut self, source: &RecordSource, before: usize, now: usize) {
-        let origin = SourceGroup::from_source(source);
+        let origin = RecordSourceGroup::from_source(source);
         let names = self.origins.remove(&origin).unwrap_or(0) + now - before;
         if names > 0 {
             self.origins.insert(origin, names);
@@ -45,7 +45,7 @@ impl NameCounts {
     }
 }
 
-impl SourceGroup {
+impl RecordSourceGroup {
     /// Returns the group that a source belongs to.
     pub(crate) fn from_source(source: &RecordSource) -> Self {
         match source {

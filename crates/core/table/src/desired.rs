@@ -22,18 +22,18 @@ pub struct DesiredRecord {
     pub proxied: Option<bool>,
     /// The external-dns `providerSpecific` properties for webhook providers, if the source gives
     /// any.
-    pub provider_specific: Option<Arc<ProviderSpecific>>,
+    pub provider_specific: Option<Arc<ProviderProperties>>,
     /// The names of the publishers that should publish this record. An empty list means all
     /// publishers.
     pub publishers: Vec<Arc<str>>,
     /// The reason for publishing the name, which decides between competing records.
-    pub precedence: Precedence,
+    pub precedence: PublishPrecedence,
 }
 
 /// The `providerSpecific` properties of an external-dns endpoint, by name.
-pub type ProviderSpecific = BTreeMap<String, String>;
+pub type ProviderProperties = BTreeMap<String, String>;
 
-/// The maximum number of [`ProviderSpecific`] properties of a name.
+/// The maximum number of [`ProviderProperties`] properties of a name.
 pub const MAX_PROPERTIES: usize = 16;
 
 /// The maximum length of the name or the value of a provider-specific property, in bytes.
@@ -42,7 +42,7 @@ pub const MAX_PROPERTY_LENGTH: usize = 1_024;
 /// The reason for publishing a name. Among several desired records for one name, those with the
 /// earliest variant win.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Precedence {
+pub enum PublishPrecedence {
     /// A label on the source, such as a container label, explicitly requests publishing.
     Labelled,
     /// Publishing is enabled for all names, and the source states this name literally.
@@ -56,10 +56,10 @@ pub enum Precedence {
 /// A source reports these separately from its rows, because published records can differ from those
 /// that are served locally.
 #[derive(Clone, Debug, Default)]
-pub struct DesiredState(Arc<watch::Sender<DesiredBySource>>);
+pub struct DesiredRecordStore(Arc<watch::Sender<DesiredRecordsBySource>>);
 
 /// The desired records of each source that has any.
-pub type DesiredBySource = BTreeMap<RecordSource, Arc<[DesiredRecord]>>;
+pub type DesiredRecordsBySource = BTreeMap<RecordSource, Arc<[DesiredRecord]>>;
 
 impl DesiredRecord {
     /// Marks the other address family as unknown if the record has addresses of only one family.
@@ -80,7 +80,7 @@ impl DesiredRecord {
     }
 }
 
-impl DesiredState {
+impl DesiredRecordStore {
     /// Replaces the desired records of `source`. An empty list withdraws the source.
     pub fn set(&self, source: &RecordSource, records: Vec<DesiredRecord>) {
         self.0.send_if_modified(|wanted| {
@@ -96,13 +96,13 @@ impl DesiredState {
     }
 
     /// Replaces the desired records of all sources.
-    pub fn replace(&self, wanted: DesiredBySource) {
+    pub fn replace(&self, wanted: DesiredRecordsBySource) {
         self.0
             .send_if_modified(|known| std::mem::replace(known, wanted) != *known);
     }
 
     /// Returns a receiver that observes the desired records of all sources.
-    pub fn subscribe(&self) -> watch::Receiver<DesiredBySource> {
+    pub fn subscribe(&self) -> watch::Receiver<DesiredRecordsBySource> {
         self.0.subscribe()
     }
 }
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn subscribers_see_the_current_desired_state() {
-        let desired = DesiredState::default();
+        let desired = DesiredRecordStore::default();
         let mut listener = desired.subscribe();
         let record = |name: &str| DesiredRecord {
             name: name.parse().unwrap(),
@@ -122,10 +122,10 @@ mod tests {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            precedence: Precedence::Labelled,
+            precedence: PublishPrecedence::Labelled,
         };
         let source = |path: &str| RecordSource::HostsFile(path.into());
-        let has_changed = |listener: &mut watch::Receiver<DesiredBySource>| {
+        let has_changed = |listener: &mut watch::Receiver<DesiredRecordsBySource>| {
             let has_changed = listener.has_changed().unwrap();
             listener.mark_unchanged();
             has_changed

@@ -3,8 +3,8 @@
 
 use portolan_proto::RrsetRef;
 
-use crate::shard::{EntryKind, ShardEntry, ShardView};
-use crate::{LayerId, NameEntries, TableSnapshot};
+use crate::shard::{ShardEntry, ShardEntryKind, ShardView};
+use crate::{NameEntries, TableLayerId, TableSnapshot};
 
 impl TableSnapshot {
     /// Calls `visit` with each name whose own records differ from those in `before`, an earlier
@@ -39,14 +39,14 @@ impl TableSnapshot {
 
 impl<'s> NameEntries<'s> {
     /// Iterates over the name's own RRsets in a layer, excluding wildcard matches.
-    pub fn rrsets(self, layer: LayerId) -> impl Iterator<Item = RrsetRef<'s>> {
+    pub fn rrsets(self, layer: TableLayerId) -> impl Iterator<Item = RrsetRef<'s>> {
         let own = self.own().filter(move |entry| entry.layer == layer);
         own.map(|entry| entry.rrset)
     }
 
     /// Iterates over the name's own entries in all layers.
     fn own(self) -> impl Iterator<Item = ShardEntry<'s>> {
-        self.0.of_kind(EntryKind::Own)
+        self.0.of_kind(ShardEntryKind::Own)
     }
 }
 
@@ -58,7 +58,9 @@ mod tests {
     use portolan_proto::{Name, Rdata};
 
     use super::*;
-    use crate::{LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder};
+    use crate::{
+        RecordRow, RecordSource, RecordTable, SourceRecordsUpdate, TableBuilder, TableLayerOptions,
+    };
 
     /// The names that differ, sorted.
     fn changes(now: &TableSnapshot, before: Option<&TableSnapshot>) -> Vec<String> {
@@ -75,7 +77,7 @@ mod tests {
         let table = Arc::new(RecordTable::new());
         let mut builder = TableBuilder::new(Arc::clone(&table));
         for layer in [0, 1] {
-            builder.add_layer(LayerId(layer), LayerOptions::default());
+            builder.add_layer(TableLayerId(layer), TableLayerOptions::default());
         }
         let mut set_rows = |layer, source: &str, rows: &[(&str, u8)]| {
             let rows = rows.iter().map(|(owner, last)| RecordRow {
@@ -83,8 +85,8 @@ mod tests {
                 rdata: Rdata::A([192, 0, 2, *last].into()),
                 ttl: 60,
             });
-            builder.apply(SourceChange {
-                layer: LayerId(layer),
+            builder.apply(SourceRecordsUpdate {
+                layer: TableLayerId(layer),
                 source: RecordSource::HostsFile(source.into()),
                 rows: rows.collect(),
             });
@@ -106,7 +108,7 @@ mod tests {
         let third = set_rows(1, "two", &[("a.b.test", 2)]);
         assert_eq!(changes(&third, Some(&second)), ["a.b.test."]);
         let held = third.find(b"\x01a\x01b\x04test\0");
-        let last = held.rrsets(LayerId(1)).next().unwrap().rdata().next();
+        let last = held.rrsets(TableLayerId(1)).next().unwrap().rdata().next();
         assert_eq!(last, Some(&[192, 0, 2, 2][..]));
         let fourth = set_rows(0, "one", &[]);
         assert_eq!(changes(&fourth, Some(&third)), ["*.c.test.", "a.b.test."]);

@@ -4,13 +4,13 @@ use std::fmt;
 
 use portolan_proto::Rdata;
 
-use crate::{LayerId, RecordSource};
+use crate::{RecordSource, TableLayerId};
 
 /// One row of a name, with its source and whether it is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RowExplanation {
+pub struct RecordServingStatus {
     /// The record table layer that the source belongs to.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The source that provides the record.
     pub source: RecordSource,
     /// The row's type and value.
@@ -19,13 +19,13 @@ pub struct RowExplanation {
     pub ttl: u32,
     /// The reason that the record is not served, or `None` if it is. Shadowing by an earlier table
     /// layer is not reported here, because the caller determines the order of layers.
-    pub hidden: Option<HiddenReason>,
+    pub hidden: Option<HiddenRecordReason>,
 }
 
 /// The reason that a stored record is not served in any RRset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum HiddenReason {
+pub enum HiddenRecordReason {
     /// The record is a CNAME, and the name has other data in the same table layer.
     CnameBesideOtherData,
     /// The name has several CNAMEs, and only the one whose target sorts first is served.
@@ -40,7 +40,7 @@ pub enum HiddenReason {
     NoAddress,
 }
 
-impl fmt::Display for HiddenReason {
+impl fmt::Display for HiddenRecordReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::CnameBesideOtherData => {

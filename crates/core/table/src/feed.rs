@@ -1,14 +1,14 @@
 //! Distributes the current records of sources to listeners.
 //!
-//! A [`SourceFeed`] records the rows of the sources in one layer of the table. A consumer, such as
-//! the cluster, holds a [`FeedSubscription`], which returns the sources that changed since its last
+//! A [`RecordChangeFeed`] records the rows of the sources in one layer of the table. A consumer, such as
+//! the cluster, holds a [`RecordFeedSubscription`], which returns the sources that changed since its last
 //! read, each with all of its rows.
 //!
 //! **Recording a change never waits for a listener.** A slow listener misses intermediate states of
 //! a source, but never its current state. The memory kept for a listener is bounded by the sources
 //! that it has received plus those that exist.
 //!
-//! [`DesiredState`] holds the records that sources want published on other DNS servers, separately
+//! [`DesiredRecordStore`] holds the records that sources want published on other DNS servers, separately
 //! from those that are served here. A [`PublisherElection`] holds the desired records of other
 //! members and decides which member publishes them.
 //!
@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-use crate::{RecordRow, RecordSource, SourceChange};
+use crate::{RecordRow, RecordSource, SourceRecordsUpdate};
 
 /// The current records of this server's own sources in one table layer, with subscriptions to their
 /// changes. Clones share the state.
@@ -27,30 +27,30 @@ use crate::{RecordRow, RecordSource, SourceChange};
 /// Records from other cluster members are ignored, because they came from a subscriber and must not
 /// be sent back.
 #[derive(Clone, Debug, Default)]
-pub struct SourceFeed(Arc<Mutex<FeedState>>);
+pub struct RecordChangeFeed(Arc<Mutex<RecordFeedState>>);
 
-/// A subscription to the record changes of a `SourceFeed`. Dropping it unsubscribes.
+/// A subscription to the record changes of a `RecordChangeFeed`. Dropping it unsubscribes.
 #[derive(Debug)]
-pub struct FeedSubscription {
-    feed: SourceFeed,
+pub struct RecordFeedSubscription {
+    feed: RecordChangeFeed,
     /// The subscription's ID in the feed.
     number: u64,
 }
 
 /// The shared state of a feed: the current rows and each subscriber's pending changes.
 #[derive(Debug, Default)]
-struct FeedState {
+struct RecordFeedState {
     /// The rows of each source that has any.
     rows: BTreeMap<RecordSource, Arc<[RecordRow]>>,
     /// The pending changes of each subscription, by its ID.
-    pending: BTreeMap<u64, PendingChanges>,
+    pending: BTreeMap<u64, PendingFeedChanges>,
     /// The ID of the next subscription.
     next: u64,
 }
 
 /// The changes that one subscriber has not yet taken.
 #[derive(Debug)]
-struct PendingChanges {
+struct PendingFeedChanges {
     /// The changed sources, each with whether the subscriber already has records from it. A source
     /// that the subscriber has never seen is removed from this map when it is withdrawn.
     sources: BTreeMap<RecordSource, bool>,
@@ -58,10 +58,11 @@ struct PendingChanges {
     changed: Arc<Notify>,
 }
 
-impl SourceFeed {
+impl RecordChangeFeed {
     /// Applies changes atomically and notifies the subscribers.
-    pub fn apply(&self, changes: &[SourceChange]) {
-        let is_own = |change: &&SourceChange| !matches!(change.source, RecordSource::Remote { .. });
+    pub fn apply(&self, changes: &[SourceRecordsUpdate]) {
+        let is_own =
+            |change: &&SourceRecordsUpdate| !matches!(change.source, RecordSource::Remote { .. });
         let mut own = changes.iter().filter(is_own).peekable();
         if own.peek().is_none() {
             return;
@@ -77,7 +78,7 @@ impl SourceFeed {
 
     /// Adds a subscription, which starts with all current sources marked as changed. `changed` is
     /// notified of each later change.
-    pub fn subscribe(&self, changed: Arc<Notify>) -> FeedSubscription {
+    pub fn subscribe(&self, changed: Arc<Notify>) -> RecordFeedSubscription {
         let mut state = self.lock();
         let sources = state.rows.keys().map(|source| (source.clone(), false));
         let sources = sources.collect();
@@ -85,24 +86,24 @@ impl SourceFeed {
         state.next += 1;
         state
             .pending
-            .insert(number, PendingChanges { sources, changed });
-        FeedSubscription {
+            .insert(number, PendingFeedChanges { sources, changed });
+        RecordFeedSubscription {
             feed: self.clone(),
             number,
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, FeedState> {
+    fn lock(&self) -> MutexGuard<'_, RecordFeedState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl FeedSubscription {
+impl RecordFeedSubscription {
     /// Returns the sources that changed since the last call, each with all its rows; empty rows
     /// mean that it was withdrawn. The first call returns all sources.
     pub fn take(&self) -> Vec<(RecordSource, Arc<[RecordRow]>)> {
         let mut state = self.feed.lock();
-        let FeedState { rows, pending, .. } = &mut *state;
+        let RecordFeedState { rows, pending, .. } = &mut *state;
         let pending = pending.get_mut(&self.number);
         let sources = pending.map(|pending| std::mem::take(&mut pending.sources));
         let with_rows = |source: RecordSource| {
@@ -114,15 +115,15 @@ impl FeedSubscription {
     }
 }
 
-impl Drop for FeedSubscription {
+impl Drop for RecordFeedSubscription {
     fn drop(&mut self) {
         self.feed.lock().pending.remove(&self.number);
     }
 }
 
-impl FeedState {
+impl RecordFeedState {
     /// Replaces the rows of one source and marks it as pending for all subscribers.
-    fn change(&mut self, change: &SourceChange) {
+    fn change(&mut self, change: &SourceRecordsUpdate) {
         let source = &change.source;
         let is_withdrawn = change.rows.is_empty();
         let had_rows = if is_withdrawn {
@@ -131,7 +132,7 @@ impl FeedState {
             let rows = change.rows.as_slice().into();
             self.rows.insert(source.clone(), rows).is_some()
         };
-        for PendingChanges { sources, .. } in self.pending.values_mut() {
+        for PendingFeedChanges { sources, .. } in self.pending.values_mut() {
             // If the source was not pending, the subscriber has seen its previous state.
             let is_known = *sources.entry(source.clone()).or_insert(had_rows);
             if is_withdrawn && !is_known {

@@ -7,7 +7,7 @@
 //!
 //! The builder reads no clock and does no I/O. [`writer`] runs it as a task and decides when to
 //! publish. Callers decide in which order layers answer, and how a CNAME chain is followed
-//! ([`MAX_CHAIN`]). A [`SourceFeed`] passes the rows of local sources on to the cluster and to
+//! ([`MAX_CHAIN`]). A [`RecordChangeFeed`] passes the rows of local sources on to the cluster and to
 //! publishers.
 
 #![forbid(unsafe_code)]
@@ -38,22 +38,22 @@ pub mod writer;
 
 pub use builder::TableBuilder;
 pub use change_log::{MAX_NAME_CHANGES, NameChange};
-pub use counts::{NameCounts, SourceGroup, is_reverse};
+pub use counts::{NameCounts, RecordSourceGroup, is_reverse};
 pub use desired::{
-    DesiredBySource, DesiredRecord, DesiredState, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, Precedence,
-    ProviderSpecific,
+    DesiredRecord, DesiredRecordStore, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH,
+    ProviderProperties, PublishPrecedence,
 };
-pub use election::{JobLeader, JobOffers, PeerPublishState, PublisherElection};
-pub use explain::{HiddenReason, RowExplanation};
-pub use feed::{FeedSubscription, SourceFeed};
+pub use election::{PeerPublishState, PublishJobLeader, PublishJobOffers, PublisherElection};
+pub use explain::{HiddenRecordReason, RecordServingStatus};
+pub use feed::{RecordChangeFeed, RecordFeedSubscription};
 pub use history::NameHistory;
-pub use listing::{NameRows, RowListing};
-pub use lookup::{LayerLookup, MAX_CHAIN};
+pub use listing::{ListedNameRecords, TableRecordListing};
+pub use lookup::{LayerLookupResult, MAX_CHAIN};
 pub use merge::MAX_VALUES;
 pub use row::{
-    ChangeBatch, LayerId, LayerOptions, RecordRow, RecordSource, SourceCaption, SourceChange,
-    WildcardDepth,
+    RecordChangeBatch, RecordRow, RecordSource, RemoteSourceDescription, SourceRecordsUpdate,
+    TableLayerId, TableLayerOptions, WildcardDepth,
 };
 pub use snapshot::{NameEntries, TableSnapshot};
-pub use stats::{LayerStats, TableStats};
+pub use stats::{TableLayerStats, TableStats};
 pub use table::{RecordTable, SnapshotGuard};

@@ -5,30 +5,30 @@ use std::sync::Arc;
 
 use portolan_proto::Rdata;
 
-use crate::claim::{RowClaims, claims_at};
+use crate::claim::{SourcedRecords, claims_at};
 use crate::merge::hidden_reasons;
-use crate::{LayerId, RecordSource, RowExplanation, TableSnapshot};
+use crate::{RecordServingStatus, RecordSource, TableLayerId, TableSnapshot};
 
 /// The table layer and description of each record source, indexed by source number. Unused numbers
 /// are `None`.
-pub(crate) type SourcesByNumber = Box<[Option<Arc<(LayerId, RecordSource)>>]>;
+pub(crate) type SourcesByNumber = Box<[Option<Arc<(TableLayerId, RecordSource)>>]>;
 
 /// A point-in-time listing of all rows and their sources, which can be read without blocking the
 /// builder.
-pub struct RowListing {
+pub struct TableRecordListing {
     /// The table snapshot that holds the records. It refers to their sources by number.
     snapshot: TableSnapshot,
     sources: SourcesByNumber,
 }
 
 /// The rows of one name in a listing. They are decoded only on demand.
-pub struct NameRows<'s> {
-    listing: &'s RowListing,
+pub struct ListedNameRecords<'s> {
+    listing: &'s TableRecordListing,
     /// The name's records, each with the number of its source.
-    claims: RowClaims<'s>,
+    claims: SourcedRecords<'s>,
 }
 
-impl RowListing {
+impl TableRecordListing {
     pub(crate) fn new(snapshot: TableSnapshot, sources: SourcesByNumber) -> Self {
         Self { snapshot, sources }
     }
@@ -41,14 +41,14 @@ impl RowListing {
     }
 
     /// Calls `visit` with each name that has rows, in wire form and in no particular order.
-    pub fn for_each(&self, mut visit: impl FnMut(&[u8], &NameRows<'_>)) {
+    pub fn for_each(&self, mut visit: impl FnMut(&[u8], &ListedNameRecords<'_>)) {
         for shard in self.snapshot.shards() {
             for at in 0..shard.count() {
                 let claims = claims_at(shard, at);
                 if !claims.is_empty() {
                     visit(
                         shard.owner(at),
-                        &NameRows {
+                        &ListedNameRecords {
                             listing: self,
                             claims,
                         },
@@ -59,15 +59,15 @@ impl RowListing {
     }
 }
 
-impl fmt::Debug for RowListing {
+impl fmt::Debug for TableRecordListing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RowListing")
+        f.debug_struct("TableRecordListing")
             .field("sources", &self.sources.len())
             .finish()
     }
 }
 
-impl NameRows<'_> {
+impl ListedNameRecords<'_> {
     /// Returns the number of rows.
     pub fn count(&self) -> usize {
         self.claims.len()
@@ -81,7 +81,7 @@ impl NameRows<'_> {
 
     /// Returns each record with its source and whether it is served, in the order of
     /// [`values`](Self::values).
-    pub fn explain(&self) -> Vec<RowExplanation> {
+    pub fn explain(&self) -> Vec<RecordServingStatus> {
         let source = |number: u32| {
             let slot = self.listing.sources.get(usize::try_from(number).ok()?)?;
             slot.as_ref().map(|key| &key.1)
@@ -93,16 +93,16 @@ impl NameRows<'_> {
 /// Describes each record of one owner name: its source and whether it is served. The records must
 /// be sorted. `source` looks up a source by its number.
 pub(crate) fn explain<'s>(
-    claims: &RowClaims<'_>,
+    claims: &SourcedRecords<'_>,
     source: impl Fn(u32) -> Option<&'s RecordSource>,
-) -> Vec<RowExplanation> {
+) -> Vec<RecordServingStatus> {
     let mut explanations = Vec::with_capacity(claims.len());
     for of_layer in claims.chunk_by(|left, right| left.layer == right.layer) {
         for (claim, hidden) in of_layer.iter().zip(hidden_reasons(of_layer)) {
             let (Some(source), Some(rdata)) = (source(claim.source), claim.rdata()) else {
                 continue;
             };
-            explanations.push(RowExplanation {
+            explanations.push(RecordServingStatus {
                 layer: claim.layer,
                 source: source.clone(),
                 rdata,

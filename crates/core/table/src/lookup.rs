@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use portolan_proto::{MAX_NAME, RrsetRef, Rtype, address_from_rdata};
 
-use crate::shard::{EntryKind, EntrySlice};
-use crate::{LayerId, NameEntries, TableSnapshot, WildcardDepth, wire};
+use crate::shard::{ShardEntryKind, ShardEntrySlice};
+use crate::{NameEntries, TableLayerId, TableSnapshot, WildcardDepth, wire};
 
 /// The result of looking up a name and type in one layer.
 ///
@@ -16,7 +16,7 @@ use crate::{LayerId, NameEntries, TableSnapshot, WildcardDepth, wire};
 /// independent of each other, so a container named `api.shop.example` must not take `shop.example`
 /// away from a proxy that serves `*.example`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LayerLookup<'a> {
+pub enum LayerLookupResult<'a> {
     /// The RRset of the requested type.
     Answer(RrsetRef<'a>),
     /// The name is an alias and another type was requested. The lookup continues at
@@ -34,9 +34,9 @@ pub enum LayerLookup<'a> {
 
 impl NameEntries<'_> {
     /// Returns whether the name has its own records in a table layer, excluding wildcard matches.
-    pub fn has(&self, layer: LayerId) -> bool {
+    pub fn has(&self, layer: TableLayerId) -> bool {
         let mut entries = self.0.entries();
-        entries.any(|entry| entry.layer == layer && entry.kind == EntryKind::Own)
+        entries.any(|entry| entry.layer == layer && entry.kind == ShardEntryKind::Own)
     }
 }
 
@@ -48,7 +48,7 @@ impl TableSnapshot {
     /// otherwise about one for each doubling of its labels. Each empty
     /// non-terminal between there and the highest wildcard adds one.
     #[inline]
-    pub fn lookup(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> LayerLookup<'_> {
+    pub fn lookup(&self, layer: TableLayerId, qname: &[u8], qtype: Rtype) -> LayerLookupResult<'_> {
         self.lookup_in(self.find(qname), layer, qname, qtype)
     }
 
@@ -57,27 +57,27 @@ impl TableSnapshot {
     pub fn lookup_in<'s>(
         &'s self,
         name_entries: NameEntries<'s>,
-        layer: LayerId,
+        layer: TableLayerId,
         qname: &[u8],
         qtype: Rtype,
-    ) -> LayerLookup<'s> {
+    ) -> LayerLookupResult<'s> {
         let mut exists = None;
         for entry in name_entries.0.entries() {
             if entry.layer < layer {
                 continue;
             }
             // Entries of the child wildcard do not belong to the name itself.
-            if entry.layer > layer || entry.kind == EntryKind::Wildcard {
+            if entry.layer > layer || entry.kind == ShardEntryKind::Wildcard {
                 break;
             }
-            if entry.kind == EntryKind::Empty {
+            if entry.kind == ShardEntryKind::Empty {
                 return match self.synthesize(layer, qname, qtype) {
-                    LayerLookup::Unknown => LayerLookup::EmptyNonTerminal,
+                    LayerLookupResult::Unknown => LayerLookupResult::EmptyNonTerminal,
                     found => found,
                 };
             }
             let found = answer(entry.rrset, qtype);
-            if matches!(found, LayerLookup::Answer(_)) {
+            if matches!(found, LayerLookupResult::Answer(_)) {
                 return found;
             }
             exists = Some(found);
@@ -94,10 +94,10 @@ impl TableSnapshot {
             for view in self.layers() {
                 for qtype in [Rtype::A, Rtype::AAAA] {
                     match self.lookup(view.id, &name, qtype) {
-                        LayerLookup::Answer(set) => {
+                        LayerLookupResult::Answer(set) => {
                             addresses.extend(set.rdata().filter_map(address_from_rdata));
                         }
-                        LayerLookup::Cname(set) => target = set.target(),
+                        LayerLookupResult::Cname(set) => target = set.target(),
                         _ => {}
                     }
                 }
@@ -110,14 +110,14 @@ impl TableSnapshot {
 
     /// Looks for a wildcard that matches a name without records of its own.
     #[inline(never)]
-    fn synthesize(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> LayerLookup<'_> {
-        let mut exists = LayerLookup::Unknown;
+    fn synthesize(&self, layer: TableLayerId, qname: &[u8], qtype: Rtype) -> LayerLookupResult<'_> {
+        let mut exists = LayerLookupResult::Unknown;
         for entry in self
             .closest_encloser(layer, qname)
-            .of_kind(EntryKind::Wildcard)
+            .of_kind(ShardEntryKind::Wildcard)
         {
             exists = answer(entry.rrset, qtype);
-            if matches!(exists, LayerLookup::Answer(_)) {
+            if matches!(exists, LayerLookupResult::Answer(_)) {
                 break;
             }
         }
@@ -126,13 +126,13 @@ impl TableSnapshot {
 
     /// Returns the entries of the nearest ancestor of `qname` that has records or a wildcard below
     /// it. Only that ancestor's wildcard can match `qname`.
-    fn closest_encloser(&self, layer: LayerId, qname: &[u8]) -> EntrySlice<'_> {
+    fn closest_encloser(&self, layer: TableLayerId, qname: &[u8]) -> ShardEntrySlice<'_> {
         let Some(view) = self.wildcards_of(layer) else {
-            return EntrySlice::default();
+            return ShardEntrySlice::default();
         };
         let may_match = |name: &&[u8]| Some(name.len()) >= view.shortest_wildcard_parent;
         let Some(parent) = wire::parent(qname).filter(may_match) else {
-            return EntrySlice::default();
+            return ShardEntrySlice::default();
         };
         let run = self.layer_entries(layer, parent);
         if view.wildcard_depth == WildcardDepth::One {
@@ -145,7 +145,10 @@ impl TableSnapshot {
         let above = wire::ancestors(nearest).take_while(may_match);
         std::iter::once(run)
             .chain(above.map(|name| self.layer_entries(layer, name)))
-            .find(|run| run.entries().any(|entry| entry.kind != EntryKind::Empty))
+            .find(|run| {
+                run.entries()
+                    .any(|entry| entry.kind != ShardEntryKind::Empty)
+            })
             .unwrap_or_default()
     }
 
@@ -153,14 +156,19 @@ impl TableSnapshot {
     ///
     /// Every ancestor of an existing name exists too, so binary search finds it: a query name of
     /// 127 labels costs eight probes.
-    fn nearest_existing<'n>(&self, layer: LayerId, name: &'n [u8]) -> (&'n [u8], EntrySlice<'_>) {
+    fn nearest_existing<'n>(
+        &self,
+        layer: TableLayerId,
+        name: &'n [u8],
+    ) -> (&'n [u8], ShardEntrySlice<'_>) {
         let mut starts = [0u8; MAX_NAME / 2];
         let mut count = 0;
         for (start, above) in starts.iter_mut().zip(wire::ancestors(name)) {
             *start = u8::try_from(name.len() - above.len()).unwrap_or(u8::MAX);
             count += 1;
         }
-        let (mut low, mut high, mut nearest) = (0usize, count, (&[][..], EntrySlice::default()));
+        let (mut low, mut high, mut nearest) =
+            (0usize, count, (&[][..], ShardEntrySlice::default()));
         while low < high {
             let middle = low.midpoint(high);
             let start = starts.get(middle).copied().map_or(0, usize::from);
@@ -179,14 +187,14 @@ impl TableSnapshot {
 
 /// Returns the lookup result for `qtype`, given one RRset of the owner.
 #[inline]
-fn answer(rrset: RrsetRef<'_>, qtype: Rtype) -> LayerLookup<'_> {
+fn answer(rrset: RrsetRef<'_>, qtype: Rtype) -> LayerLookupResult<'_> {
     match rrset.rtype() {
-        rtype if rtype == qtype => LayerLookup::Answer(rrset),
+        rtype if rtype == qtype => LayerLookupResult::Answer(rrset),
         // RFC 1034 §3.6.2: a CNAME stands alone and restarts the query, unless the query is for
         // CNAME or ANY.
-        _ if qtype == Rtype::ANY => LayerLookup::Any,
-        Rtype::CNAME => LayerLookup::Cname(rrset),
-        _ => LayerLookup::NoData,
+        _ if qtype == Rtype::ANY => LayerLookupResult::Any,
+        Rtype::CNAME => LayerLookupResult::Cname(rrset),
+        _ => LayerLookupResult::NoData,
     }
 }
 

@@ -3,27 +3,33 @@
 use portolan_proto::{MAX_NAME, Rrset, Rtype};
 use smallvec::SmallVec;
 
-use crate::claim::{RowClaim, RowClaims, RowPriority};
-use crate::row_type::RowType;
-use crate::shard::{EntryKind, write_entry};
-use crate::{HiddenReason, LayerId};
+use crate::claim::{RecordPriority, SourcedRecord, SourcedRecords};
+use crate::row_type::StoredRecordType;
+use crate::shard::{ShardEntryKind, write_entry};
+use crate::{HiddenRecordReason, TableLayerId};
 
 /// Merges all sources' records for one name in one table layer, and appends the RRsets to
 /// `entries`. `claims` must be sorted by value. Each RRset is the union of all sources' values,
 /// smallest first. Returns the number of records that are not served.
-pub(crate) fn merge(claims: &[RowClaim<'_>], layer: LayerId, entries: &mut Vec<u8>) -> usize {
+pub(crate) fn merge(
+    claims: &[SourcedRecord<'_>],
+    layer: TableLayerId,
+    entries: &mut Vec<u8>,
+) -> usize {
     let verdicts = hidden_reasons(claims);
-    let visible: RowClaims<'_> = claims
+    let visible: SourcedRecords<'_> = claims
         .iter()
         .zip(&verdicts)
         .filter(|(_, verdict)| verdict.is_none())
         .map(|(claim, _)| *claim)
         .collect();
     for of_kind in visible.chunk_by(|left, right| left.kind == right.kind) {
-        write_entry(entries, layer, EntryKind::Own, |out| encode(of_kind, out));
+        write_entry(entries, layer, ShardEntryKind::Own, |out| {
+            encode(of_kind, out);
+        });
     }
     if let ([], [placeholder, ..]) = (&visible[..], claims) {
-        write_entry(entries, layer, EntryKind::Own, |out| {
+        write_entry(entries, layer, ShardEntryKind::Own, |out| {
             Rrset::write_record(
                 out,
                 Rtype::HINFO,
@@ -37,23 +43,25 @@ pub(crate) fn merge(claims: &[RowClaim<'_>], layer: LayerId, entries: &mut Vec<u
 
 /// Returns, for each record of one name in one table layer, the reason that it is not served, or
 /// `None` if it is. `claims` must be sorted by value.
-pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<HiddenReason>; 4]> {
-    let is_cname = |claim: &RowClaim<'_>| claim.kind == RowType::Cname;
+pub(crate) fn hidden_reasons(
+    claims: &[SourcedRecord<'_>],
+) -> SmallVec<[Option<HiddenRecordReason>; 4]> {
+    let is_cname = |claim: &SourcedRecord<'_>| claim.kind == StoredRecordType::Cname;
     let best = claims
         .iter()
-        .map(RowClaim::rank)
-        .fold(RowPriority::Standby, RowPriority::min);
-    let is_best = |claim: &&RowClaim<'_>| claim.rank() == best;
+        .map(SourcedRecord::rank)
+        .fold(RecordPriority::Standby, RecordPriority::min);
+    let is_best = |claim: &&SourcedRecord<'_>| claim.rank() == best;
     let has_other_data = !claims.iter().filter(is_best).all(is_cname);
     let mut values = 0;
-    let mut before: Option<&RowClaim<'_>> = None;
+    let mut before: Option<&SourcedRecord<'_>> = None;
     let mut verdicts = SmallVec::with_capacity(claims.len());
     for claim in claims {
         if !is_best(&claim) {
             verdicts.push(Some(match claim.rank() {
-                RowPriority::Down => HiddenReason::Down,
-                RowPriority::Placeholder => HiddenReason::NoAddress,
-                RowPriority::Active | RowPriority::Standby => HiddenReason::Standby,
+                RecordPriority::Down => HiddenRecordReason::Down,
+                RecordPriority::Placeholder => HiddenRecordReason::NoAddress,
+                RecordPriority::Active | RecordPriority::Standby => HiddenRecordReason::Standby,
             }));
             continue;
         }
@@ -66,9 +74,9 @@ pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<Hidden
         verdicts.push(match is_cname(claim) {
             // RFC 2181 §10.1: a CNAME cannot coexist with other data. An address takes precedence
             // over an alias.
-            true if has_other_data => Some(HiddenReason::CnameBesideOtherData),
-            true if values > 1 => Some(HiddenReason::SeveralCnames),
-            false if values > MAX_VALUES => Some(HiddenReason::RrsetFull),
+            true if has_other_data => Some(HiddenRecordReason::CnameBesideOtherData),
+            true if values > 1 => Some(HiddenRecordReason::SeveralCnames),
+            false if values > MAX_VALUES => Some(HiddenRecordReason::RrsetFull),
             _ => None,
         });
     }
@@ -77,10 +85,10 @@ pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<Hidden
 
 /// Appends the records in `claims` to `records` in wire form. They must share one owner name and
 /// type, and be sorted by value.
-fn encode(claims: &[RowClaim<'_>], records: &mut Vec<u8>) {
+fn encode(claims: &[SourcedRecord<'_>], records: &mut Vec<u8>) {
     // RFC 2181 §5.2: all records of an RRset have the same TTL. The smallest one satisfies every
     // source.
-    let ttl = claims.iter().map(RowClaim::seconds).min().unwrap_or(0);
+    let ttl = claims.iter().map(SourcedRecord::seconds).min().unwrap_or(0);
     for same in claims.chunk_by(|left, right| left.value == right.value) {
         if let Some(claim) = same.first() {
             Rrset::write_record(records, claim.kind.rtype(), ttl, claim.value);

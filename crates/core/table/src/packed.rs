@@ -7,7 +7,7 @@
 use portolan_proto::{Name, Rdata};
 
 use crate::RecordRow;
-use crate::row_type::RowType;
+use crate::row_type::StoredRecordType;
 
 /// A source's rows, encoded consecutively in one buffer: owner length u8, value length u8, type u8,
 /// TTL u32, owner, value.
@@ -18,12 +18,12 @@ pub(crate) struct PackedRows {
 }
 
 /// A borrowed view of one record in a `PackedRows` buffer. Records sort by owner name, then in the
-/// same order as `RowClaim`.
+/// same order as `SourcedRecord`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PackedRow<'a> {
     /// The owner name in wire form.
     pub(crate) owner: &'a [u8],
-    pub(crate) kind: RowType,
+    pub(crate) kind: StoredRecordType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
     /// The TTL in seconds, with the standby and down flags in its two highest bits.
@@ -39,7 +39,7 @@ impl PackedRows {
         for row in rows {
             let owner = row.owner.as_wire();
             octets.extend_from_slice(&[short(owner.len()), short(value_length(&row.rdata))]);
-            octets.push(RowType::from_rdata(&row.rdata).octet());
+            octets.push(StoredRecordType::from_rdata(&row.rdata).octet());
             octets.extend_from_slice(&row.ttl.to_le_bytes());
             octets.extend_from_slice(owner);
             row.rdata.write_to(&mut octets);
@@ -77,7 +77,7 @@ impl PackedRows {
         let (owner, rest) = rest.split_at_checked(usize::from(*owner))?;
         Some(PackedRow {
             owner,
-            kind: RowType::read(*kind)?,
+            kind: StoredRecordType::read(*kind)?,
             value: rest.get(..usize::from(*value))?,
             ttl: u32::from_le_bytes([*t0, *t1, *t2, *t3]),
         })
@@ -134,7 +134,7 @@ mod tests {
             row.rdata.write_to(&mut value);
             let expected = PackedRow {
                 owner: row.owner.as_wire(),
-                kind: RowType::from_rdata(&row.rdata),
+                kind: StoredRecordType::from_rdata(&row.rdata),
                 value: &value,
                 ttl: row.ttl,
             };

@@ -23,11 +23,11 @@ pub struct RecordRow {
 /// `docker-cluster` or `traefik-externals`, and answers for its names before the next layer is
 /// consulted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct LayerId(pub u16);
+pub struct TableLayerId(pub u16);
 
 /// The lookup options of one layer of the record table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LayerOptions {
+pub struct TableLayerOptions {
     /// The number of labels that a wildcard matches.
     pub wildcard_depth: WildcardDepth,
 }
@@ -87,20 +87,20 @@ pub enum RecordSource {
         /// The number by which the other cluster member identifies this source.
         key: u64,
         /// A description of the source and its member, for display.
-        caption: SourceCaption,
+        caption: RemoteSourceDescription,
     },
 }
 
 /// The display text of a remote source. All captions compare equal, so that a source keeps its
 /// identity when its description changes.
 #[derive(Clone, Debug)]
-pub struct SourceCaption(pub Arc<str>);
+pub struct RemoteSourceDescription(pub Arc<str>);
 
 /// The complete new set of rows of one source, which replaces all its previous rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SourceChange {
+pub struct SourceRecordsUpdate {
     /// The record table layer that the source belongs to.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The source whose rows are replaced.
     pub source: RecordSource,
     /// All rows of the source. An empty list withdraws the source.
@@ -109,9 +109,9 @@ pub struct SourceChange {
 
 /// A set of source changes that become visible atomically.
 #[derive(Default)]
-pub struct ChangeBatch {
+pub struct RecordChangeBatch {
     /// The changes, in the order in which they are applied.
-    pub changes: Vec<SourceChange>,
+    pub changes: Vec<SourceRecordsUpdate>,
     /// Called once the changes are visible to every query that begins
     /// afterwards.
     pub published: Option<Box<dyn FnOnce() + Send>>,
@@ -195,33 +195,33 @@ impl fmt::Display for RecordSource {
     }
 }
 
-impl PartialEq for SourceCaption {
+impl PartialEq for RemoteSourceDescription {
     fn eq(&self, _other: &Self) -> bool {
         true
     }
 }
 
-impl Eq for SourceCaption {}
+impl Eq for RemoteSourceDescription {}
 
-impl Hash for SourceCaption {
+impl Hash for RemoteSourceDescription {
     fn hash<H: Hasher>(&self, _state: &mut H) {}
 }
 
-impl PartialOrd for SourceCaption {
+impl PartialOrd for RemoteSourceDescription {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for SourceCaption {
+impl Ord for RemoteSourceDescription {
     fn cmp(&self, _other: &Self) -> Ordering {
         Ordering::Equal
     }
 }
 
-impl fmt::Debug for ChangeBatch {
+impl fmt::Debug for RecordChangeBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ChangeBatch")
+        f.debug_struct("RecordChangeBatch")
             .field("changes", &self.changes)
             .finish_non_exhaustive()
     }
@@ -253,7 +253,7 @@ mod tests {
         let source = |key, caption: &str| RecordSource::Remote {
             member: "a#1".into(),
             key,
-            caption: SourceCaption(caption.into()),
+            caption: RemoteSourceDescription(caption.into()),
         };
         assert_eq!(source(1, "container app on a"), source(1, ""));
         assert_ne!(source(1, ""), source(2, ""));

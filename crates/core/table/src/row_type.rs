@@ -4,14 +4,14 @@ use portolan_proto::{Rdata, Rtype};
 
 /// The record type of a row, stored in one octet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RowType {
+pub(crate) enum StoredRecordType {
     A,
     Aaaa,
     Cname,
     Ptr,
 }
 
-impl RowType {
+impl StoredRecordType {
     pub(crate) fn rtype(self) -> Rtype {
         match self {
             Self::A => Rtype::A,

@@ -23,7 +23,7 @@ mod edit;
 pub(crate) use edit::ShardEdit;
 use portolan_proto::{RrsetRef, are_equal};
 
-use crate::LayerId;
+use crate::TableLayerId;
 
 /// A read-only view of one encoded shard of the record table.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,21 +31,21 @@ pub(crate) struct ShardView<'a>(&'a [u8]);
 
 /// The consecutive encoded RRset entries of one name, in all table layers or in one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct EntrySlice<'a>(&'a [u8]);
+pub(crate) struct ShardEntrySlice<'a>(&'a [u8]);
 
 /// One RRset of a name in one table layer, or the marker of an empty non-terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ShardEntry<'a> {
-    pub(crate) layer: LayerId,
-    pub(crate) kind: EntryKind,
-    /// The RRset, which has no records for [`EntryKind::Empty`].
+    pub(crate) layer: TableLayerId,
+    pub(crate) kind: ShardEntryKind,
+    /// The RRset, which has no records for [`ShardEntryKind::Empty`].
     pub(crate) rrset: RrsetRef<'a>,
 }
 
 /// The relation of a shard entry's RRset to the name it is stored under. Within a table layer,
 /// entries are sorted in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum EntryKind {
+pub(crate) enum ShardEntryKind {
     /// The owner exists and holds no RRset: an empty non-terminal
     /// (RFC 4592 §2.2.2).
     Empty,
@@ -57,7 +57,7 @@ pub(crate) enum EntryKind {
 
 /// A compact description of which sources provide a name's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Provenance {
+pub(crate) enum ShardRecordProvenance {
     /// No source: the name exists only as an ancestor of others.
     NoSource,
     /// The source with this number provides all of the name's records, in one table layer and
@@ -76,7 +76,7 @@ impl<'a> ShardView<'a> {
     /// Returns a name's entries in all table layers, which are empty if the name is absent. `tag`
     /// is part of the name's hash.
     #[inline]
-    pub(crate) fn find(self, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
+    pub(crate) fn find(self, tag: u16, owner: &[u8]) -> ShardEntrySlice<'a> {
         self.find_from(self.first(tag), tag, owner)
     }
 
@@ -88,14 +88,14 @@ impl<'a> ShardView<'a> {
 
     /// Returns a name's entries in all table layers, searching the shard from index `at` on.
     #[inline]
-    pub(crate) fn find_from(self, mut at: usize, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
+    pub(crate) fn find_from(self, mut at: usize, tag: u16, owner: &[u8]) -> ShardEntrySlice<'a> {
         while let Some(record) = self.of_tag_at(at, tag) {
             if let Some(run) = entries_if_owner(record, owner) {
                 return run;
             }
             at += 1;
         }
-        EntrySlice::default()
+        ShardEntrySlice::default()
     }
 
     /// Returns the encoded name and entries at index `at`, or `None` if that name does not have the
@@ -148,30 +148,32 @@ impl<'a> ShardView<'a> {
 
     /// Returns the RRset entries of the name at index `at`, in all table layers.
     #[inline]
-    pub(crate) fn entries_at(self, at: usize) -> EntrySlice<'a> {
+    pub(crate) fn entries_at(self, at: usize) -> ShardEntrySlice<'a> {
         let record = self.record(at);
         let length = record.first().copied().map_or(0, usize::from);
-        EntrySlice(record.get(1 + length..).unwrap_or_default())
+        ShardEntrySlice(record.get(1 + length..).unwrap_or_default())
     }
 
     /// Returns which sources provide the records of the name at index `at`.
-    pub(crate) fn provenance(self, at: usize) -> Provenance {
+    pub(crate) fn provenance(self, at: usize) -> ShardRecordProvenance {
         self.provenances()
             .get(at)
-            .map_or(Provenance::NoSource, |word| read_provenance(*word))
+            .map_or(ShardRecordProvenance::NoSource, |word| {
+                read_provenance(*word)
+            })
     }
 
     /// Returns the encoded records and sources of the name at index `at`. The slice is empty unless
-    /// its provenance is `Provenance::PerRow`.
+    /// its provenance is `ShardRecordProvenance::PerRow`.
     pub(crate) fn chunk(self, at: usize) -> &'a [u8] {
-        if self.provenance(at) != Provenance::PerRow {
+        if self.provenance(at) != ShardRecordProvenance::PerRow {
             return &[];
         }
         let before = self.provenances().iter().take(at);
         let before = before
-            .filter(|word| read_provenance(**word) == Provenance::PerRow)
+            .filter(|word| read_provenance(**word) == ShardRecordProvenance::PerRow)
             .count();
-        ClaimChunkIter(self.chunks())
+        ProvenanceChunkIter(self.chunks())
             .nth(before)
             .unwrap_or_default()
     }
@@ -239,7 +241,7 @@ impl<'a> ShardView<'a> {
     }
 }
 
-impl<'a> EntrySlice<'a> {
+impl<'a> ShardEntrySlice<'a> {
     /// Wraps consecutive encoded entries.
     pub(crate) fn new(entries: &'a [u8]) -> Self {
         Self(entries)
@@ -251,7 +253,7 @@ impl<'a> EntrySlice<'a> {
 
     /// Returns the entries of one table layer.
     #[inline]
-    pub(crate) fn of_layer(self, layer: LayerId) -> Self {
+    pub(crate) fn of_layer(self, layer: TableLayerId) -> Self {
         let mut start = self.0;
         while let Some((of, length)) = head(start)
             && of < layer
@@ -269,7 +271,7 @@ impl<'a> EntrySlice<'a> {
 
     /// Returns a copy of all entries, with those of one table layer replaced by the encoded entries
     /// in `run`.
-    pub(crate) fn with_layer(self, layer: LayerId, run: &[u8]) -> Vec<u8> {
+    pub(crate) fn with_layer(self, layer: TableLayerId, run: &[u8]) -> Vec<u8> {
         let replaced = self.of_layer(layer).0.len();
         let mut before = 0;
         while let Some((of, length)) = head(self.0.get(before..).unwrap_or_default())
@@ -296,7 +298,7 @@ impl<'a> EntrySlice<'a> {
             rest = next;
             Some(ShardEntry {
                 layer,
-                kind: EntryKind::read(entry.get(2).copied()?),
+                kind: ShardEntryKind::read(entry.get(2).copied()?),
                 rrset: RrsetRef::from_wire(entry.get(ENTRY_HEADER_LEN..)?),
             })
         })
@@ -304,12 +306,12 @@ impl<'a> EntrySlice<'a> {
 
     /// Iterates over the entries of one kind.
     #[inline]
-    pub(crate) fn of_kind(self, kind: EntryKind) -> impl Iterator<Item = ShardEntry<'a>> {
+    pub(crate) fn of_kind(self, kind: ShardEntryKind) -> impl Iterator<Item = ShardEntry<'a>> {
         self.entries().filter(move |entry| entry.kind == kind)
     }
 }
 
-impl EntryKind {
+impl ShardEntryKind {
     #[inline]
     fn read(octet: u8) -> Self {
         match octet {
@@ -328,7 +330,7 @@ impl EntryKind {
     }
 }
 
-impl Provenance {
+impl ShardRecordProvenance {
     fn octets(self) -> [u8; U32_LEN] {
         match self {
             Self::NoSource => NO_SOURCE,
@@ -341,10 +343,10 @@ impl Provenance {
 
 /// Returns a record's entries if its owner is `owner`.
 #[inline]
-pub(crate) fn entries_if_owner<'a>(record: &'a [u8], owner: &[u8]) -> Option<EntrySlice<'a>> {
+pub(crate) fn entries_if_owner<'a>(record: &'a [u8], owner: &[u8]) -> Option<ShardEntrySlice<'a>> {
     let (length, rest) = record.split_first()?;
     let (found, entries) = rest.split_at_checked(usize::from(*length))?;
-    are_equal(found, owner).then_some(EntrySlice(entries))
+    are_equal(found, owner).then_some(ShardEntrySlice(entries))
 }
 
 /// Reads the start of a record, to prefetch it into the CPU cache.
@@ -357,8 +359,8 @@ pub(crate) fn touch(record: &[u8]) -> u8 {
 /// Appends an entry to `entries`. `write` appends its RRset.
 pub(crate) fn write_entry(
     entries: &mut Vec<u8>,
-    layer: LayerId,
-    kind: EntryKind,
+    layer: TableLayerId,
+    kind: ShardEntryKind,
     write: impl FnOnce(&mut Vec<u8>),
 ) {
     entries.extend_from_slice(&layer.0.to_le_bytes());
@@ -373,9 +375,9 @@ pub(crate) fn write_entry(
 
 /// An iterator over a shard's length-prefixed chunks, each of which lists one name's records with
 /// their sources.
-struct ClaimChunkIter<'a>(&'a [u8]);
+struct ProvenanceChunkIter<'a>(&'a [u8]);
 
-impl<'a> Iterator for ClaimChunkIter<'a> {
+impl<'a> Iterator for ProvenanceChunkIter<'a> {
     type Item = &'a [u8];
 
     fn next(&mut self) -> Option<&'a [u8]> {
@@ -388,11 +390,11 @@ impl<'a> Iterator for ClaimChunkIter<'a> {
 
 /// Returns the table layer and total length in octets of the first encoded entry.
 #[inline]
-fn head(entries: &[u8]) -> Option<(LayerId, usize)> {
+fn head(entries: &[u8]) -> Option<(TableLayerId, usize)> {
     let [a0, a1, _, l0, l1] = *entries.first_chunk::<ENTRY_HEADER_LEN>()?;
     let length = usize::from(u16::from_le_bytes([l0, l1]));
     Some((
-        LayerId(u16::from_le_bytes([a0, a1])),
+        TableLayerId(u16::from_le_bytes([a0, a1])),
         ENTRY_HEADER_LEN + length,
     ))
 }
@@ -439,11 +441,11 @@ fn number(octets: [u8; U32_LEN]) -> usize {
     usize::try_from(u32::from_le_bytes(octets)).unwrap_or(usize::MAX)
 }
 
-fn read_provenance(octets: [u8; U32_LEN]) -> Provenance {
+fn read_provenance(octets: [u8; U32_LEN]) -> ShardRecordProvenance {
     match u32::from_le_bytes(octets) {
-        NO_SOURCE => Provenance::NoSource,
-        PER_ROW => Provenance::PerRow,
-        source => Provenance::SingleSource(source),
+        NO_SOURCE => ShardRecordProvenance::NoSource,
+        PER_ROW => ShardRecordProvenance::PerRow,
+        source => ShardRecordProvenance::SingleSource(source),
     }
 }
 
@@ -457,10 +459,10 @@ const U32_LEN: usize = 4;
 /// Length of an entry's fixed fields, which precede its RRset.
 const ENTRY_HEADER_LEN: usize = 5;
 
-/// The encoding of `Provenance::NoSource`.
+/// The encoding of `ShardRecordProvenance::NoSource`.
 const NO_SOURCE: u32 = u32::MAX;
 
-/// The encoding of `Provenance::PerRow`.
+/// The encoding of `ShardRecordProvenance::PerRow`.
 const PER_ROW: u32 = u32::MAX - 1;
 
 const CACHE_LINE: usize = 64;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 
-use crate::shard::{EntrySlice, ShardView, entries_if_owner, touch};
-use crate::{LayerId, NameHistory, WildcardDepth};
+use crate::shard::{ShardEntrySlice, ShardView, entries_if_owner, touch};
+use crate::{NameHistory, TableLayerId, WildcardDepth};
 
 /// An immutable state of the record table, which queries read without a lock.
 pub struct TableSnapshot {
@@ -32,7 +32,7 @@ pub struct TableSnapshot {
 /// The lookup parameters of one record table layer in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LayerLookupParams {
-    pub(crate) id: LayerId,
+    pub(crate) id: TableLayerId,
     pub(crate) wildcard_depth: WildcardDepth,
     /// The wire length of the shortest name with a wildcard below it, if there are wildcards. The
     /// search for a wildcard skips shorter names.
@@ -42,7 +42,7 @@ pub(crate) struct LayerLookupParams {
 /// The shard that a name hashes to and its sort key (tag) there, which are the same in every
 /// snapshot of a table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct HashSlot {
+pub(crate) struct NameHashSlot {
     /// Number of the shard.
     pub(crate) shard: u16,
     /// Sort key within the shard.
@@ -51,7 +51,7 @@ pub(crate) struct HashSlot {
 
 /// The RRset entries of one name in all layers of a table snapshot. The default is empty.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NameEntries<'s>(pub(crate) EntrySlice<'s>);
+pub struct NameEntries<'s>(pub(crate) ShardEntrySlice<'s>);
 
 /// The progress of one name's lookup within a batched search.
 #[derive(Clone, Copy, Default)]
@@ -97,7 +97,7 @@ impl TableSnapshot {
     /// Returns the history of recently removed names of a table layer, or `None` if the layer does
     /// not exist.
     #[inline]
-    pub fn history(&self, layer: LayerId) -> Option<&NameHistory> {
+    pub fn history(&self, layer: TableLayerId) -> Option<&NameHistory> {
         let index = self.layers.binary_search_by_key(&layer, |view| view.id);
         self.histories.get(index.ok()?).map(Arc::as_ref)
     }
@@ -105,11 +105,11 @@ impl TableSnapshot {
     /// Hashes a name, in lower-case wire form, to its shard and its sort key (tag) within that
     /// shard.
     #[inline]
-    pub(crate) fn hash_slot(&self, name: &[u8]) -> HashSlot {
+    pub(crate) fn hash_slot(&self, name: &[u8]) -> NameHashSlot {
         let mut hasher = self.hasher.build_hasher();
         hasher.write(name);
         let [s0, s1, .., t0, t1] = hasher.finish().to_be_bytes();
-        HashSlot {
+        NameHashSlot {
             shard: u16::from_be_bytes([s0, s1]) % TOTAL_SHARDS,
             tag: u16::from_be_bytes([t0, t1]),
         }
@@ -135,7 +135,7 @@ impl TableSnapshot {
         for (names, found) in names.chunks(MAX_LOOKUP_BATCH).zip(found) {
             // Each loop does one step for all names: the less work between two reads, the more of
             // them are in flight at once.
-            let mut hash_slots = [HashSlot::default(); MAX_LOOKUP_BATCH];
+            let mut hash_slots = [NameHashSlot::default(); MAX_LOOKUP_BATCH];
             for (hash_slot, name) in hash_slots.iter_mut().zip(names) {
                 *hash_slot = self.hash_slot(name);
             }
@@ -161,7 +161,7 @@ impl TableSnapshot {
                 *found = NameEntries(match run {
                     Some(Some(run)) => run,
                     Some(None) => cursor.shard.find_from(cursor.first + 1, cursor.tag, name),
-                    None => EntrySlice::default(),
+                    None => ShardEntrySlice::default(),
                 });
             }
         }
@@ -197,7 +197,7 @@ impl TableSnapshot {
 
     /// Returns a name's entries in one table layer, which are empty if it does not exist there.
     #[inline]
-    pub(crate) fn layer_entries(&self, layer: LayerId, name: &[u8]) -> EntrySlice<'_> {
+    pub(crate) fn layer_entries(&self, layer: TableLayerId, name: &[u8]) -> ShardEntrySlice<'_> {
         self.find(name).0.of_layer(layer)
     }
 
@@ -259,7 +259,7 @@ impl TableSnapshot {
     }
 
     /// Returns a table layer's parameters for wildcard lookups, or `None` if it has no wildcards.
-    pub(crate) fn wildcards_of(&self, layer: LayerId) -> Option<LayerLookupParams> {
+    pub(crate) fn wildcards_of(&self, layer: TableLayerId) -> Option<LayerLookupParams> {
         self.layers
             .iter()
             .find(|view| view.id == layer)

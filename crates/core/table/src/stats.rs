@@ -1,6 +1,6 @@
 //! Size statistics of the table.
 
-use crate::LayerId;
+use crate::TableLayerId;
 
 /// Size statistics of the whole record table, for metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,14 +14,14 @@ pub struct TableStats {
     /// The number of sources that have rows.
     pub sources: usize,
     /// The statistics of each record table layer.
-    pub layers: Vec<LayerStats>,
+    pub layers: Vec<TableLayerStats>,
 }
 
 /// Size statistics of one layer of the record table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LayerStats {
+pub struct TableLayerStats {
     /// The ID of the record table layer.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The number of owner names.
     pub names: usize,
     /// The number of owner names that are reverse names.

@@ -13,8 +13,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::change_history::NameChangeLog;
 use crate::{
-    ChangeBatch, LayerId, LayerOptions, NameCounts, RowExplanation, RowListing, SourceFeed,
-    TableBuilder, TableStats,
+    NameCounts, RecordChangeBatch, RecordChangeFeed, RecordServingStatus, TableBuilder,
+    TableLayerId, TableLayerOptions, TableRecordListing, TableStats,
 };
 
 /// The time for which changes are collected after a snapshot is published. A burst of changes
@@ -32,22 +32,22 @@ const MAX_QUEUED_COMMANDS: usize = 16;
 
 /// A command for the task that builds the record table, with the channel for its reply.
 #[derive(Debug)]
-enum BuilderCommand {
+enum TableBuilderCommand {
     /// Adds a layer to the record table, with a change feed if its records have subscribers.
     Add(
-        LayerId,
-        LayerOptions,
-        Option<SourceFeed>,
+        TableLayerId,
+        TableLayerOptions,
+        Option<RecordChangeFeed>,
         oneshot::Sender<()>,
     ),
     /// Removes a layer and all its records from the table.
-    Remove(LayerId, oneshot::Sender<()>),
+    Remove(TableLayerId, oneshot::Sender<()>),
     /// Registers an observer of the table until it is dropped.
     Observe(Weak<dyn TableObserver>),
     /// Requests the rows of a name with their sources.
-    Explain(Name, oneshot::Sender<Vec<RowExplanation>>),
+    Explain(Name, oneshot::Sender<Vec<RecordServingStatus>>),
     /// Requests a listing of all rows.
-    List(oneshot::Sender<RowListing>),
+    List(oneshot::Sender<TableRecordListing>),
     /// Requests the counts of names and rows.
     Count(oneshot::Sender<(NameCounts, TableStats)>),
 }
@@ -61,24 +61,24 @@ pub trait TableObserver: Send + Sync {
 
 /// A handle for sending changes and commands to the task that builds the record table.
 #[derive(Clone, Debug)]
-pub struct BuilderHandle {
+pub struct TableBuilderHandle {
     /// The channel for changes from sources.
-    batches: mpsc::Sender<ChangeBatch>,
+    batches: mpsc::Sender<RecordChangeBatch>,
     /// The channel for commands from the daemon.
-    commands: mpsc::Sender<BuilderCommand>,
+    commands: mpsc::Sender<TableBuilderCommand>,
     /// The most recently added and removed names.
     change_log: NameChangeLog,
 }
 
 /// The task that applies changes to the record table and publishes its snapshots.
-struct BuilderTask {
+struct TableBuilderTask {
     builder: TableBuilder,
-    batches: mpsc::Receiver<ChangeBatch>,
-    commands: mpsc::Receiver<BuilderCommand>,
+    batches: mpsc::Receiver<RecordChangeBatch>,
+    commands: mpsc::Receiver<TableBuilderCommand>,
     /// The change feeds of the table layers whose records have subscribers.
-    feeds: BTreeMap<LayerId, SourceFeed>,
+    feeds: BTreeMap<TableLayerId, RecordChangeFeed>,
     observers: Vec<Weak<dyn TableObserver>>,
-    families: BuilderMetrics,
+    families: TableBuilderMetrics,
     /// Callbacks of batches that are applied and not yet published.
     unpublished: Vec<Box<dyn FnOnce() + Send>>,
     /// Whether changes were applied since the last snapshot.
@@ -89,7 +89,7 @@ struct BuilderTask {
 }
 
 /// The Prometheus metrics of the record table and its builder.
-struct BuilderMetrics {
+struct TableBuilderMetrics {
     /// `portolan_table_names`
     names: IntGauge,
     /// `portolan_table_rows`
@@ -104,7 +104,7 @@ struct BuilderMetrics {
     build: Histogram,
 }
 
-impl BuilderHandle {
+impl TableBuilderHandle {
     /// Starts the builder task.
     ///
     /// # Errors
@@ -119,13 +119,13 @@ impl BuilderHandle {
         let (batches, batches_in) = mpsc::channel(MAX_QUEUED_BATCHES);
         let (commands, commands_in) = mpsc::channel(MAX_QUEUED_COMMANDS);
         let change_log = NameChangeLog::default();
-        let task = BuilderTask {
+        let task = TableBuilderTask {
             builder,
             batches: batches_in,
             commands: commands_in,
             feeds: BTreeMap::new(),
             observers: Vec::new(),
-            families: BuilderMetrics::register(registry)?,
+            families: TableBuilderMetrics::register(registry)?,
             unpublished: Vec::new(),
             applied: false,
             retired: false,
@@ -140,20 +140,25 @@ impl BuilderHandle {
     }
 
     /// Returns the channel on which sources send their changes.
-    pub fn batches(&self) -> mpsc::Sender<ChangeBatch> {
+    pub fn batches(&self) -> mpsc::Sender<RecordChangeBatch> {
         self.batches.clone()
     }
 
     /// Adds a layer to the record table. Once this returns, changes to the layer are applied, and
     /// recorded in `feed` if there is one.
-    pub async fn add_layer(&self, layer: LayerId, options: LayerOptions, feed: Option<SourceFeed>) {
-        let command = |done| BuilderCommand::Add(layer, options, feed, done);
+    pub async fn add_layer(
+        &self,
+        layer: TableLayerId,
+        options: TableLayerOptions,
+        feed: Option<RecordChangeFeed>,
+    ) {
+        let command = |done| TableBuilderCommand::Add(layer, options, feed, done);
         self.request(command).await;
     }
 
     /// Removes a layer and all its records from the table, and waits until that is done.
-    pub async fn remove_layer(&self, layer: LayerId) {
-        self.request(|done| BuilderCommand::Remove(layer, done))
+    pub async fn remove_layer(&self, layer: TableLayerId) {
+        self.request(|done| TableBuilderCommand::Remove(layer, done))
             .await;
     }
 
@@ -161,24 +166,28 @@ impl BuilderHandle {
     /// table itself.
     pub async fn add_observer(&self, observer: Weak<dyn TableObserver>) {
         // If the builder task has ended, the process is exiting anyway.
-        drop(self.commands.send(BuilderCommand::Observe(observer)).await);
+        drop(
+            self.commands
+                .send(TableBuilderCommand::Observe(observer))
+                .await,
+        );
     }
 
     /// Returns all rows of a name in the latest snapshot, with their sources and the reasons why
     /// some are hidden. Returns `None` if the task has ended.
-    pub async fn explain(&self, name: Name) -> Option<Vec<RowExplanation>> {
-        self.request(|reply_tx| BuilderCommand::Explain(name, reply_tx))
+    pub async fn explain(&self, name: Name) -> Option<Vec<RecordServingStatus>> {
+        self.request(|reply_tx| TableBuilderCommand::Explain(name, reply_tx))
             .await
     }
 
     /// Returns a listing of all rows in the latest snapshot, or `None` if the task has ended.
-    pub async fn list_rows(&self) -> Option<RowListing> {
-        self.request(BuilderCommand::List).await
+    pub async fn list_rows(&self) -> Option<TableRecordListing> {
+        self.request(TableBuilderCommand::List).await
     }
 
     /// Returns the counts of names and rows. The cost does not grow with the number of names.
     pub async fn counts(&self) -> (NameCounts, TableStats) {
-        self.request(BuilderCommand::Count)
+        self.request(TableBuilderCommand::Count)
             .await
             .unwrap_or_default()
     }
@@ -196,7 +205,7 @@ impl BuilderHandle {
     /// Sends a command and waits for its reply. Returns `None` if the task has ended.
     async fn request<T>(
         &self,
-        command: impl FnOnce(oneshot::Sender<T>) -> BuilderCommand,
+        command: impl FnOnce(oneshot::Sender<T>) -> TableBuilderCommand,
     ) -> Option<T> {
         let (outcome, waiting) = oneshot::channel();
         self.commands.send(command(outcome)).await.ok()?;
@@ -204,7 +213,7 @@ impl BuilderHandle {
     }
 }
 
-impl BuilderTask {
+impl TableBuilderTask {
     /// Applies changes and commands until `stop` is cancelled.
     async fn run(mut self, stop: CancellationToken) {
         let mut quiet_at = Instant::now();
@@ -233,27 +242,27 @@ impl BuilderTask {
     }
 
     /// Executes one command. Send errors are ignored, because the caller may have stopped waiting.
-    fn execute(&mut self, command: BuilderCommand) {
+    fn execute(&mut self, command: TableBuilderCommand) {
         match command {
-            BuilderCommand::Add(layer, options, feed, done) => {
+            TableBuilderCommand::Add(layer, options, feed, done) => {
                 self.builder.add_layer(layer, options);
                 self.feeds.extend(feed.map(|feed| (layer, feed)));
                 let _ = done.send(());
             }
-            BuilderCommand::Remove(layer, done) => {
+            TableBuilderCommand::Remove(layer, done) => {
                 self.feeds.remove(&layer);
                 self.builder.remove_layer(layer);
                 self.publish();
                 let _ = done.send(());
             }
-            BuilderCommand::Observe(observer) => self.observers.push(observer),
-            BuilderCommand::Explain(name, reply_tx) => {
+            TableBuilderCommand::Observe(observer) => self.observers.push(observer),
+            TableBuilderCommand::Explain(name, reply_tx) => {
                 let _ = reply_tx.send(self.builder.explain(&name));
             }
-            BuilderCommand::List(reply_tx) => {
+            TableBuilderCommand::List(reply_tx) => {
                 let _ = reply_tx.send(self.builder.listing());
             }
-            BuilderCommand::Count(reply_tx) => {
+            TableBuilderCommand::Count(reply_tx) => {
                 let _ = reply_tx.send((self.builder.name_counts().clone(), self.builder.stats()));
             }
         }
@@ -261,7 +270,7 @@ impl BuilderTask {
 
     /// Applies a batch of changes to the table, and passes them to the change feeds of the affected
     /// layers.
-    fn apply(&mut self, batch: ChangeBatch) {
+    fn apply(&mut self, batch: RecordChangeBatch) {
         let layers = batch.changes.chunk_by(|one, next| one.layer == next.layer);
         for changes in layers {
             let layer = changes.first().map(|change| change.layer);
@@ -304,7 +313,7 @@ impl BuilderTask {
     }
 }
 
-impl BuilderMetrics {
+impl TableBuilderMetrics {
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let families = Self {
             names: IntGauge::new("portolan_table_names", "Names in the record table.")?,
@@ -351,28 +360,28 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-    use crate::{RecordRow, RecordSource, RecordTable, SourceChange};
+    use crate::{RecordRow, RecordSource, RecordTable, SourceRecordsUpdate};
 
     /// Starts a builder task, and returns its handle, its table and the token that stops it.
-    fn start() -> (BuilderHandle, Arc<RecordTable>, CancellationToken) {
+    fn start() -> (TableBuilderHandle, Arc<RecordTable>, CancellationToken) {
         let table = Arc::new(RecordTable::new());
         let builder = TableBuilder::new(Arc::clone(&table));
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
-        let handle = BuilderHandle::spawn(builder, &Registry::new(), &tasks, stop.clone());
+        let handle = TableBuilderHandle::spawn(builder, &Registry::new(), &tasks, stop.clone());
         (handle.unwrap(), table, stop)
     }
 
     /// Returns a batch with one name, which increments `published` when it is published.
-    fn batch(layer: LayerId, owner: &str, published: &Arc<AtomicUsize>) -> ChangeBatch {
+    fn batch(layer: TableLayerId, owner: &str, published: &Arc<AtomicUsize>) -> RecordChangeBatch {
         let row = RecordRow {
             owner: owner.parse().unwrap(),
             rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),
             ttl: 60,
         };
         let published = Arc::clone(published);
-        ChangeBatch {
-            changes: vec![SourceChange {
+        RecordChangeBatch {
+            changes: vec![SourceRecordsUpdate {
                 layer,
                 source: RecordSource::HostsFile(owner.into()),
                 rows: vec![row],
@@ -387,12 +396,12 @@ mod tests {
     async fn the_first_change_is_served_at_once_and_the_next_ones_together() {
         let (handle, table, _stop) = start();
         handle
-            .add_layer(LayerId(0), LayerOptions::default(), None)
+            .add_layer(TableLayerId(0), TableLayerOptions::default(), None)
             .await;
         let published = Arc::new(AtomicUsize::new(0));
         let before = table.load().serial();
         for owner in ["a.test", "b.test", "c.test"] {
-            let batch = batch(LayerId(0), owner, &published);
+            let batch = batch(TableLayerId(0), owner, &published);
             handle.batches().send(batch).await.unwrap();
         }
         tokio::time::sleep(COALESCE_INTERVAL / 2).await;
@@ -407,10 +416,10 @@ mod tests {
         let (handle, table, _stop) = start();
         let published = Arc::new(AtomicUsize::new(0));
         handle
-            .add_layer(LayerId(0), LayerOptions::default(), None)
+            .add_layer(TableLayerId(0), TableLayerOptions::default(), None)
             .await;
-        let late = batch(LayerId(0), "a.test", &published);
-        handle.remove_layer(LayerId(0)).await;
+        let late = batch(TableLayerId(0), "a.test", &published);
+        handle.remove_layer(TableLayerId(0)).await;
         let before = table.load().serial();
         handle.batches().send(late).await.unwrap();
         tokio::time::sleep(COALESCE_INTERVAL * 2).await;
@@ -422,13 +431,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_feed_receives_a_layers_changes_until_it_is_removed() {
         let (handle, _table, _stop) = start();
-        let (feed, published) = (SourceFeed::default(), Arc::default());
+        let (feed, published) = (RecordChangeFeed::default(), Arc::default());
         let listener = feed.subscribe(Arc::default());
-        let options = LayerOptions::default();
-        handle.add_layer(LayerId(0), options, Some(feed)).await;
-        handle.add_layer(LayerId(1), options, None).await;
+        let options = TableLayerOptions::default();
+        handle.add_layer(TableLayerId(0), options, Some(feed)).await;
+        handle.add_layer(TableLayerId(1), options, None).await;
         let send_change = async |layer, owner: &str| {
-            let batch = batch(LayerId(layer), owner, &published);
+            let batch = batch(TableLayerId(layer), owner, &published);
             handle.batches().send(batch).await.unwrap();
             tokio::time::sleep(COALESCE_INTERVAL * 2).await;
             let changes = listener.take().into_iter();
@@ -439,7 +448,7 @@ mod tests {
             [RecordSource::HostsFile("a.test".into())]
         );
         assert_eq!(send_change(1, "b.test").await, []);
-        handle.remove_layer(LayerId(0)).await;
+        handle.remove_layer(TableLayerId(0)).await;
         assert_eq!(send_change(0, "c.test").await, []);
     }
 
@@ -447,14 +456,16 @@ mod tests {
     async fn explain_returns_the_sources_of_a_name() {
         let (handle, _table, _stop) = start();
         let published = Arc::new(AtomicUsize::new(0));
-        for layer in [LayerId(1), LayerId(0)] {
-            handle.add_layer(layer, LayerOptions::default(), None).await;
+        for layer in [TableLayerId(1), TableLayerId(0)] {
+            handle
+                .add_layer(layer, TableLayerOptions::default(), None)
+                .await;
             let batch = batch(layer, "a.test", &published);
             handle.batches().send(batch).await.unwrap();
         }
         tokio::time::sleep(COALESCE_INTERVAL * 2).await;
         assert_eq!(published.load(Ordering::Relaxed), 2);
-        let explained = |layer| RowExplanation {
+        let explained = |layer| RecordServingStatus {
             layer,
             source: RecordSource::HostsFile("a.test".into()),
             rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),
@@ -462,7 +473,10 @@ mod tests {
             hidden: None,
         };
         let rows = handle.explain("a.test".parse().unwrap()).await.unwrap();
-        assert_eq!(rows, [explained(LayerId(0)), explained(LayerId(1))]);
+        assert_eq!(
+            rows,
+            [explained(TableLayerId(0)), explained(TableLayerId(1))]
+        );
         let nothing = handle.explain("b.test".parse().unwrap()).await;
         assert_eq!(nothing, Some(Vec::new()));
     }
@@ -474,7 +488,7 @@ mod tests {
         assert!(early.is_err(), "it ended by itself");
         stop.cancel();
         handle.ended().await;
-        handle.remove_layer(LayerId(0)).await;
+        handle.remove_layer(TableLayerId(0)).await;
         assert_eq!(handle.explain("a.test".parse().unwrap()).await, None);
     }
 }

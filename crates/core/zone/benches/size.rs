@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use portolan_proto::{Name, Rdata, Rrset};
-use portolan_zone::{InputFile, MergedZone, StageClaims, Zone};
+use portolan_zone::{InputFile, MergedZone, OverlayRrsets, Zone};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
@@ -93,12 +93,12 @@ fn load(octets: Vec<u8>) -> Zone {
 
 /// Returns a pseudo-random name in the zone and a container's claims for it, which are empty for
 /// odd values of `number`.
-fn nth_change(size: u32, number: u32) -> (Name, StageClaims) {
+fn nth_change(size: u32, number: u32) -> (Name, OverlayRrsets) {
     let index = (number / 2).wrapping_mul(2_654_435_761) % size;
     let name = format!("host{index}-app.example.org").parse();
     let address = Rdata::A([192, 0, 2, 1].into());
     let sets = Rrset::encode([&address], 60).filter(|_| number.is_multiple_of(2));
-    let claims = StageClaims {
+    let claims = OverlayRrsets {
         before: Vec::new(),
         after: vec![sets.into_iter().collect()],
     };

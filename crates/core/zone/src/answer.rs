@@ -12,12 +12,12 @@ use portolan_proto::{
 
 use crate::dnssec::chain::cut_above;
 use crate::dnssec::reply::UnsignedRrset;
-use crate::dnssec::signer::Signer;
-use crate::key::NameKey;
+use crate::dnssec::signer::ZoneSigner;
+use crate::key::NameSortKey;
 use crate::nsec3::Nsec3Chain;
 use crate::tree::{NameSearchResult, ZoneNode};
 use crate::zone::to_record;
-use crate::{Unavailable, Zone, fields, key};
+use crate::{Zone, ZoneUnavailable, fields, key};
 
 /// A query of class IN to be answered from a zone.
 #[derive(Clone, Copy)]
@@ -76,7 +76,7 @@ pub enum LookupOutcome {
     /// The CNAME chain loops or is too long; the reply is SERVFAIL.
     Loop,
     /// The zone cannot be served; the reply is SERVFAIL.
-    Absent(Unavailable),
+    Absent(ZoneUnavailable),
 }
 
 /// The state of one lookup in a zone, including the response built so far.
@@ -91,7 +91,7 @@ struct AnswerBuilder<'z> {
     /// The NSEC3 records to prove a denial with. They take precedence over NSEC records.
     nsec3: Option<&'z Nsec3Chain>,
     /// The zone's signer, if the zone is signed by this server and the client requests signatures.
-    signer: Option<&'z Arc<Signer>>,
+    signer: Option<&'z Arc<ZoneSigner>>,
     /// Whether NSEC records are synthesized for each query (compact denial, RFC 9824).
     is_compact: bool,
     unsigned: Vec<UnsignedRrset>,
@@ -102,7 +102,7 @@ struct AnswerBuilder<'z> {
 }
 
 /// The result of looking up one name of a CNAME chain.
-enum LookupStep {
+enum CnameLookupStep {
     Done(LookupOutcome),
     /// The lookup continues at this CNAME target.
     Alias(Name),
@@ -112,7 +112,7 @@ impl Zone {
     /// Answers a query, or returns `None` if its name is outside the zone. DS at the apex belongs
     /// to the parent zone (RFC 4035 §3.1.4.1), so query the parent first if this server has it.
     pub fn answer(&self, question: ZoneQuery<'_>) -> Option<ZoneAnswer> {
-        let key = NameKey::from_name(question.qname, self.apex())?;
+        let key = NameSortKey::from_name(question.qname, self.apex())?;
         let apex_node = self.tree().node(&[]);
         let has = |rtype| question.dnssec_ok && apex_node.is_some_and(|node| node.has(rtype));
         let signer = self.signer().filter(|_| question.dnssec_ok);
@@ -160,13 +160,13 @@ impl Zone {
 
 impl AnswerBuilder<'_> {
     /// Looks up `name` and follows its CNAME chain within the zone.
-    fn run(&mut self, mut name: Name, mut key: NameKey) -> LookupOutcome {
+    fn run(&mut self, mut name: Name, mut key: NameSortKey) -> LookupOutcome {
         for _ in 0..=MAX_ALIASES {
             name = match self.step(name, &key) {
-                LookupStep::Done(end) => return end,
-                LookupStep::Alias(target) => target,
+                CnameLookupStep::Done(end) => return end,
+                CnameLookupStep::Alias(target) => target,
             };
-            match NameKey::from_name(&name, self.zone.apex()) {
+            match NameSortKey::from_name(&name, self.zone.apex()) {
                 Some(next) if !(self.has_closer_zone)(&name) => key = next,
                 _ => return LookupOutcome::Outside { target: name },
             }
@@ -175,7 +175,7 @@ impl AnswerBuilder<'_> {
     }
 
     /// Looks up one name without following its CNAME.
-    fn step(&mut self, name: Name, key: &NameKey) -> LookupStep {
+    fn step(&mut self, name: Name, key: &NameSortKey) -> CnameLookupStep {
         if let Some(step) = self.answer_from_ancestor(&name, key) {
             return step;
         }
@@ -221,7 +221,7 @@ impl AnswerBuilder<'_> {
 
     /// Answers with a referral or a DNAME substitution if a zone cut or a DNAME covers `name`.
     /// Returns `None` otherwise.
-    fn answer_from_ancestor(&mut self, name: &Name, key: &NameKey) -> Option<LookupStep> {
+    fn answer_from_ancestor(&mut self, name: &Name, key: &NameSortKey) -> Option<CnameLookupStep> {
         if !self.zone.has_cuts() {
             return None;
         }
@@ -243,7 +243,7 @@ impl AnswerBuilder<'_> {
             if let Some(servers) = node.set(Rtype::NS).filter(|_| !is_ours) {
                 self.add_referral(node, servers);
                 let target = name.clone();
-                return Some(LookupStep::Done(LookupOutcome::Referral { target }));
+                return Some(CnameLookupStep::Done(LookupOutcome::Referral { target }));
             }
             if let Some(set) = node.set(Rtype::DNAME).filter(|_| !is_here) {
                 return Some(self.apply_dname(name, node, set));
@@ -253,10 +253,10 @@ impl AnswerBuilder<'_> {
     }
 
     /// Answers from `node`, which is either the node of `name` or the wildcard that matches it.
-    fn answer_from_node(&mut self, name: Name, node: &ZoneNode, is_apex: bool) -> LookupStep {
+    fn answer_from_node(&mut self, name: Name, node: &ZoneNode, is_apex: bool) -> CnameLookupStep {
         if self.qtype == Rtype::RRSIG && self.zone.signer().is_some() {
             self.add_all_signatures(&name, node);
-            return LookupStep::Done(LookupOutcome::Found);
+            return CnameLookupStep::Done(LookupOutcome::Found);
         }
         if self.qtype == Rtype::ANY {
             let mut sets = node.sets.iter();
@@ -270,26 +270,26 @@ impl AnswerBuilder<'_> {
                 let record = (Rtype::HINFO, 3600, b"\x07RFC8482\0".to_vec());
                 self.push(Section::Answer, &name, record);
             }
-            return LookupStep::Done(LookupOutcome::Found);
+            return CnameLookupStep::Done(LookupOutcome::Found);
         }
         if let Some(set) = node.set(self.qtype) {
             self.add(Section::Answer, &name, node, set);
             self.add_addresses(&name, set);
-            return LookupStep::Done(LookupOutcome::Found);
+            return CnameLookupStep::Done(LookupOutcome::Found);
         }
         let is_about_alias = matches!(self.qtype, Rtype::RRSIG | Rtype::NSEC);
         let alias = node.set(Rtype::CNAME).filter(|_| !is_about_alias);
         let target = alias.and_then(|set| Name::from_wire(set.rdata().next()?).ok());
         if let (Some(set), Some(target)) = (alias, target) {
             self.add(Section::Answer, &name, node, set);
-            return LookupStep::Alias(target);
+            return CnameLookupStep::Alias(target);
         }
         self.deny_at(&name, node);
         self.finish_negative(Rcode::NOERROR, is_apex)
     }
 
     /// Applies a DNAME substitution to `name` and adds the synthesized CNAME (RFC 6672 §2.2).
-    fn apply_dname(&mut self, name: &Name, node: &ZoneNode, set: RrsetRef<'_>) -> LookupStep {
+    fn apply_dname(&mut self, name: &Name, node: &ZoneNode, set: RrsetRef<'_>) -> CnameLookupStep {
         let owner = node.key.to_name(self.zone.apex());
         self.add(Section::Answer, &owner, node, set);
         let suffix = owner.as_wire().len();
@@ -302,13 +302,13 @@ impl AnswerBuilder<'_> {
             .filter(|_| wire.len() <= MAX_NAME);
         let Some(target) = target else {
             self.reply.rcode = Rcode::YXDOMAIN;
-            return LookupStep::Done(LookupOutcome::Found);
+            return CnameLookupStep::Done(LookupOutcome::Found);
         };
         self.push(Section::Answer, name, (Rtype::CNAME, set.ttl(), wire));
         if self.qtype == Rtype::CNAME {
-            return LookupStep::Done(LookupOutcome::Found);
+            return CnameLookupStep::Done(LookupOutcome::Found);
         }
-        LookupStep::Alias(target)
+        CnameLookupStep::Alias(target)
     }
 
     /// Adds a referral: the NS records of a delegation, the DS records or their denial, and glue.
@@ -342,7 +342,7 @@ impl AnswerBuilder<'_> {
 
     /// Finishes with a negative answer and adds the SOA. A name that was reached through a CNAME
     /// never falls through.
-    fn finish_negative(&mut self, rcode: Rcode, may_fall_through: bool) -> LookupStep {
+    fn finish_negative(&mut self, rcode: Rcode, may_fall_through: bool) -> CnameLookupStep {
         let is_first = self
             .reply
             .records
@@ -360,7 +360,7 @@ impl AnswerBuilder<'_> {
                 record.ttl = ttl;
             }
         }
-        LookupStep::Done(LookupOutcome::Denied {
+        CnameLookupStep::Done(LookupOutcome::Denied {
             passes: may_fall_through && is_first,
         })
     }
@@ -444,8 +444,8 @@ impl AnswerBuilder<'_> {
     /// Adds an RRset to the additional section, if it exists and fits the remaining budget.
     fn add_additional(&mut self, name: &Name, rtype: Rtype) {
         let zone = self.zone;
-        let node =
-            NameKey::from_name(name, zone.apex()).and_then(|key| zone.tree().node(key.octets()));
+        let node = NameSortKey::from_name(name, zone.apex())
+            .and_then(|key| zone.tree().node(key.octets()));
         let Some((node, set)) = node.and_then(|node| Some((node, node.set(rtype)?))) else {
             return;
         };

@@ -7,8 +7,8 @@ use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 use smallvec::SmallVec;
 
 use crate::fields;
-use crate::key::NameKey;
-use crate::master::{ParseError, ParsedRecord, ParsedZone, WarningKind};
+use crate::key::NameSortKey;
+use crate::master::{ParseError, ParsedRecord, ParsedZone, ZoneWarningKind};
 use crate::tree::ZoneNode;
 
 /// Builds the nodes of a zone in canonical order, consuming the parsed records. Fails if the apex
@@ -30,14 +30,17 @@ pub(crate) fn build_nodes(
     if !top.has(Rtype::NS) {
         // A warning about the whole zone points to its SOA record.
         let soa = keyed.iter().find(|(_, record)| record.rtype == Rtype::SOA);
-        records.warn(soa.map(|(_, record)| record.position), WarningKind::NoNs);
+        records.warn(
+            soa.map(|(_, record)| record.position),
+            ZoneWarningKind::NoNs,
+        );
     }
     Ok(nodes)
 }
 
 /// Pairs each record with the key of its owner, and drops records outside the zone.
-fn with_keys(apex: &Name, records: Vec<ParsedRecord>) -> Vec<(NameKey, ParsedRecord)> {
-    let mut last: Option<(Name, NameKey)> = None;
+fn with_keys(apex: &Name, records: Vec<ParsedRecord>) -> Vec<(NameSortKey, ParsedRecord)> {
+    let mut last: Option<(Name, NameSortKey)> = None;
     let keyed = records.into_iter().filter_map(|record| {
         // In most files the records of one name are adjacent.
         let known = last.take().filter(|(name, _)| *name == record.owner);
@@ -45,7 +48,7 @@ fn with_keys(apex: &Name, records: Vec<ParsedRecord>) -> Vec<(NameKey, ParsedRec
             Some(known) => known,
             None => (
                 record.owner.clone(),
-                NameKey::from_name(&record.owner, apex)?,
+                NameSortKey::from_name(&record.owner, apex)?,
             ),
         };
         last = Some((name, key.clone()));
@@ -56,7 +59,10 @@ fn with_keys(apex: &Name, records: Vec<ParsedRecord>) -> Vec<(NameKey, ParsedRec
 
 /// Builds a node from the records of one name, which must be sorted by type. Returns `None` if no
 /// record is usable.
-fn build_node(keyed: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Option<Arc<ZoneNode>> {
+fn build_node(
+    keyed: &[(NameSortKey, ParsedRecord)],
+    parsed: &mut ParsedZone,
+) -> Option<Arc<ZoneNode>> {
     let (key, _) = keyed.first()?;
     let is_apex = key.octets().is_empty();
     let alias = keyed
@@ -65,7 +71,7 @@ fn build_node(keyed: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Opt
     if let Some((_, alias)) = alias.filter(|_| is_apex) {
         parsed.warn(
             Some(alias.position),
-            WarningKind::AliasAtApex(alias.owner.clone()),
+            ZoneWarningKind::AliasAtApex(alias.owner.clone()),
         );
     }
     let mut sets = SmallVec::new();
@@ -84,9 +90,9 @@ fn build_node(keyed: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Opt
         };
         // A CNAME at the apex violates the standard, but is common enough to be tolerated.
         let warning = if *rtype == Rtype::SOA && !is_apex {
-            WarningKind::SoaBelowApex(owner.clone())
+            ZoneWarningKind::SoaBelowApex(owner.clone())
         } else if alias.is_some() && !is_apex && !is_allowed_with_cname(*rtype) {
-            WarningKind::CnameAndOtherData(owner.clone(), *rtype)
+            ZoneWarningKind::CnameAndOtherData(owner.clone(), *rtype)
         } else {
             sets.extend(build_rrset(records, parsed));
             continue;
@@ -99,7 +105,7 @@ fn build_node(keyed: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Opt
 
 /// Builds an RRset from records of one name and type. Skips duplicates, and skips excess records
 /// with a warning.
-fn build_rrset(records: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Option<Rrset> {
+fn build_rrset(records: &[(NameSortKey, ParsedRecord)], parsed: &mut ParsedZone) -> Option<Rrset> {
     let (_, first) = records.first()?;
     let (owner, rtype) = (&first.owner, first.rtype);
     let mut seen: BTreeSet<Vec<u8>> = BTreeSet::new();
@@ -111,9 +117,9 @@ fn build_rrset(records: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> 
         }
         let is_first = octets.is_empty();
         let warning = if !is_first && is_singleton_type(rtype) {
-            WarningKind::MultipleSingletons(owner.clone(), rtype)
+            ZoneWarningKind::MultipleSingletons(owner.clone(), rtype)
         } else if !is_first && octets.len() + record.rdata.len() > Rrset::MAX_WIRE {
-            WarningKind::RrsetTooLarge(owner.clone(), rtype)
+            ZoneWarningKind::RrsetTooLarge(owner.clone(), rtype)
         } else {
             // RFC 2181 §5.2: an RRset has one TTL. Each signature has the TTL of the RRset that it
             // covers.
@@ -123,7 +129,7 @@ fn build_rrset(records: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> 
             if is_other {
                 parsed.warn(
                     Some(record.position),
-                    WarningKind::TtlMismatch(owner.clone(), rtype),
+                    ZoneWarningKind::TtlMismatch(owner.clone(), rtype),
                 );
             }
             continue;
@@ -135,7 +141,7 @@ fn build_rrset(records: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> 
 
 /// Returns whether these RRsets may coexist at one name, by the rules that apply when a zone is
 /// built from records.
-pub(crate) fn is_valid_node(key: &NameKey, sets: &[Rrset]) -> bool {
+pub(crate) fn is_valid_node(key: &NameSortKey, sets: &[Rrset]) -> bool {
     let is_apex = key.octets().is_empty();
     let is_alias = !is_apex && sets.iter().any(|set| set.rtype() == Rtype::CNAME);
     let has_soa = sets.iter().any(|set| set.rtype() == Rtype::SOA);

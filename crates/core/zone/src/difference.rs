@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, ReplyRecord, Rrset, RrsetRef, Rtype, Section};
 
-use crate::key::NameKey;
-use crate::tree::{NodeChange, ZoneNode};
+use crate::key::NameSortKey;
+use crate::tree::{ZoneNode, ZoneNodeChange};
 use crate::zone::to_record;
 use crate::{Zone, build, fields, master};
 
@@ -72,9 +72,9 @@ impl ZoneDiff {
         if !self.added.iter().all(is_valid) {
             return None;
         }
-        let mut names: BTreeMap<NameKey, BTreeMap<Rtype, Vec<Vec<u8>>>> = BTreeMap::new();
+        let mut names: BTreeMap<NameSortKey, BTreeMap<Rtype, Vec<Vec<u8>>>> = BTreeMap::new();
         for (is_new, record) in tagged(&self.removed, false).chain(tagged(&self.added, true)) {
-            let key = NameKey::from_name(&record.owner, zone.apex())?;
+            let key = NameSortKey::from_name(&record.owner, zone.apex())?;
             let sets = names.entry(key).or_insert_with_key(|key| {
                 let node = zone.tree().node(key.octets());
                 let sets = node.iter().flat_map(|node| &node.sets);
@@ -106,7 +106,7 @@ impl ZoneDiff {
             });
             Some((key, node))
         });
-        let changes = changes.collect::<Option<Vec<NodeChange>>>()?;
+        let changes = changes.collect::<Option<Vec<ZoneNodeChange>>>()?;
         Some(zone.with_changes(&changes))
     }
 }

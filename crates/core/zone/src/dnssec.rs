@@ -1,6 +1,6 @@
 //! Online DNSSEC signing of zones (RFC 4034, RFC 4035).
 //!
-//! A [`Signer`] holds the keys of a zone in their current timing state. [`ChainedZone`] adds these
+//! A [`Signer`] holds the keys of a zone in their current timing state. [`NsecChainedZone`] adds these
 //! keys and the NSEC chain to the zone. This needs no cryptography, so queries see a change at
 //! once. Signatures are created on first use and stored in a [`SignatureCache`], keyed by the data
 //! that they cover. A subset of an RRset that is sent to some client is therefore signed once, like
@@ -23,12 +23,12 @@ pub(crate) mod signer;
 mod timing;
 
 pub use cache::SignatureCache;
-pub use chain::ChainedZone;
-pub use inactive::InactiveKey;
+pub use chain::NsecChainedZone;
+pub use inactive::InactiveKeyDiagnostic;
 pub use key::ZoneKey;
 pub use reply::{MissingSignatures, UnsignedRrset, add_signatures};
 pub use signed::SignedZone;
-pub use signer::{RENEWAL_PERIOD, SignError, Signer, SigningPolicy, entry_keys};
+pub use signer::{RENEWAL_PERIOD, SignError, SigningPolicy, ZoneSigner, entry_keys};
 
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@ use portolan_proto::Rtype;
 
 /// The kind of one field in the RDATA of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RdataField {
+pub(crate) enum RdataFieldKind {
     /// An 8-bit number.
     Byte,
     /// A 16-bit number.
@@ -59,8 +59,8 @@ pub(crate) enum RdataField {
 }
 
 /// Returns the RDATA fields of a type, or `None` if its layout is unknown.
-pub(crate) fn fields(rtype: Rtype) -> Option<&'static [RdataField]> {
-    use RdataField as F;
+pub(crate) fn fields(rtype: Rtype) -> Option<&'static [RdataFieldKind]> {
+    use RdataFieldKind as F;
     Some(match rtype.0 {
         1 => &[F::V4],
         // NS MD MF CNAME MB MG MR PTR NSAP-PTR DNAME
@@ -151,7 +151,7 @@ pub(crate) fn matches_layout(rtype: Rtype, rdata: &[u8]) -> bool {
 pub(crate) fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
     let mut octets = Vec::with_capacity(rdata.len());
     for (field, part) in parts(rtype, rdata) {
-        if field == RdataField::Name && rtype != Rtype::NSEC {
+        if field == RdataFieldKind::Name && rtype != Rtype::NSEC {
             // A length octet is at most 63, below the letters.
             octets.extend(part.iter().map(u8::to_ascii_lowercase));
         } else {
@@ -163,7 +163,7 @@ pub(crate) fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
 
 /// Splits RDATA into its fields. Any remainder that does not match the layout is returned as a
 /// final `Special` field.
-pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (RdataField, &[u8])> {
+pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (RdataFieldKind, &[u8])> {
     let mut fields = fields(rtype).unwrap_or_default().iter();
     let mut rest = rdata;
     std::iter::from_fn(move || {
@@ -179,37 +179,45 @@ pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (RdataFi
                 rest = last;
                 Some(part)
             }
-            None => (!last.is_empty()).then_some((RdataField::Special, last)),
+            None => (!last.is_empty()).then_some((RdataFieldKind::Special, last)),
         }
     })
 }
 
 /// Skips one field at the start of `octets` and returns the rest, or `None` if the field is
 /// malformed.
-fn skip_field(field: RdataField, octets: &[u8]) -> Option<&[u8]> {
+fn skip_field(field: RdataFieldKind, octets: &[u8]) -> Option<&[u8]> {
     match field {
-        RdataField::Byte | RdataField::Algorithm | RdataField::Scheme => octets.get(1..),
-        RdataField::Short | RdataField::Rtype | RdataField::Certificate => octets.get(2..),
-        RdataField::Long | RdataField::Time | RdataField::Date | RdataField::V4 => octets.get(4..),
-        RdataField::V6 => octets.get(16..),
-        RdataField::Digits(length) => octets.get(length..),
-        RdataField::Text | RdataField::Salt | RdataField::Hash => skip_character_string(octets),
-        RdataField::OptionalText if octets.is_empty() => Some(octets),
-        RdataField::OptionalText => skip_character_string(octets),
-        RdataField::Texts => {
+        RdataFieldKind::Byte | RdataFieldKind::Algorithm | RdataFieldKind::Scheme => {
+            octets.get(1..)
+        }
+        RdataFieldKind::Short | RdataFieldKind::Rtype | RdataFieldKind::Certificate => {
+            octets.get(2..)
+        }
+        RdataFieldKind::Long | RdataFieldKind::Time | RdataFieldKind::Date | RdataFieldKind::V4 => {
+            octets.get(4..)
+        }
+        RdataFieldKind::V6 => octets.get(16..),
+        RdataFieldKind::Digits(length) => octets.get(length..),
+        RdataFieldKind::Text | RdataFieldKind::Salt | RdataFieldKind::Hash => {
+            skip_character_string(octets)
+        }
+        RdataFieldKind::OptionalText if octets.is_empty() => Some(octets),
+        RdataFieldKind::OptionalText => skip_character_string(octets),
+        RdataFieldKind::Texts => {
             let mut rest = skip_character_string(octets)?;
             while !rest.is_empty() {
                 rest = skip_character_string(rest)?;
             }
             Some(rest)
         }
-        RdataField::Name => name_length(octets).and_then(|length| octets.get(length..)),
-        RdataField::LongText
-        | RdataField::Hex
-        | RdataField::Base64
-        | RdataField::Types
-        | RdataField::Parameters
-        | RdataField::Special => Some(&[]),
+        RdataFieldKind::Name => name_length(octets).and_then(|length| octets.get(length..)),
+        RdataFieldKind::LongText
+        | RdataFieldKind::Hex
+        | RdataFieldKind::Base64
+        | RdataFieldKind::Types
+        | RdataFieldKind::Parameters
+        | RdataFieldKind::Special => Some(&[]),
     }
 }
 
@@ -271,14 +279,14 @@ mod tests {
     #[test]
     fn rdata_is_split_into_fields() {
         let parts = |rtype, rdata| parts(rtype, rdata).collect::<Vec<_>>();
-        let name = (RdataField::Name, &b"\x01a\0"[..]);
-        let expected = [(RdataField::Short, &b"\0\x0a"[..]), name];
+        let name = (RdataFieldKind::Name, &b"\x01a\0"[..]);
+        let expected = [(RdataFieldKind::Short, &b"\0\x0a"[..]), name];
         assert_eq!(parts(Rtype::MX, b"\0\x0a\x01a\0"), expected);
-        let expected = [name, (RdataField::Special, b"b")];
+        let expected = [name, (RdataFieldKind::Special, b"b")];
         assert_eq!(parts(Rtype::NS, b"\x01a\0b"), expected);
         assert_eq!(
             parts(Rtype(65280), b"b"),
-            [(RdataField::Special, &b"b"[..])]
+            [(RdataFieldKind::Special, &b"b"[..])]
         );
         assert_eq!(parts(Rtype(65280), b""), []);
     }

@@ -7,7 +7,7 @@ use crate::{Zone, ZoneDiff, is_newer};
 /// The current version of a zone and its recent changes. It is immutable: a change produces a new
 /// journal.
 #[derive(Clone, Debug)]
-pub struct Journal {
+pub struct ZoneJournal {
     zone: Arc<Zone>,
     /// The number of records in `zone`.
     record_count: usize,
@@ -23,7 +23,7 @@ struct JournalEntry {
     difference: Arc<ZoneDiff>,
 }
 
-impl Journal {
+impl ZoneJournal {
     /// Creates a journal without any history.
     pub fn new(zone: Arc<Zone>) -> Self {
         Self {
@@ -111,9 +111,9 @@ mod tests {
     }
 
     /// Builds a journal from consecutive versions.
-    fn journal(versions: &[Arc<Zone>]) -> Journal {
+    fn journal(versions: &[Arc<Zone>]) -> ZoneJournal {
         let (first, others) = versions.split_first().unwrap();
-        let first = Journal::new(Arc::clone(first));
+        let first = ZoneJournal::new(Arc::clone(first));
         others.iter().fold(first, |journal, zone| {
             journal.with_version(Arc::clone(zone))
         })

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::{Journal, Zone, ZoneMap};
+use crate::{Zone, ZoneJournal, ZoneMap};
 
 /// The journals of a set of zones, by apex. Cloning is cheap, so an update can work on a copy while
 /// readers use the original.
 #[derive(Clone, Debug, Default)]
-pub struct JournalSet(BTreeMap<Name, Arc<Journal>>);
+pub struct ZoneJournalSet(BTreeMap<Name, Arc<ZoneJournal>>);
 
-impl JournalSet {
+impl ZoneJournalSet {
     /// Returns the change journal of the zone `apex`, or `None` if there is none.
-    pub fn get(&self, apex: &Name) -> Option<&Arc<Journal>> {
+    pub fn get(&self, apex: &Name) -> Option<&Arc<ZoneJournal>> {
         self.0.get(apex)
     }
 
@@ -27,7 +27,7 @@ impl JournalSet {
             let journal = match self.0.get(zone.apex()) {
                 Some(journal) if Arc::ptr_eq(journal.zone(), zone) => continue,
                 Some(journal) => journal.with_version(Arc::clone(zone)),
-                None => Journal::new(Arc::clone(zone)),
+                None => ZoneJournal::new(Arc::clone(zone)),
             };
             let known = self.0.insert(zone.apex().clone(), Arc::new(journal));
             // The zone may have been reloaded without changes.
@@ -58,7 +58,7 @@ mod tests {
     #[test]
     fn only_new_versions_are_reported() {
         let [a, b] = [zone("a", 1), zone("b", 1)];
-        let (mut zones, mut journals) = (ZoneMap::default(), JournalSet::default());
+        let (mut zones, mut journals) = (ZoneMap::default(), ZoneJournalSet::default());
         let mut follow = |zone: &Arc<Zone>| {
             zones.insert(zone.apex().clone(), Ok(Arc::clone(zone)));
             let changed = journals.update(&zones).into_iter();

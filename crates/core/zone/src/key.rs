@@ -12,9 +12,9 @@ use portolan_proto::{MAX_NAME, Name};
 /// The labels are stored in reverse, starting next to the apex, and each is terminated by a zero.
 /// The octets 0 and 1 within a label are escaped as 1 1 and 1 2.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct NameKey(Arc<[u8]>);
+pub(crate) struct NameSortKey(Arc<[u8]>);
 
-impl NameKey {
+impl NameSortKey {
     /// Encodes `name`, or returns `None` if it is not within `apex`.
     pub(crate) fn from_name(name: &Name, apex: &Name) -> Option<Self> {
         if !name.is_within(apex) {
@@ -89,13 +89,13 @@ impl NameKey {
     }
 }
 
-impl Borrow<[u8]> for NameKey {
+impl Borrow<[u8]> for NameSortKey {
     fn borrow(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl fmt::Debug for NameKey {
+impl fmt::Debug for NameSortKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.escape_ascii())
     }
@@ -140,12 +140,14 @@ mod tests {
         let names = names.map(|wire| Name::from_wire(wire).unwrap());
         let keys = names
             .each_ref()
-            .map(|name| NameKey::from_name(name, &apex).unwrap());
+            .map(|name| NameSortKey::from_name(name, &apex).unwrap());
         assert!(keys.is_sorted(), "{keys:?}");
         assert_eq!(keys.each_ref().map(|key| key.to_name(&apex)), names);
         let root = Name::root();
         assert_eq!(
-            NameKey::from_name(&names[2], &root).unwrap().to_name(&root),
+            NameSortKey::from_name(&names[2], &root)
+                .unwrap()
+                .to_name(&root),
             names[2]
         );
     }
@@ -156,19 +158,19 @@ mod tests {
         for wire in [&b"\x03a\0b\0"[..], b"\x02\x01\x02\0", b"\x01\0\x01\0\0"] {
             let name = Name::from_wire(wire).unwrap();
             assert_eq!(
-                NameKey::from_name(&name, &apex).unwrap().to_name(&apex),
+                NameSortKey::from_name(&name, &apex).unwrap().to_name(&apex),
                 name
             );
         }
         let short = Name::from_wire(b"\x01b\x01a\0").unwrap();
         let long = Name::from_wire(b"\x02a\0\0").unwrap();
-        assert!(NameKey::from_name(&short, &apex) < NameKey::from_name(&long, &apex));
+        assert!(NameSortKey::from_name(&short, &apex) < NameSortKey::from_name(&long, &apex));
     }
 
     #[test]
     fn the_path_contains_every_ancestor() {
         let name: Name = "c.b.a".parse().unwrap();
-        let key = NameKey::from_name(&name, &Name::root()).unwrap();
+        let key = NameSortKey::from_name(&name, &Name::root()).unwrap();
         let path: Vec<&[u8]> = key.path().collect();
         assert_eq!(path, [&b"a\0"[..], b"a\0b\0", b"a\0b\0c\0"]);
         assert_eq!(common_ancestor_len(b"a\0b\0", b"a\0bb\0"), 2);

@@ -35,20 +35,20 @@ mod zones;
 
 pub use answer::{LookupOutcome, ZoneAnswer, ZoneQuery};
 pub use difference::ZoneDiff;
-pub use journal::{Journal, MAX_JOURNAL_ENTRIES};
-pub use journals::JournalSet;
+pub use journal::{MAX_JOURNAL_ENTRIES, ZoneJournal};
+pub use journals::ZoneJournalSet;
 pub use master::single::read_record;
 pub use master::{
     IncludeLoader, InputFile, MAX_DEPTH, MAX_FILES, MAX_OCTETS, MAX_RECORDS, MAX_WARNINGS,
-    ParseError, ParseErrorKind, WarningKind, ZoneWarning,
+    ParseError, ParseErrorKind, ZoneWarning, ZoneWarningKind,
 };
 pub use nsec3::{MAX_NSEC3_ITERATIONS, Nsec3Error};
-pub use overlay::{MergedZone, StageClaims};
-pub use serial::{SerialState, SerialStripe, is_newer};
+pub use overlay::{MergedZone, OverlayRrsets};
+pub use serial::{SoaSerialAllocator, SoaSerialPartition, is_newer};
 pub use transfer::{
     TransferContent, TransferDecoder, TransferEncoder, TransferError, TransferProgress, serial_of,
 };
-pub use unavailable::Unavailable;
+pub use unavailable::ZoneUnavailable;
 pub use value::value_text;
 pub use zone::{LoadedZone, SoaTimes, Zone};
 pub use zones::ZoneMap;

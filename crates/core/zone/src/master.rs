@@ -19,9 +19,9 @@ pub(crate) mod time;
 
 use std::sync::Arc;
 
-use entry::{EntryLexer, MasterEntry, Token};
+use entry::{MasterFileEntry, MasterFileLexer, MasterFileToken};
 pub(crate) use error::TextPosition;
-pub use error::{ParseError, ParseErrorKind, WarningKind, ZoneWarning};
+pub use error::{ParseError, ParseErrorKind, ZoneWarning, ZoneWarningKind};
 use mnemonic::class_of;
 use portolan_proto::{Class, Name, ReplyRecord, Rtype};
 
@@ -87,7 +87,7 @@ struct MasterFileParser<'r, 'i> {
 
 /// The parser state that is local to one file.
 #[derive(Clone, Debug)]
-struct FileScope {
+struct MasterFileScope {
     /// The origin that is appended to relative names, in wire format.
     origin: Vec<u8>,
     /// The owner of the previous record.
@@ -99,7 +99,7 @@ struct FileScope {
 }
 
 /// A parse error with its position in the current file.
-type PositionedError = (TextPosition, ParseErrorKind);
+type PositionedParseError = (TextPosition, ParseErrorKind);
 
 /// Parses the master file of the zone `apex` and the files that it includes.
 pub(crate) fn read(
@@ -117,7 +117,7 @@ pub(crate) fn read(
         without_ttl: 0,
         parsed: ParsedZone::default(),
     };
-    let scope = FileScope {
+    let scope = MasterFileScope {
         origin: apex.as_wire().to_vec(),
         owner: None,
         file: 0,
@@ -185,14 +185,14 @@ impl ParsedZone {
     fn add(&mut self, apex: &Name, record: ParsedRecord) {
         let position = record.position;
         let kind = if !record.owner.is_within(apex) {
-            WarningKind::OutOfZone(record.owner, apex.clone())
+            ZoneWarningKind::OutOfZone(record.owner, apex.clone())
         } else if let Err(length) = digest::check(record.rtype, &record.rdata) {
             let (owner, rtype) = (record.owner.clone(), record.rtype);
             if digest::breaks_transfers(rtype) {
-                WarningKind::DigestLength(owner, rtype, length.found, length.expected)
+                ZoneWarningKind::DigestLength(owner, rtype, length.found, length.expected)
             } else {
                 self.records.push(record);
-                WarningKind::UnusableDigest(owner, rtype, length.found, length.expected)
+                ZoneWarningKind::UnusableDigest(owner, rtype, length.found, length.expected)
             }
         } else {
             return self.records.push(record);
@@ -201,7 +201,7 @@ impl ParsedZone {
     }
 
     /// Records a warning, unless there are already too many.
-    pub(crate) fn warn(&mut self, position: Option<(u16, u32)>, kind: WarningKind) {
+    pub(crate) fn warn(&mut self, position: Option<(u16, u32)>, kind: ZoneWarningKind) {
         if self.warnings.len() < MAX_WARNINGS {
             let position = position.and_then(|(file, line)| {
                 let file = self.files.get(usize::from(file))?;
@@ -214,7 +214,11 @@ impl ParsedZone {
 
 impl MasterFileParser<'_, '_> {
     /// Parses a file and the files that it includes.
-    fn parse_file(&mut self, source: InputFile, mut scope: FileScope) -> Result<(), ParseError> {
+    fn parse_file(
+        &mut self,
+        source: InputFile,
+        mut scope: MasterFileScope,
+    ) -> Result<(), ParseError> {
         let InputFile { name, octets } = source;
         self.octets = self.octets.saturating_add(octets.len());
         self.parsed.files.push(Arc::clone(&name));
@@ -226,13 +230,13 @@ impl MasterFileParser<'_, '_> {
             });
         }
         let text = portolan_text::decode(octets);
-        let to_error = |(position, kind): PositionedError| ParseError {
+        let to_error = |(position, kind): PositionedParseError| ParseError {
             file: Arc::clone(&name),
             position: Some((position.line, column(&text, position.at))),
             kind,
         };
-        let mut entries = EntryLexer::new(&text);
-        let mut entry = MasterEntry::default();
+        let mut entries = MasterFileLexer::new(&text);
+        let mut entry = MasterFileEntry::default();
         while entries.next(&mut entry).map_err(to_error)? {
             match self.load_include(&entry, &scope).map_err(to_error)? {
                 Some((source, inner)) => self.parse_file(source, inner)?,
@@ -246,9 +250,9 @@ impl MasterFileParser<'_, '_> {
     /// any other entry.
     fn load_include(
         &mut self,
-        entry: &MasterEntry<'_>,
-        scope: &FileScope,
-    ) -> Result<Option<(InputFile, FileScope)>, PositionedError> {
+        entry: &MasterFileEntry<'_>,
+        scope: &MasterFileScope,
+    ) -> Result<Option<(InputFile, MasterFileScope)>, PositionedParseError> {
         let [directive, rest @ ..] = &*entry.tokens else {
             return Ok(None);
         };
@@ -285,9 +289,9 @@ impl MasterFileParser<'_, '_> {
     /// Parses a record, or any directive other than `$INCLUDE`.
     fn parse_entry(
         &mut self,
-        entry: &MasterEntry<'_>,
-        scope: &mut FileScope,
-    ) -> Result<(), PositionedError> {
+        entry: &MasterFileEntry<'_>,
+        scope: &mut MasterFileScope,
+    ) -> Result<(), PositionedParseError> {
         let Some((first, rest)) = entry.tokens.split_first() else {
             return Ok(());
         };
@@ -320,9 +324,9 @@ impl MasterFileParser<'_, '_> {
 
     fn parse_record(
         &mut self,
-        entry: &MasterEntry<'_>,
-        scope: &mut FileScope,
-    ) -> Result<(), PositionedError> {
+        entry: &MasterFileEntry<'_>,
+        scope: &mut MasterFileScope,
+    ) -> Result<(), PositionedParseError> {
         let mut tokens = &*entry.tokens;
         let start = tokens
             .first()
@@ -357,7 +361,7 @@ impl MasterFileParser<'_, '_> {
         match written_owner {
             Some(written) if rtype == Rtype::SOA && soa::means_apex(written, &owner, self.apex) => {
                 self.parsed
-                    .warn(Some(position), WarningKind::MovedSoa(self.apex.clone()));
+                    .warn(Some(position), ZoneWarningKind::MovedSoa(self.apex.clone()));
                 self.parsed.moved_soa.get_or_insert(position);
                 owner = self.apex.clone();
                 scope.owner = Some(owner.clone());
@@ -375,7 +379,8 @@ impl MasterFileParser<'_, '_> {
                 .get_or_insert_with(|| (owner.clone(), position));
         }
         if entry.has_doubled_quotes {
-            self.parsed.warn(Some(position), WarningKind::DoubledQuotes);
+            self.parsed
+                .warn(Some(position), ZoneWarningKind::DoubledQuotes);
         }
         let rdata = cursor::RdataParser::read(rtype, rest, origin, token.position)?;
         if let (Rtype::CNAME | Rtype::NS | Rtype::MX | Rtype::SRV, Some(target)) =
@@ -400,9 +405,16 @@ impl MasterFileParser<'_, '_> {
     fn parse_header<'e, 't>(
         &mut self,
         start: TextPosition,
-        mut tokens: &'e [Token<'t>],
-        scope: &FileScope,
-    ) -> Result<(Option<u32>, &'e Token<'t>, &'e [Token<'t>]), PositionedError> {
+        mut tokens: &'e [MasterFileToken<'t>],
+        scope: &MasterFileScope,
+    ) -> Result<
+        (
+            Option<u32>,
+            &'e MasterFileToken<'t>,
+            &'e [MasterFileToken<'t>],
+        ),
+        PositionedParseError,
+    > {
         let (mut ttl, mut class) = (None, None);
         loop {
             let (token, rest) = tokens
@@ -425,7 +437,12 @@ impl MasterFileParser<'_, '_> {
     }
 
     /// Warns about a name that seems to lack its final dot. `wire` ends with that name.
-    fn warn_missing_final_dot(&mut self, token: &Token<'_>, wire: &[u8], scope: &FileScope) {
+    fn warn_missing_final_dot(
+        &mut self,
+        token: &MasterFileToken<'_>,
+        wire: &[u8],
+        scope: &MasterFileScope,
+    ) {
         let apex = self.apex.as_wire();
         let labels = apex.strip_suffix(&[0]).unwrap_or(apex);
         let is_doubled = wire
@@ -434,20 +451,24 @@ impl MasterFileParser<'_, '_> {
         // A single label may legitimately repeat the zone's name, as in `home.home`.
         let has_labels = |text: &str| text.contains('.') && !text.ends_with('.');
         if is_doubled && !self.apex.is_root() && has_labels(token.ascii()) {
-            let kind = WarningKind::DoubledOrigin(self.apex.clone());
+            let kind = ZoneWarningKind::DoubledOrigin(self.apex.clone());
             self.parsed
                 .warn(Some((scope.file, token.position.line)), kind);
         }
     }
 
-    fn parse_ttl(&mut self, token: &Token<'_>, scope: &FileScope) -> Result<u32, PositionedError> {
+    fn parse_ttl(
+        &mut self,
+        token: &MasterFileToken<'_>,
+        scope: &MasterFileScope,
+    ) -> Result<u32, PositionedParseError> {
         let to_error = || ParseErrorKind::Expected("a TTL such as 300 or 1h", token.excerpt());
         let ttl = time::seconds(token.ascii()).ok_or_else(|| (token.position, to_error()))?;
         // RFC 2181 §8: a TTL has 31 bits.
         if ttl > 0x7fff_ffff {
             self.parsed.warn(
                 Some((scope.file, token.position.line)),
-                WarningKind::LongTtl,
+                ZoneWarningKind::LongTtl,
             );
             return Ok(0);
         }
@@ -481,21 +502,23 @@ impl MasterFileParser<'_, '_> {
     fn generate(
         &mut self,
         at: TextPosition,
-        tokens: &[Token<'_>],
-        scope: &mut FileScope,
-    ) -> Result<(), PositionedError> {
+        tokens: &[MasterFileToken<'_>],
+        scope: &mut MasterFileScope,
+    ) -> Result<(), PositionedParseError> {
         let [range, owner, rest @ ..] = tokens else {
             return Err((
                 at,
                 ParseErrorKind::Missing("a range, a name, a type and data"),
             ));
         };
-        let range = generate::GenerateRange::read(range).map_err(|kind| (range.position, kind))?;
+        let range =
+            generate::GenerateDirectiveRange::read(range).map_err(|kind| (range.position, kind))?;
         if range.count() > MAX_RECORDS - self.count {
             return Err((at, ParseErrorKind::TooManyRecords(MAX_RECORDS)));
         }
-        let is_head =
-            |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some();
+        let is_head = |t: &&MasterFileToken<'_>| {
+            time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some()
+        };
         // As in BIND, a single quoted string is the whole RDATA, even if it contains several
         // fields.
         let is_one = rest.len() == rest.iter().take_while(is_head).count() + 2;
@@ -522,8 +545,8 @@ impl MasterFileParser<'_, '_> {
                 return Err((at, ParseErrorKind::TooLarge(MAX_OCTETS)));
             }
             self.octets += length;
-            let mut entry = MasterEntry::default();
-            let read = EntryLexer::new(&line).next(&mut entry);
+            let mut entry = MasterFileEntry::default();
+            let read = MasterFileLexer::new(&line).next(&mut entry);
             read.map_err(|(_, kind)| (at, kind))?;
             for token in &mut entry.tokens {
                 token.position = at;
@@ -535,7 +558,10 @@ impl MasterFileParser<'_, '_> {
 }
 
 /// Parses a name into wire format, appending the origin if it is relative.
-fn absolute(token: &Token<'_>, scope: &FileScope) -> Result<Vec<u8>, PositionedError> {
+fn absolute(
+    token: &MasterFileToken<'_>,
+    scope: &MasterFileScope,
+) -> Result<Vec<u8>, PositionedParseError> {
     let mut wire = Vec::new();
     let read = name::read_name(token, &scope.origin, &mut wire);
     read.map_err(|kind| (token.position, kind))?;

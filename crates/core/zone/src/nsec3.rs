@@ -9,7 +9,7 @@ use data_encoding::BASE32HEX_NOPAD;
 use portolan_proto::{Name, Rrset, Rtype};
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
-use crate::tree::{NameSearchResult, NameTree, NodeChange, ZoneNode};
+use crate::tree::{NameSearchResult, NameTree, ZoneNode, ZoneNodeChange};
 
 /// The maximum number of additional NSEC3 hash iterations.
 ///
@@ -73,7 +73,7 @@ impl Nsec3Chain {
 
     /// Returns the NSEC3 index for `tree`, which results from applying `changes` to the indexed
     /// zone.
-    pub(crate) fn updated(&self, tree: &NameTree, changes: &[NodeChange]) -> Option<Self> {
+    pub(crate) fn updated(&self, tree: &NameTree, changes: &[ZoneNodeChange]) -> Option<Self> {
         let parameters = Nsec3Parameters::from_zone(tree)?;
         if parameters != self.parameters {
             return Self::new(tree);
@@ -83,7 +83,7 @@ impl Nsec3Chain {
                 let node = node.clone().filter(|node| keep(node));
                 (node.is_some() || part.node(key.octets()).is_some()).then(|| (key.clone(), node))
             });
-            part.with_changes(&changes.collect::<Vec<NodeChange>>())
+            part.with_changes(&changes.collect::<Vec<ZoneNodeChange>>())
         };
         Some(Self {
             hashes: apply(&self.hashes, &|node| parameters.has_in_chain(node)),

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use portolan_proto::{Name, Rrset, Rtype};
 
 use crate::Zone;
-use crate::key::NameKey;
-use crate::tree::{NameTree, NodeChange, ZoneNode};
+use crate::key::NameSortKey;
+use crate::tree::{NameTree, ZoneNode, ZoneNodeChange};
 
 /// The RRsets that a server block's other directives provide for one name in a zone, with one list
 /// per directive, in lookup order. Directives that lack the name may be omitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StageClaims {
+pub struct OverlayRrsets {
     /// The RRsets of directives that are consulted before the zone file, such as `hosts`.
     pub before: Vec<Vec<Rrset>>,
     /// The RRsets of directives that are consulted after the zone file, such as `docker-cluster`.
@@ -52,15 +52,15 @@ impl MergedZone {
     /// `claims` must contain all current RRsets of other directives for each changed name. An empty
     /// entry restores the name to its records in the file.
     #[must_use]
-    pub fn with_claims(&self, claims: &BTreeMap<Name, StageClaims>) -> (Self, Vec<Name>) {
+    pub fn with_claims(&self, claims: &BTreeMap<Name, OverlayRrsets>) -> (Self, Vec<Name>) {
         let mut hidden = Vec::new();
-        let mut changes: Vec<NodeChange> = Vec::with_capacity(claims.len());
+        let mut changes: Vec<ZoneNodeChange> = Vec::with_capacity(claims.len());
         let top = self.base.tree().node(&[]);
         let is_signed = top.is_some_and(|node| node.has(Rtype::RRSIG));
         let is_elsewhere =
-            |key: &NameKey| self.base.has_cuts() && is_below_cut(self.base.tree(), key);
+            |key: &NameSortKey| self.base.has_cuts() && is_below_cut(self.base.tree(), key);
         for (name, claims) in claims {
-            let key = NameKey::from_name(name, self.base.apex());
+            let key = NameSortKey::from_name(name, self.base.apex());
             let key = key.filter(|key| !is_signed && !is_elsewhere(key));
             let Some(key) = key else {
                 hidden.extend((!claims.is_empty()).then(|| name.clone()));
@@ -102,7 +102,7 @@ impl MergedZone {
     }
 }
 
-impl StageClaims {
+impl OverlayRrsets {
     /// Returns whether no other directive provides a record for the name.
     fn is_empty(&self) -> bool {
         self.before.iter().chain(&self.after).all(Vec::is_empty)
@@ -111,7 +111,7 @@ impl StageClaims {
 
 /// Merges the RRsets of the zone file (`own`) with those that other directives provide for the same
 /// name. The result is sorted by type.
-fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
+fn merge(own: &[Rrset], claims: &OverlayRrsets, is_apex: bool) -> Vec<Rrset> {
     let before = claims.before.iter().map(|sets| (&sets[..], false));
     let after = claims.after.iter().map(|sets| (&sets[..], false));
     let stages = before.chain([(own, true)]).chain(after);
@@ -164,7 +164,7 @@ fn is_claimable(rtype: Rtype, is_apex: bool) -> bool {
 }
 
 /// Returns whether a name is at or below a delegation, or below a DNAME.
-fn is_below_cut(tree: &NameTree, key: &NameKey) -> bool {
+fn is_below_cut(tree: &NameTree, key: &NameSortKey) -> bool {
     let is_moved = |above: &[u8]| tree.node(above).is_some_and(|node| node.has(Rtype::DNAME));
     let mut path = key.path();
     !key.octets().is_empty() && is_moved(&[])
@@ -215,7 +215,7 @@ mod tests {
 
     /// Formats the types and TTLs of a name. A TTL of 300 comes from the file, and 60 from a stage.
     fn types_and_ttls(zone: &Zone, name: &Name) -> String {
-        let node = NameKey::from_name(name, zone.apex())
+        let node = NameSortKey::from_name(name, zone.apex())
             .and_then(|key| zone.tree().node(key.octets()).cloned());
         let sets = node.map(|node| node.sets).unwrap_or_default();
         let held = sets
@@ -254,7 +254,7 @@ mod tests {
                 "" => Vec::new(),
                 text => vec![sets(text)],
             };
-            let claims = StageClaims {
+            let claims = OverlayRrsets {
                 before: stages(before),
                 after: stages(after),
             };
@@ -268,7 +268,7 @@ mod tests {
             let is_hidden = !expected.contains(":60");
             assert_eq!(hidden, vec![name.clone(); usize::from(is_hidden)], "{case}");
             let (back, _) =
-                updated.with_claims(&BTreeMap::from([(name.clone(), StageClaims::default())]));
+                updated.with_claims(&BTreeMap::from([(name.clone(), OverlayRrsets::default())]));
             assert_eq!(
                 types_and_ttls(back.zone(), &name),
                 types_and_ttls(merged.zone(), &name),
@@ -287,7 +287,7 @@ mod tests {
             "example.com",
         ];
         let names = names.map(|name| name.parse::<Name>().unwrap());
-        let claims = StageClaims {
+        let claims = OverlayRrsets {
             before: Vec::new(),
             after: vec![sets("A 192.0.2.9")],
         };
@@ -304,7 +304,7 @@ mod tests {
     fn merging_does_not_change_the_serial() {
         let merged = MergedZone::new(zone(FILE)).with_serial(7);
         for name in ["example.org", "new.example.org"] {
-            let claims = StageClaims {
+            let claims = OverlayRrsets {
                 before: Vec::new(),
                 after: vec![sets("A 192.0.2.9")],
             };
@@ -323,7 +323,7 @@ mod tests {
     fn a_zone_that_was_signed_elsewhere_stays_as_it_is() {
         let signature = "@ RRSIG SOA 13 1 300 20300101000000 20200101000000 1 @ AAAA\n";
         let merged = MergedZone::new(zone(&format!("{FILE}{signature}")));
-        let claims = StageClaims {
+        let claims = OverlayRrsets {
             before: vec![sets("A 192.0.2.9")],
             after: Vec::new(),
         };

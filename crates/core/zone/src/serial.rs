@@ -5,14 +5,14 @@
 //! two contents, even while members cannot reach each other, and members with the same content must
 //! converge on one serial.
 //!
-//! For the first goal, each member numbers new contents from its own [`SerialStripe`]. For the
+//! For the first goal, each member numbers new contents from its own [`SoaSerialPartition`]. For the
 //! second, members announce their serial and a digest of the content, and a member with the same
 //! content adopts the higher serial. This module makes these decisions without a clock or a
 //! network.
 
 /// One cluster member's state for choosing the SOA serial of a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SerialState {
+pub struct SoaSerialAllocator {
     /// The current serial.
     serial: u32,
     /// The digest of the zone's current content.
@@ -25,9 +25,9 @@ pub struct SerialState {
     highest_content: Option<u64>,
     /// The subset of serial numbers from which this cluster member issues serials. It differs from
     /// `assigned` after a collision with another member.
-    stripe: SerialStripe,
+    stripe: SoaSerialPartition,
     /// The subset of serial numbers that was last assigned through `set_stripe`.
-    assigned: SerialStripe,
+    assigned: SoaSerialPartition,
     /// The last serial that this member issued.
     issued: u32,
     /// The digest of the content for which `issued` was issued.
@@ -37,14 +37,14 @@ pub struct SerialState {
 /// The subset of serial numbers that one cluster member may issue, so that members do not issue the
 /// same serial for different contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SerialStripe {
+pub enum SoaSerialPartition {
     /// All serial numbers may be issued, because the server is not in a cluster.
     All,
     /// The serials that leave this remainder when divided by [`STRIPE_COUNT`].
     Every(u8),
 }
 
-impl SerialState {
+impl SoaSerialAllocator {
     /// Creates the state for a zone with the given serial and content digest.
     pub fn new(serial: u32, content: u64) -> Self {
         Self {
@@ -52,8 +52,8 @@ impl SerialState {
             content,
             highest: serial,
             highest_content: Some(content),
-            stripe: SerialStripe::All,
-            assigned: SerialStripe::All,
+            stripe: SoaSerialPartition::All,
+            assigned: SoaSerialPartition::All,
             issued: serial,
             issued_content: content,
         }
@@ -72,7 +72,7 @@ impl SerialState {
     /// Assigns the subset of serial numbers (stripe) that this cluster member may issue. Repeating
     /// the previous assignment has no effect, because this member may have moved to another stripe
     /// after a collision.
-    pub fn set_stripe(&mut self, stripe: SerialStripe) {
+    pub fn set_stripe(&mut self, stripe: SoaSerialPartition) {
         if std::mem::replace(&mut self.assigned, stripe) != stripe {
             self.stripe = stripe;
         }
@@ -117,7 +117,10 @@ impl SerialState {
         // member uses the same stripe.
         let is_own = (serial, content) == (self.issued, self.issued_content);
         let is_foreign = !is_own && content != self.content && !is_newer(self.issued, serial);
-        if is_foreign && self.stripe != SerialStripe::All && self.stripe.next(serial) == serial {
+        if is_foreign
+            && self.stripe != SoaSerialPartition::All
+            && self.stripe.next(serial) == serial
+        {
             self.stripe = self.stripe.other(content);
         }
         if is_newer(serial, self.highest) {
@@ -166,7 +169,7 @@ impl SerialState {
     }
 }
 
-impl SerialStripe {
+impl SoaSerialPartition {
     /// Derives a cluster member's subset of serials from a number that identifies it, such as a
     /// digest of its ID.
     pub fn from_id(number: u64) -> Self {
@@ -228,32 +231,32 @@ mod tests {
     fn serials_wrap() {
         assert!(is_newer(1, 0) && !is_newer(0, 1) && !is_newer(1, 1));
         assert!(is_newer(0, u32::MAX) && is_newer(5, u32::MAX - 5));
-        assert_eq!(SerialState::new(u32::MAX, 1).change(2, 0), 1);
-        assert_eq!(SerialStripe::from_id(0).next(u32::MAX), 64);
-        assert_eq!(SerialStripe::from_id(5).next(u32::MAX), 5);
+        assert_eq!(SoaSerialAllocator::new(u32::MAX, 1).change(2, 0), 1);
+        assert_eq!(SoaSerialPartition::from_id(0).next(u32::MAX), 64);
+        assert_eq!(SoaSerialPartition::from_id(5).next(u32::MAX), 5);
         assert_eq!(
-            [0, 5, 6, 69].map(|floor| SerialStripe::from_id(69).next(floor)),
+            [0, 5, 6, 69].map(|floor| SoaSerialPartition::from_id(69).next(floor)),
             [5, 5, 69, 69]
         );
     }
 
     #[test]
     fn an_increased_file_serial_is_kept() {
-        let mut serials = SerialState::new(2026010101, 1);
+        let mut serials = SoaSerialAllocator::new(2026010101, 1);
         assert_eq!(serials.change(2, 2026010102), 2026010102);
         // The content changed and the serial did not.
         assert_eq!(serials.change(3, 2026010102), 2026010103);
         assert_eq!(serials.change(3, 2026010104), 2026010103);
         assert_eq!(serials.adopt(3, 2026010102), 2026010103);
         assert_eq!(serials.adopt(3, 2026010104), 2026010104);
-        serials.set_stripe(SerialStripe::from_id(0));
+        serials.set_stripe(SoaSerialPartition::from_id(0));
         assert_eq!(serials.adopt(4, 2026010105), 2026010105);
         assert_eq!(serials.adopt(5, 2026010105) % 64, 0);
     }
 
     #[test]
     fn the_serial_does_not_decrease_after_a_restart() {
-        let mut serials = SerialState::new(1_000, 1);
+        let mut serials = SoaSerialAllocator::new(1_000, 1);
         assert_eq!(serials.surpass(900), None);
         assert_eq!(serials.surpass(4_600), Some(4_601));
         assert_eq!(serials.surpass(4_600), None);
@@ -262,8 +265,8 @@ mod tests {
     #[test]
     fn members_with_the_same_stripe_move_apart() {
         let mut members = [1, 2].map(|content| {
-            let mut serials = SerialState::new(100, 0);
-            serials.set_stripe(SerialStripe::from_id(7));
+            let mut serials = SoaSerialAllocator::new(100, 0);
+            serials.set_stripe(SoaSerialPartition::from_id(7));
             serials.change(content, 0);
             serials
         });
@@ -273,7 +276,7 @@ mod tests {
         members[1].on_peer_version(one.serial(), one.content());
         assert_ne!(members[0].serial(), members[1].serial());
         let stripes = members.map(|mut member| {
-            member.set_stripe(SerialStripe::from_id(7));
+            member.set_stripe(SoaSerialPartition::from_id(7));
             member.change(9, 0) % 64
         });
         assert_ne!(stripes[0], stripes[1]);
@@ -281,8 +284,8 @@ mod tests {
 
     #[test]
     fn a_member_keeps_its_stripe_when_a_slow_peer_repeats_its_serial() {
-        let mut serials = SerialState::new(100, 0);
-        serials.set_stripe(SerialStripe::from_id(7));
+        let mut serials = SoaSerialAllocator::new(100, 0);
+        serials.set_stripe(SoaSerialPartition::from_id(7));
         let issued = serials.change(1, 0);
         serials.on_peer_version(issued + 1, 2);
         serials.change(2, 0);
@@ -307,7 +310,7 @@ mod tests {
     /// A simulated cluster member, with its serial state and the versions in its journal.
     #[derive(Clone, Debug)]
     struct SimulatedMember {
-        serials: SerialState,
+        serials: SoaSerialAllocator,
         /// The content digest of each serial.
         versions: BTreeMap<u32, u64>,
     }
@@ -318,8 +321,8 @@ mod tests {
     impl SimulatedMember {
         /// Starts the member with the ID `number` at `time`.
         fn start(number: u64, content: u64, time: u32) -> Self {
-            let mut serials = SerialState::new(time, !content);
-            serials.set_stripe(SerialStripe::from_id(number));
+            let mut serials = SoaSerialAllocator::new(time, !content);
+            serials.set_stripe(SoaSerialPartition::from_id(number));
             serials.change(content, time);
             let versions = BTreeMap::new();
             let mut member = Self { serials, versions };

@@ -6,7 +6,7 @@
 //! follow from the order and are not stored.
 //!
 //! In a large tree, nearly every pointer that is followed is a CPU cache miss. Leaves and branches
-//! therefore store key prefixes ([`KeyPrefix`]) inline, and reference counts are prefetched before
+//! therefore store key prefixes ([`SortKeyPrefix`]) inline, and reference counts are prefetched before
 //! they are incremented ([`prefetch`]).
 
 use std::cmp::Ordering;
@@ -18,12 +18,12 @@ use portolan_proto::{Rrset, RrsetRef, Rtype};
 use smallvec::SmallVec;
 
 use crate::key;
-use crate::key::NameKey;
+use crate::key::NameSortKey;
 
 /// A name of a zone, with its RRsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ZoneNode {
-    pub(crate) key: NameKey,
+    pub(crate) key: NameSortKey,
     /// The RRsets, sorted by type; there is at least one. Signatures form their own RRset. Most
     /// names have a single RRset, which is stored inline.
     pub(crate) sets: SmallVec<[Rrset; 1]>,
@@ -33,52 +33,52 @@ pub(crate) struct ZoneNode {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NameTree {
     /// The subtrees at the highest level of the B-tree.
-    top: Arc<[Subtree]>,
+    top: Arc<[NameSubtree]>,
 }
 
 /// A non-empty subtree of a `NameTree`. Siblings have the same height.
 #[derive(Clone, Debug)]
-struct Subtree {
+struct NameSubtree {
     /// The first 16 bytes of the sort key of the last name in the subtree.
-    last: KeyPrefix,
+    last: SortKeyPrefix,
     children: SubtreeChildren,
 }
 
 /// The children of a subtree: either names or lower subtrees.
 #[derive(Clone, Debug)]
 enum SubtreeChildren {
-    Leaf(Arc<[LeafEntry]>),
-    Inner(Arc<[Subtree]>),
+    Leaf(Arc<[NameTreeEntry]>),
+    Inner(Arc<[NameSubtree]>),
 }
 
 /// A name in a leaf of the tree, with its key prefix for fast comparison.
 #[derive(Clone, Debug)]
-pub(crate) struct LeafEntry {
-    prefix: KeyPrefix,
+pub(crate) struct NameTreeEntry {
+    prefix: SortKeyPrefix,
     pub(crate) node: Arc<ZoneNode>,
 }
 
 /// The first 16 bytes of a name's sort key, padded with zeros. Prefixes that differ compare like
 /// their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct KeyPrefix([u64; 2]);
+struct SortKeyPrefix([u64; 2]);
 
 /// An in-order iterator over a tree that can skip whole subtrees.
-struct TreeCursor<'t> {
+struct NameTreeCursor<'t> {
     /// The unvisited subtrees of each level, highest level first.
-    levels: Vec<&'t [Subtree]>,
+    levels: Vec<&'t [NameSubtree]>,
     /// The unvisited entries of the current leaf.
-    leaf: &'t [LeafEntry],
+    leaf: &'t [NameTreeEntry],
 }
 
 /// An iterator over the names of a tree in reverse order, starting before a given key.
-struct ReverseTreeCursor<'t>(TreeCursor<'t>);
+struct ReverseNameTreeCursor<'t>(NameTreeCursor<'t>);
 
-/// The next item of a `TreeCursor`: a name, or a subtree that has not been entered.
+/// The next item of a `NameTreeCursor`: a name, or a subtree that has not been entered.
 #[derive(Clone, Copy)]
-enum CursorItem<'t> {
-    Node(&'t LeafEntry),
-    Branch(&'t Subtree),
+enum NameTreeCursorItem<'t> {
+    Node(&'t NameTreeEntry),
+    Branch(&'t NameSubtree),
 }
 
 /// The result of searching a zone's tree for a name.
@@ -93,7 +93,7 @@ pub(crate) enum NameSearchResult<'t> {
 }
 
 /// A change to one name: its new node, or `None` to remove it.
-pub(crate) type NodeChange = (NameKey, Option<Arc<ZoneNode>>);
+pub(crate) type ZoneNodeChange = (NameSortKey, Option<Arc<ZoneNode>>);
 
 impl ZoneNode {
     pub(crate) fn set(&self, rtype: Rtype) -> Option<RrsetRef<'_>> {
@@ -112,17 +112,17 @@ impl NameTree {
         debug_assert!(nodes.is_sorted_by(|a, b| a.key < b.key));
         let leaves = nodes.chunks(MAX_FANOUT / 2);
         let leaves = leaves.filter_map(|leaf| {
-            let names = leaf.iter().cloned().map(LeafEntry::new);
-            Subtree::leaf(names.collect::<Vec<LeafEntry>>())
+            let names = leaf.iter().cloned().map(NameTreeEntry::new);
+            NameSubtree::leaf(names.collect::<Vec<NameTreeEntry>>())
         });
         Self::from_subtrees(leaves.collect())
     }
 
     /// Builds a tree by adding levels above `top` until the highest level is small enough.
-    fn from_subtrees(mut top: Vec<Subtree>) -> Self {
+    fn from_subtrees(mut top: Vec<NameSubtree>) -> Self {
         while top.len() > MAX_FANOUT {
             let inner = top.chunks(MAX_FANOUT / 2);
-            top = inner.filter_map(Subtree::inner).collect();
+            top = inner.filter_map(NameSubtree::inner).collect();
         }
         Self { top: top.into() }
     }
@@ -147,8 +147,8 @@ impl NameTree {
 
     /// Searches for a name. If it has no records, also returns the nearest name before it.
     pub(crate) fn locate(&self, key: &[u8]) -> (NameSearchResult<'_>, Option<&ZoneNode>) {
-        let (mut level, mut passed, prefix) = (&self.top[..], None, KeyPrefix::from_key(key));
-        let names: &[LeafEntry] = loop {
+        let (mut level, mut passed, prefix) = (&self.top[..], None, SortKeyPrefix::from_key(key));
+        let names: &[NameTreeEntry] = loop {
             let at = level.partition_point(|branch| branch.is_before(prefix, key));
             let (low, high) = level.split_at(at);
             passed = low.last().or(passed);
@@ -187,7 +187,7 @@ impl NameTree {
     /// Returns the names before `key`, nearest first.
     pub(crate) fn before(&self, key: &[u8]) -> impl Iterator<Item = &ZoneNode> {
         let (mut levels, mut level) = (Vec::new(), &self.top[..]);
-        let prefix = KeyPrefix::from_key(key);
+        let prefix = SortKeyPrefix::from_key(key);
         loop {
             let at = level.partition_point(|branch| branch.is_before(prefix, key));
             let (low, high) = level.split_at(at);
@@ -197,9 +197,9 @@ impl NameTree {
                 Some(SubtreeChildren::Leaf(names)) => {
                     let at = names.partition_point(|entry| entry.is_before(prefix, key));
                     let (leaf, _) = names.split_at(at);
-                    return ReverseTreeCursor(TreeCursor { levels, leaf });
+                    return ReverseNameTreeCursor(NameTreeCursor { levels, leaf });
                 }
-                None => return ReverseTreeCursor(TreeCursor { levels, leaf: &[] }),
+                None => return ReverseNameTreeCursor(NameTreeCursor { levels, leaf: &[] }),
             }
         }
     }
@@ -211,8 +211,8 @@ impl NameTree {
 
     /// Returns the entries from `key` to the end of its leaf. The slice is empty if no name is at
     /// or after `key`.
-    pub(crate) fn leaf_from(&self, key: &[u8]) -> &[LeafEntry] {
-        let (mut level, prefix) = (&self.top[..], KeyPrefix::from_key(key));
+    pub(crate) fn leaf_from(&self, key: &[u8]) -> &[NameTreeEntry] {
+        let (mut level, prefix) = (&self.top[..], SortKeyPrefix::from_key(key));
         loop {
             let at = level.partition_point(|branch| branch.is_before(prefix, key));
             match level.get(at).map(|branch| &branch.children) {
@@ -226,8 +226,8 @@ impl NameTree {
         }
     }
 
-    fn cursor(&self) -> TreeCursor<'_> {
-        TreeCursor {
+    fn cursor(&self) -> NameTreeCursor<'_> {
+        NameTreeCursor {
             levels: vec![&self.top],
             leaf: &[],
         }
@@ -252,7 +252,8 @@ impl NameTree {
             // Advance only the side that comes first, so that the other side's subtree stays whole
             // and may still be skipped.
             let (was, is) = (was.filter(|_| order.is_le()), is.filter(|_| order.is_ge()));
-            let height = |step: Option<CursorItem<'_>>| step.map_or(0, CursorItem::height);
+            let height =
+                |step: Option<NameTreeCursorItem<'_>>| step.map_or(0, NameTreeCursorItem::height);
             let (old_height, new_height) = (height(was), height(is));
             if let (Some(was), Some(is)) = (was, is)
                 && was.is_same(is)
@@ -277,7 +278,7 @@ impl NameTree {
     }
 
     /// Returns the tree with `changes` applied. They must be sorted and free of duplicates.
-    pub(crate) fn with_changes(&self, changes: &[NodeChange]) -> Self {
+    pub(crate) fn with_changes(&self, changes: &[ZoneNodeChange]) -> Self {
         debug_assert!(changes.is_sorted_by(|a, b| a.0 < b.0));
         let mut top = apply_changes(&self.top, changes);
         while let [only] = &top[..]
@@ -289,9 +290,9 @@ impl NameTree {
     }
 }
 
-impl Subtree {
+impl NameSubtree {
     /// Creates a leaf, or returns `None` if `names` is empty.
-    fn leaf(names: impl Into<Arc<[LeafEntry]>>) -> Option<Self> {
+    fn leaf(names: impl Into<Arc<[NameTreeEntry]>>) -> Option<Self> {
         let names = names.into();
         let last = names.last()?.prefix;
         let children = SubtreeChildren::Leaf(names);
@@ -307,7 +308,7 @@ impl Subtree {
     }
 
     /// Returns whether all names in the subtree sort before `key`. `prefix` is the prefix of `key`.
-    fn is_before(&self, prefix: KeyPrefix, key: &[u8]) -> bool {
+    fn is_before(&self, prefix: SortKeyPrefix, key: &[u8]) -> bool {
         let is_before = || self.last_key().is_some_and(|last| last < key);
         self.last < prefix || self.last == prefix && is_before()
     }
@@ -327,7 +328,7 @@ impl Subtree {
         self.last_entry().map(|entry| entry.node.key.octets())
     }
 
-    fn last_entry(&self) -> Option<&LeafEntry> {
+    fn last_entry(&self) -> Option<&NameTreeEntry> {
         match &self.children {
             SubtreeChildren::Leaf(names) => names.last(),
             SubtreeChildren::Inner(below) => below.last()?.last_entry(),
@@ -349,19 +350,19 @@ impl Subtree {
     }
 }
 
-impl LeafEntry {
+impl NameTreeEntry {
     fn new(node: Arc<ZoneNode>) -> Self {
-        let prefix = KeyPrefix::from_key(node.key.octets());
+        let prefix = SortKeyPrefix::from_key(node.key.octets());
         Self { prefix, node }
     }
 
     /// Returns whether the entry sorts before `key`. `prefix` is the prefix of `key`.
-    fn is_before(&self, prefix: KeyPrefix, key: &[u8]) -> bool {
+    fn is_before(&self, prefix: SortKeyPrefix, key: &[u8]) -> bool {
         self.prefix < prefix || self.prefix == prefix && self.node.key.octets() < key
     }
 }
 
-impl KeyPrefix {
+impl SortKeyPrefix {
     fn from_key(key: &[u8]) -> Self {
         let mut octets = [0; 16];
         for (octet, own) in octets.iter_mut().zip(key) {
@@ -374,16 +375,16 @@ impl KeyPrefix {
     }
 }
 
-impl<'t> TreeCursor<'t> {
-    fn peek(&mut self) -> Option<CursorItem<'t>> {
+impl<'t> NameTreeCursor<'t> {
+    fn peek(&mut self) -> Option<NameTreeCursorItem<'t>> {
         if let Some(entry) = self.leaf.first() {
-            return Some(CursorItem::Node(entry));
+            return Some(NameTreeCursorItem::Node(entry));
         }
         while self.levels.last()?.is_empty() {
             self.levels.pop();
         }
-        let level: &'t [Subtree] = self.levels.last()?;
-        level.first().map(CursorItem::Branch)
+        let level: &'t [NameSubtree] = self.levels.last()?;
+        level.first().map(NameTreeCursorItem::Branch)
     }
 
     fn skip_item(&mut self) {
@@ -396,7 +397,7 @@ impl<'t> TreeCursor<'t> {
 
     /// Descends into the next item if it is a subtree.
     fn enter(&mut self) {
-        if let Some(CursorItem::Branch(branch)) = self.peek() {
+        if let Some(NameTreeCursorItem::Branch(branch)) = self.peek() {
             self.skip_item();
             match &branch.children {
                 SubtreeChildren::Leaf(names) => self.leaf = names,
@@ -406,27 +407,27 @@ impl<'t> TreeCursor<'t> {
     }
 }
 
-impl<'t> Iterator for TreeCursor<'t> {
-    type Item = &'t LeafEntry;
+impl<'t> Iterator for NameTreeCursor<'t> {
+    type Item = &'t NameTreeEntry;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             match self.peek()? {
-                CursorItem::Node(entry) => {
+                NameTreeCursorItem::Node(entry) => {
                     self.skip_item();
                     return Some(entry);
                 }
-                CursorItem::Branch(_) => self.enter(),
+                NameTreeCursorItem::Branch(_) => self.enter(),
             }
         }
     }
 }
 
-impl<'t> Iterator for ReverseTreeCursor<'t> {
+impl<'t> Iterator for ReverseNameTreeCursor<'t> {
     type Item = &'t ZoneNode;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let TreeCursor { levels, leaf } = &mut self.0;
+        let NameTreeCursor { levels, leaf } = &mut self.0;
         loop {
             if let Some((last, rest)) = leaf.split_last() {
                 *leaf = rest;
@@ -446,7 +447,7 @@ impl<'t> Iterator for ReverseTreeCursor<'t> {
     }
 }
 
-impl CursorItem<'_> {
+impl NameTreeCursorItem<'_> {
     fn first_key(&self) -> Option<&[u8]> {
         match self {
             Self::Node(entry) => Some(entry.node.key.octets()),
@@ -481,13 +482,13 @@ impl CursorItem<'_> {
 }
 
 /// Applies `changes` to the subtrees of one level and returns the new subtrees.
-fn apply_changes(branches: &[Subtree], mut changes: &[NodeChange]) -> Vec<Subtree> {
-    prefetch(branches.iter().map(Subtree::strong_count));
+fn apply_changes(branches: &[NameSubtree], mut changes: &[ZoneNodeChange]) -> Vec<NameSubtree> {
+    prefetch(branches.iter().map(NameSubtree::strong_count));
     let mut rest = branches;
     let mut out = Vec::with_capacity(branches.len() + 1);
     while let Some((first, _)) = changes.first() {
         let key = first.octets();
-        let prefix = KeyPrefix::from_key(key);
+        let prefix = SortKeyPrefix::from_key(key);
         // Keys after the last name go into the last subtree.
         let at = rest.partition_point(|branch| branch.is_before(prefix, key));
         let (before, here) = rest.split_at(at.min(rest.len().saturating_sub(1)));
@@ -495,7 +496,7 @@ fn apply_changes(branches: &[Subtree], mut changes: &[NodeChange]) -> Vec<Subtre
         let count = match here {
             [branch, _, ..] => changes.partition_point(|(key, _)| {
                 let key = key.octets();
-                !branch.is_before(KeyPrefix::from_key(key), key)
+                !branch.is_before(SortKeyPrefix::from_key(key), key)
             }),
             _ => changes.len(),
         };
@@ -519,18 +520,18 @@ fn prefetch(counters: impl Iterator<Item = usize>) {
 }
 
 /// Applies `changes` to the entries of a leaf.
-fn merge(names: &[LeafEntry], changes: &[NodeChange]) -> Vec<LeafEntry> {
+fn merge(names: &[NameTreeEntry], changes: &[ZoneNodeChange]) -> Vec<NameTreeEntry> {
     prefetch(names.iter().map(|entry| Arc::strong_count(&entry.node)));
     let mut merged = Vec::with_capacity(names.len() + changes.len());
     let mut rest = names;
     for (key, node) in changes {
-        let (prefix, key) = (KeyPrefix::from_key(key.octets()), key.octets());
+        let (prefix, key) = (SortKeyPrefix::from_key(key.octets()), key.octets());
         let at = rest.partition_point(|entry| entry.is_before(prefix, key));
         let (before, here) = rest.split_at(at);
         merged.extend_from_slice(before);
         let is_it = here.first().is_some_and(|it| it.node.key.octets() == key);
         rest = here.get(usize::from(is_it)..).unwrap_or_default();
-        merged.extend(node.clone().map(LeafEntry::new));
+        merged.extend(node.clone().map(NameTreeEntry::new));
     }
     merged.extend_from_slice(rest);
     merged
@@ -538,7 +539,7 @@ fn merge(names: &[LeafEntry], changes: &[NodeChange]) -> Vec<LeafEntry> {
 
 /// Appends `names` as one leaf, or as several if there are too many. A small leaf is merged into
 /// the previous one, so that removals do not leave many tiny leaves.
-fn push_leaves(mut names: Vec<LeafEntry>, out: &mut Vec<Subtree>) {
+fn push_leaves(mut names: Vec<NameTreeEntry>, out: &mut Vec<NameSubtree>) {
     if let Some(SubtreeChildren::Leaf(last)) = out.last().map(|branch| &branch.children)
         && last.len() + names.len() <= MAX_FANOUT / 2
     {
@@ -546,18 +547,22 @@ fn push_leaves(mut names: Vec<LeafEntry>, out: &mut Vec<Subtree>) {
         out.pop();
     }
     if names.len() <= MAX_FANOUT {
-        out.extend(Subtree::leaf(names));
+        out.extend(NameSubtree::leaf(names));
     } else {
-        out.extend(names.chunks(MAX_FANOUT / 2).filter_map(Subtree::leaf));
+        out.extend(names.chunks(MAX_FANOUT / 2).filter_map(NameSubtree::leaf));
     }
 }
 
 /// Appends `branches` under one new parent, or under several if there are too many.
-fn push_inner(branches: Vec<Subtree>, out: &mut Vec<Subtree>) {
+fn push_inner(branches: Vec<NameSubtree>, out: &mut Vec<NameSubtree>) {
     if branches.len() <= MAX_FANOUT {
-        out.extend(Subtree::inner(branches));
+        out.extend(NameSubtree::inner(branches));
     } else {
-        out.extend(branches.chunks(MAX_FANOUT / 2).filter_map(Subtree::inner));
+        out.extend(
+            branches
+                .chunks(MAX_FANOUT / 2)
+                .filter_map(NameSubtree::inner),
+        );
     }
 }
 

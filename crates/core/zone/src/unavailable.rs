@@ -1,10 +1,10 @@
 //! The reasons why a zone cannot be served.
 
-use portolan_proto::Ede;
+use portolan_proto::ExtendedDnsError;
 
 /// The reason why a configured zone cannot be served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unavailable {
+pub enum ZoneUnavailable {
     /// The zone has never been loaded: its file is missing or invalid, or its primary does not
     /// respond.
     NotReady,
@@ -12,12 +12,12 @@ pub enum Unavailable {
     Expired,
 }
 
-impl From<Unavailable> for Ede {
+impl From<ZoneUnavailable> for ExtendedDnsError {
     /// Returns the matching extended DNS error (RFC 8914 §4.15, §4.25).
-    fn from(reason: Unavailable) -> Self {
+    fn from(reason: ZoneUnavailable) -> Self {
         match reason {
-            Unavailable::NotReady => Self::NOT_READY,
-            Unavailable::Expired => Self(24),
+            ZoneUnavailable::NotReady => Self::NOT_READY,
+            ZoneUnavailable::Expired => Self(24),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use data_encoding::{BASE32HEX_NOPAD, BASE64, HEXLOWER, HEXUPPER};
 use portolan_proto::Rtype;
 
-use crate::fields::RdataField;
+use crate::fields::RdataFieldKind;
 use crate::{fields, parameters};
 
 /// Formats RDATA for display, as `dig` does. RDATA without a supported text form is shown in the
@@ -14,7 +14,7 @@ use crate::{fields, parameters};
 pub fn value_text(rtype: Rtype, rdata: &[u8]) -> String {
     let word = |field, part: &[u8]| match (field, part) {
         // RFC 8659 §4.1.1: a tag has no quotes.
-        (RdataField::Text, [_, tag @ ..]) if rtype == Rtype::CAA => Some(escaped(tag)),
+        (RdataFieldKind::Text, [_, tag @ ..]) if rtype == Rtype::CAA => Some(escaped(tag)),
         _ => exact_word(field, part).or_else(|| readable_word(field, part)),
     };
     format_fields(rtype, rdata, word).unwrap_or_else(|| generic(rdata))
@@ -25,7 +25,7 @@ pub fn value_text(rtype: Rtype, rdata: &[u8]) -> String {
 pub(crate) fn format_fields(
     rtype: Rtype,
     rdata: &[u8],
-    word: impl Fn(RdataField, &[u8]) -> Option<String>,
+    word: impl Fn(RdataFieldKind, &[u8]) -> Option<String>,
 ) -> Option<String> {
     let words = fields::parts(rtype, rdata).map(|(field, part)| word(field, part));
     let mut words: Vec<String> = words.collect::<Option<_>>()?;
@@ -35,18 +35,19 @@ pub(crate) fn format_fields(
 
 /// Formats a field whose text form every parser converts back to the same octets. Returns `None`
 /// for other fields.
-pub(crate) fn exact_word(field: RdataField, part: &[u8]) -> Option<String> {
+pub(crate) fn exact_word(field: RdataFieldKind, part: &[u8]) -> Option<String> {
     Some(match field {
-        RdataField::Byte | RdataField::Short | RdataField::Long | RdataField::Time => {
-            number(part).to_string()
-        }
-        RdataField::Name => name(part),
-        RdataField::Text | RdataField::Texts => {
+        RdataFieldKind::Byte
+        | RdataFieldKind::Short
+        | RdataFieldKind::Long
+        | RdataFieldKind::Time => number(part).to_string(),
+        RdataFieldKind::Name => name(part),
+        RdataFieldKind::Text | RdataFieldKind::Texts => {
             let texts = strings(part)?.into_iter().map(quoted);
             texts.collect::<Vec<_>>().join(" ")
         }
-        RdataField::V4 => Ipv4Addr::from(<[u8; 4]>::try_from(part).ok()?).to_string(),
-        RdataField::V6 => Ipv6Addr::from(<[u8; 16]>::try_from(part).ok()?).to_string(),
+        RdataFieldKind::V4 => Ipv4Addr::from(<[u8; 4]>::try_from(part).ok()?).to_string(),
+        RdataFieldKind::V6 => Ipv6Addr::from(<[u8; 16]>::try_from(part).ok()?).to_string(),
         _ => return None,
     })
 }
@@ -81,25 +82,25 @@ pub(crate) fn name(wire: &[u8]) -> String {
 }
 
 /// Formats, for display only, a field that `exact_word` does not support.
-fn readable_word(field: RdataField, part: &[u8]) -> Option<String> {
+fn readable_word(field: RdataFieldKind, part: &[u8]) -> Option<String> {
     Some(match field {
-        RdataField::Algorithm | RdataField::Certificate | RdataField::Scheme => {
+        RdataFieldKind::Algorithm | RdataFieldKind::Certificate | RdataFieldKind::Scheme => {
             number(part).to_string()
         }
-        RdataField::Rtype => Rtype(u16::from_be_bytes(part.try_into().ok()?)).to_string(),
-        RdataField::Date => {
+        RdataFieldKind::Rtype => Rtype(u16::from_be_bytes(part.try_into().ok()?)).to_string(),
+        RdataFieldKind::Date => {
             let time = UNIX_EPOCH + Duration::from_secs(number(part));
             let text = humantime::format_rfc3339_seconds(time).to_string();
             text.chars().filter(char::is_ascii_digit).collect()
         }
-        RdataField::LongText => quoted(part),
-        RdataField::Hex => HEXUPPER.encode(part),
-        RdataField::Base64 => BASE64.encode(part),
-        RdataField::Salt if part == [0] => "-".to_owned(),
-        RdataField::Salt => HEXUPPER.encode(part.get(1..)?),
-        RdataField::Hash => BASE32HEX_NOPAD.encode(part.get(1..)?),
-        RdataField::Types => types(part)?,
-        RdataField::Parameters => service_parameters(part)?,
+        RdataFieldKind::LongText => quoted(part),
+        RdataFieldKind::Hex => HEXUPPER.encode(part),
+        RdataFieldKind::Base64 => BASE64.encode(part),
+        RdataFieldKind::Salt if part == [0] => "-".to_owned(),
+        RdataFieldKind::Salt => HEXUPPER.encode(part.get(1..)?),
+        RdataFieldKind::Hash => BASE32HEX_NOPAD.encode(part.get(1..)?),
+        RdataFieldKind::Types => types(part)?,
+        RdataFieldKind::Parameters => service_parameters(part)?,
         _ => return None,
     })
 }
@@ -150,9 +151,11 @@ fn parameter(key: u16, value: &[u8]) -> Option<String> {
             )))
         }),
         parameters::ALPN => Some(quoted(&strings(value)?.join(&b','))),
-        parameters::PORT | parameters::GROUPS => list(2, &|it| exact_word(RdataField::Short, it)),
-        parameters::IPV4HINT => list(4, &|it| exact_word(RdataField::V4, it)),
-        parameters::IPV6HINT => list(16, &|it| exact_word(RdataField::V6, it)),
+        parameters::PORT | parameters::GROUPS => {
+            list(2, &|it| exact_word(RdataFieldKind::Short, it))
+        }
+        parameters::IPV4HINT => list(4, &|it| exact_word(RdataFieldKind::V4, it)),
+        parameters::IPV6HINT => list(16, &|it| exact_word(RdataFieldKind::V6, it)),
         parameters::ECH => Some(BASE64.encode(value)),
         _ => Some(quoted(value)),
     }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, RrsetRef, Rtype, Section};
 use sha2::{Digest as _, Sha256};
 
-use crate::dnssec::signer::Signer;
-use crate::key::NameKey;
+use crate::dnssec::signer::ZoneSigner;
+use crate::key::NameSortKey;
 use crate::master::{IncludeLoader, InputFile, ParseError, ZoneWarning};
 use crate::nsec3::{Nsec3Chain, Nsec3Error};
-use crate::tree::{NameTree, NodeChange, ZoneNode};
+use crate::tree::{NameTree, ZoneNode, ZoneNodeChange};
 use crate::{build, master};
 
 /// An immutable snapshot of all records of a zone. A change creates a new zone that shares the
@@ -28,7 +28,7 @@ pub struct Zone {
     /// The wrapping sum of the digests of all records.
     digest: u64,
     /// The signer, if this server signs the zone.
-    signer: Option<Arc<Signer>>,
+    signer: Option<Arc<ZoneSigner>>,
 }
 
 /// A successfully loaded zone, with its warnings and source files.
@@ -124,7 +124,7 @@ impl Zone {
 
     /// Returns the RRset of a name and type, ignoring zone cuts and DNAMEs above it.
     pub fn rrset(&self, owner: &Name, rtype: Rtype) -> Option<RrsetRef<'_>> {
-        let key = NameKey::from_name(owner, &self.apex)?;
+        let key = NameSortKey::from_name(owner, &self.apex)?;
         self.tree.node(key.octets())?.set(rtype)
     }
 
@@ -182,7 +182,7 @@ impl Zone {
     }
 
     /// Returns the signer, if this server signs the zone.
-    pub fn signer(&self) -> Option<&Arc<Signer>> {
+    pub fn signer(&self) -> Option<&Arc<ZoneSigner>> {
         self.signer.as_ref()
     }
 
@@ -214,7 +214,7 @@ impl Zone {
         self.nsec3.as_ref()
     }
 
-    pub(crate) fn with_signer(self, signer: Option<Arc<Signer>>) -> Self {
+    pub(crate) fn with_signer(self, signer: Option<Arc<ZoneSigner>>) -> Self {
         Self { signer, ..self }
     }
 
@@ -228,7 +228,7 @@ impl Zone {
     }
 
     /// Returns the zone with `changes` applied. They must be sorted by key.
-    pub(crate) fn with_changes(&self, changes: &[NodeChange]) -> Self {
+    pub(crate) fn with_changes(&self, changes: &[ZoneNodeChange]) -> Self {
         let (mut records, mut digest) = (self.records, self.digest);
         for (key, node) in changes {
             let before = self

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use portolan_proto::{DecodedReply, Name, Rcode, ReplyRecord, Rtype, Section};
 
 use crate::zone::to_record;
-use crate::{LookupOutcome, Unavailable, Zone, ZoneAnswer, ZoneQuery};
+use crate::{LookupOutcome, Zone, ZoneAnswer, ZoneQuery, ZoneUnavailable};
 
 /// A set of zones, by apex. Cloning is cheap, so an update can work on a copy while the original is
 /// being served.
 #[derive(Clone, Debug, Default)]
 pub struct ZoneMap {
     /// Each zone, or the reason why it is unavailable.
-    by_apex: BTreeMap<Name, Result<Arc<Zone>, Unavailable>>,
+    by_apex: BTreeMap<Name, Result<Arc<Zone>, ZoneUnavailable>>,
     /// For each zone whose latest version was rejected, the error that caused it.
     load_errors: BTreeMap<Name, String>,
     /// The SOA serial written in each zone's file, which may be lower than the serial that is
@@ -23,7 +23,7 @@ pub struct ZoneMap {
 
 impl ZoneMap {
     /// Inserts or replaces the zone `apex`.
-    pub fn insert(&mut self, apex: Name, zone: Result<Arc<Zone>, Unavailable>) {
+    pub fn insert(&mut self, apex: Name, zone: Result<Arc<Zone>, ZoneUnavailable>) {
         self.by_apex.insert(apex, zone);
     }
 
@@ -67,12 +67,12 @@ impl ZoneMap {
 
     /// Returns the reason why the zone `apex` is unavailable, or `None` if it is available or
     /// unknown.
-    pub fn unavailable_reason(&self, apex: &Name) -> Option<Unavailable> {
+    pub fn unavailable_reason(&self, apex: &Name) -> Option<ZoneUnavailable> {
         self.by_apex.get(apex)?.as_ref().err().copied()
     }
 
     /// Returns each apex with its zone, or with the reason why the zone is unavailable.
-    pub fn iter(&self) -> impl Iterator<Item = (&Name, Result<&Arc<Zone>, Unavailable>)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&Name, Result<&Arc<Zone>, ZoneUnavailable>)> {
         let zones = self.by_apex.iter();
         zones.map(|(apex, zone)| (apex, zone.as_ref().map_err(|reason| *reason)))
     }
@@ -169,7 +169,7 @@ impl ZoneMap {
         &self,
         name: &Name,
         qtype: Rtype,
-    ) -> Option<(&Name, &Result<Arc<Zone>, Unavailable>)> {
+    ) -> Option<(&Name, &Result<Arc<Zone>, ZoneUnavailable>)> {
         let closest = self.at_or_above(name.clone())?;
         if qtype == Rtype::DS && closest.0 == name {
             let above = name.parent().and_then(|above| self.at_or_above(above));
@@ -179,7 +179,7 @@ impl ZoneMap {
     }
 
     /// Returns the zone with the longest apex at or above `name`.
-    fn at_or_above(&self, mut name: Name) -> Option<(&Name, &Result<Arc<Zone>, Unavailable>)> {
+    fn at_or_above(&self, mut name: Name) -> Option<(&Name, &Result<Arc<Zone>, ZoneUnavailable>)> {
         loop {
             if let Some(found) = self.by_apex.get_key_value(&name) {
                 return Some(found);
@@ -206,7 +206,7 @@ const MAX_ZONE_HOPS: usize = 8;
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::{Ede, Flags};
+    use portolan_proto::{ExtendedDnsError, Flags};
 
     use super::*;
     use crate::InputFile;
@@ -315,7 +315,7 @@ mod tests {
     fn an_unavailable_zone_fails_without_affecting_others() {
         let mut zones = zones(&[("org", "to CNAME www.example.org.\nwww A 192.0.2.1\n")]);
         let apex: Name = "example.org".parse().unwrap();
-        zones.insert(apex.clone(), Err(Unavailable::NotReady));
+        zones.insert(apex.clone(), Err(ZoneUnavailable::NotReady));
         assert_eq!(
             query(&zones, "www.example.org", Rtype::A),
             "SERVFAIL Absent(NotReady)"
@@ -328,7 +328,10 @@ mod tests {
             query(&zones, "www.org", Rtype::A),
             "aa NOERROR Found www.org.A"
         );
-        assert_eq!(Ede::from(Unavailable::Expired), Ede(24));
+        assert_eq!(
+            ExtendedDnsError::from(ZoneUnavailable::Expired),
+            ExtendedDnsError(24)
+        );
         zones.remove(&apex);
         assert!(query(&zones, "www.example.org", Rtype::A).starts_with("aa NXDOMAIN"));
     }

@@ -7,7 +7,7 @@ use std::alloc::System;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
-use portolan_zone::dnssec::{ChainedZone, Signer, SigningPolicy, ZoneKey, add_signatures};
+use portolan_zone::dnssec::{NsecChainedZone, SigningPolicy, ZoneKey, ZoneSigner, add_signatures};
 use portolan_zone::{InputFile, Zone, ZoneQuery};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
@@ -50,7 +50,7 @@ fn overhead(zone: &Zone, question: ZoneQuery<'_>) -> usize {
     change.allocations + change.reallocations - answer.reply.records.len()
 }
 
-fn chained(is_compact: bool) -> ChainedZone {
+fn chained(is_compact: bool) -> NsecChainedZone {
     let source = |text: &str| InputFile {
         name: "file".into(),
         octets: text.into(),
@@ -68,8 +68,8 @@ fn chained(is_compact: bool) -> ChainedZone {
         earliest: 0,
         cache: Arc::default(),
     };
-    let signer = Signer::new(&apex, 60, &keys, policy, Box::new(drop), NOW);
-    ChainedZone::new(&loaded.zone, &Arc::new(signer), None)
+    let signer = ZoneSigner::new(&apex, 60, &keys, policy, Box::new(drop), NOW);
+    NsecChainedZone::new(&loaded.zone, &Arc::new(signer), None)
 }
 
 #[global_allocator]

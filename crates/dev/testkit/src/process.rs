@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, thread};
 
 use anyhow::{Context as _, ensure};
@@ -332,19 +332,4 @@ pub fn allow_open_files(count: u64) -> anyhow::Result<()> {
         setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
     }
     Ok(())
-}
-
-/// Sleeps for `duration`.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a test waits for another process"
-)]
-pub fn pause(duration: Duration) {
-    thread::sleep(duration);
-}
-
-/// Returns the current instant.
-#[expect(clippy::disallowed_methods, reason = "a test measures another process")]
-pub fn clock() -> Instant {
-    Instant::now()
 }

@@ -5,9 +5,8 @@
 //! [`time_limit`] or [`median_limit`], which enforce the exact figure only if
 //! `PORTOLAN_STRICT_TIMING` is set. Set it on an idle machine, and run one test at a time.
 
-use std::time::Duration;
-
-use crate::process::{clock, pause};
+use std::thread;
+use std::time::{Duration, Instant};
 
 /// The time that a test waits for a condition before it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_mins(1);
@@ -68,6 +67,21 @@ pub fn time_limit(promised: Duration) -> Duration {
 /// tighter than [`time_limit`], because occasional stalls do not affect these statistics.
 pub fn median_limit(promised: Duration) -> Duration {
     relaxed(promised, 5 * promised + Duration::from_millis(500))
+}
+
+/// Sleeps for `duration`.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a test waits for another process"
+)]
+pub fn pause(duration: Duration) {
+    thread::sleep(duration);
+}
+
+/// Returns the current instant.
+#[expect(clippy::disallowed_methods, reason = "a test measures another process")]
+pub fn clock() -> Instant {
+    Instant::now()
 }
 
 fn relaxed(promised: Duration, on_a_busy_machine: Duration) -> Duration {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 use portolan_server::ServedZones;
-use portolan_zone::{Unavailable, Zone, ZoneMap};
+use portolan_zone::{Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 
 /// A read-only view of the current zones of a server block.
@@ -24,7 +24,7 @@ pub struct ActiveZone {
     /// The name of the directive that provides the zone.
     pub plugin: &'static str,
     /// The zone with the local names merged in, or the reason why it is unavailable.
-    pub content: Result<Arc<Zone>, Unavailable>,
+    pub content: Result<Arc<Zone>, ZoneUnavailable>,
     /// The zone as its directive provides it, before local names are merged in.
     pub own: Option<Arc<Zone>>,
     /// The error that keeps the current version of the zone file from loading.

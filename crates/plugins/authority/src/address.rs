@@ -11,14 +11,14 @@ use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
 /// An address paired with the name of its TSIG key, if any.
-pub(crate) type AddressWithKey<T> = (T, Option<Located<Name>>);
+pub(crate) type AddressWithTsigKey<T> = (T, Option<Located<Name>>);
 
 /// Parses one or more groups of `ADDRESS... [key NAME]`. A key applies to the addresses between it
 /// and the previous key.
 pub(crate) fn read_addresses_with_keys<T>(
     words: &mut ArgumentCursor<'_>,
     read: impl Fn(&ArgumentCursor<'_>, &Token) -> Result<T, ConfigError>,
-) -> Result<Vec<AddressWithKey<T>>, ConfigError> {
+) -> Result<Vec<AddressWithTsigKey<T>>, ConfigError> {
     let mut tokens = words.expect_rest()?.iter();
     let mut found = Vec::new();
     let mut without_key = 0;

@@ -16,19 +16,19 @@ use std::time::Duration;
 
 use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
 use portolan_proto::Name;
-use portolan_server::{ServedZones, StartupProgress};
-use portolan_zone::dnssec::{ChainedZone, Signer};
-use portolan_zone::{MergedZone, Unavailable, Zone, ZoneMap};
+use portolan_server::{ServedZones, SourceStartupProgress};
+use portolan_zone::dnssec::{NsecChainedZone, ZoneSigner};
+use portolan_zone::{MergedZone, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::draft::{ZoneDraft, ZoneProvenance};
-use self::hidden::HiddenNames;
+use self::hidden::ShadowedLocalNames;
 use self::metrics::{ZoneGauges, ZoneMetrics};
 use self::names::LocalNameTracker;
-use self::serials::BlockSerials;
+use self::serials::ZoneSerialAssigner;
 use crate::clock::ClockReading;
-use crate::coverage::ZoneCoverage;
+use crate::coverage::ZoneApexSet;
 use crate::directive_zones::{DirectiveZones, SerialSource};
 use crate::dnssec::signing::SignerFactory;
 
@@ -42,9 +42,9 @@ pub(crate) struct ZoneAssembler {
     /// The loaded zones, by apex.
     zones: BTreeMap<Name, AssembledZone>,
     /// The zones' serials, which survive a reload.
-    serials: BlockSerials,
+    serials: ZoneSerialAssigner,
     /// The loading progress of the block's name sources.
-    startup: StartupProgress,
+    startup: SourceStartupProgress,
     /// Whether the first version of the zones is held back until the secondaries have reported
     /// their serials.
     awaits_secondaries: bool,
@@ -60,7 +60,7 @@ pub(crate) struct ZoneAssembler {
     /// The earliest time at which the next version of the zones may be published.
     next_version_at: Option<Instant>,
     /// The local names that are not answered because a zone overrides them.
-    hidden: HiddenNames,
+    hidden: ShadowedLocalNames,
 }
 
 /// A zone merged with the block's local names, with its signing state.
@@ -70,9 +70,9 @@ struct AssembledZone {
     /// The zone with the local names merged in.
     merged: MergedZone,
     /// The zone's signer, if this server signs it.
-    signer: Option<Arc<Signer>>,
+    signer: Option<Arc<ZoneSigner>>,
     /// The zone with its keys and NSEC chain, as last served.
-    chained: Option<ChainedZone>,
+    chained: Option<NsecChainedZone>,
     /// The directive that the zone comes from, and the inputs for choosing its serials.
     origin: ZoneProvenance,
     /// Whether the zone differs from its last published version.
@@ -93,8 +93,8 @@ impl ZoneAssembler {
     pub(crate) fn new(
         mut directive_zones: Vec<DirectiveZones>,
         names: LocalNameTracker,
-        (startup, versions): (StartupProgress, Option<ZoneVersionExchange>),
-        serials: BlockSerials,
+        (startup, versions): (SourceStartupProgress, Option<ZoneVersionExchange>),
+        serials: ZoneSerialAssigner,
         served: ServedZones,
         families: ZoneMetrics,
         signers: Option<SignerFactory>,
@@ -115,7 +115,7 @@ impl ZoneAssembler {
             signers,
             current: ZoneMap::default(),
             next_version_at: None,
-            hidden: HiddenNames::default(),
+            hidden: ShadowedLocalNames::default(),
         }
     }
 
@@ -131,7 +131,7 @@ impl ZoneAssembler {
     }
 
     /// Returns the zones covered by `within` for which `server` has not reported its serial yet.
-    fn unanswered(&self, within: &ZoneCoverage, server: SocketAddr) -> Vec<Name> {
+    fn unanswered(&self, within: &ZoneApexSet, server: SocketAddr) -> Vec<Name> {
         let apexes = self.current.iter().map(|(apex, _)| apex);
         let apexes = apexes.filter(|apex| within.covers(apex));
         let open = apexes.filter(|apex| !self.serials.has_answered(server, apex));
@@ -255,7 +255,7 @@ impl ZoneAssembler {
     fn not_ready(&self) -> ZoneMap {
         let mut zones = ZoneMap::default();
         for (apex, _) in self.current.iter() {
-            zones.insert(apex.clone(), Err(Unavailable::NotReady));
+            zones.insert(apex.clone(), Err(ZoneUnavailable::NotReady));
         }
         zones
     }
@@ -423,7 +423,7 @@ impl AssembledZone {
         match &self.signer {
             Some(signer) => self
                 .chained
-                .insert(ChainedZone::new(plain, signer, before.as_ref()))
+                .insert(NsecChainedZone::new(plain, signer, before.as_ref()))
                 .zone(),
             None => plain,
         }

@@ -6,13 +6,13 @@ use portolan_proto::Name;
 
 /// A set of zone apexes with fast tests for containment and overlap.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ZoneCoverage {
+pub(crate) struct ZoneApexSet {
     zones: HashSet<Name>,
     /// The ancestor names of the zone apexes.
     ancestors: HashSet<Name>,
 }
 
-impl ZoneCoverage {
+impl ZoneApexSet {
     pub(crate) fn is_empty(&self) -> bool {
         self.zones.is_empty()
     }
@@ -28,7 +28,7 @@ impl ZoneCoverage {
     }
 }
 
-impl<'n> FromIterator<&'n Name> for ZoneCoverage {
+impl<'n> FromIterator<&'n Name> for ZoneApexSet {
     fn from_iter<I: IntoIterator<Item = &'n Name>>(zones: I) -> Self {
         let zones: HashSet<Name> = zones.into_iter().cloned().collect();
         let above = |zone: &Name| zone.ancestors().skip(1);
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn a_zone_covers_its_subdomains_and_overlaps_its_ancestors() {
-        let set = ZoneCoverage::from_iter([&"lab.example.org".parse().unwrap()]);
+        let set = ZoneApexSet::from_iter([&"lab.example.org".parse().unwrap()]);
         for (name, covers, overlaps) in [
             ("lab.example.org", true, true),
             ("a.b.lab.example.org", true, true),

@@ -11,5 +11,5 @@ pub(crate) mod signing;
 
 pub use self::check::check;
 pub use self::clock::now;
-pub use self::keys::{KeyError, KeyFiles};
-pub use self::setup::{Dnssec, DnssecKey, FORM, note, setup};
+pub use self::keys::{DnssecKeyError, LoadedDnssecKey};
+pub use self::setup::{DnssecKey, DnssecSettings, FORM, note, setup};

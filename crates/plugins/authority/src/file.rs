@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use anyhow::Context as _;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::{Located, SourcePosition};
-use portolan_files::zones::{ZoneFileConfig, ZoneFileFinding, ZoneFileTask, ZoneNaming, examine};
+use portolan_files::zones::{
+    ZoneFileConfig, ZoneFileDiagnostic, ZoneFileMapping, ZoneFileTask, examine,
+};
 use portolan_proto::Name;
 use portolan_zone::ZoneMap;
 use tokio::sync::watch;
@@ -157,7 +159,7 @@ impl ZoneFileDirective {
             Self::File(file) => ZoneFileConfig {
                 plugin: self.plugin(),
                 path: file.path.to_string_lossy().into_owned(),
-                naming: ZoneNaming::Fixed(file.zones.clone()),
+                naming: ZoneFileMapping::Fixed(file.zones.clone()),
                 reload: file.reload,
             },
             Self::Auto(auto) => ZoneFileConfig {
@@ -194,7 +196,7 @@ fn directives<'a>(
 pub fn check<'a>(
     files: &'a [Located<ZoneFile>],
     directories: &'a [Located<ZoneDirectory>],
-) -> Vec<(ZoneFileFinding, &'a SourcePosition)> {
+) -> Vec<(ZoneFileDiagnostic, &'a SourcePosition)> {
     let mut findings = Vec::new();
     for (directive, position) in directives(files, directories) {
         let found = examine(&directive.files());

@@ -16,7 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 use crate::zone;
-use crate::zone::{SynthesizedZone, ZoneServer, ZoneTimes};
+use crate::zone::{SoaTimerSettings, SynthesizedZone, ZoneNameServer};
 
 /// Returns the zones of a block's `k8s_gateway` directives, and keeps them in sync with `sources`
 /// until `stop` is cancelled.
@@ -69,15 +69,15 @@ fn build_zones(directive: &K8sGateway, cuts: &[ReplyRecord]) -> anyhow::Result<Z
         let settings = SynthesizedZone {
             zones: Vec::new(),
             servers: servers
-                .map(|name| ZoneServer {
+                .map(|name| ZoneNameServer {
                     name,
                     addresses: Vec::new(),
                 })
                 .collect(),
             mailbox: None,
-            times: ZoneTimes {
+            times: SoaTimerSettings {
                 minimum: directive.negative_ttl,
-                ..ZoneTimes::default()
+                ..SoaTimerSettings::default()
             },
             aliases: Vec::new(),
         };

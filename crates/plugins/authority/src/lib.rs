@@ -27,4 +27,4 @@ pub mod zone;
 
 pub use file::auto;
 pub use secondary::ZoneStore;
-pub use services::{BlockZones, LocalNames, ZoneDirectives, ZoneServices};
+pub use services::{LocalNameSources, ServerBlockZones, ZoneDirectives, ZoneServices};

@@ -21,9 +21,9 @@ use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-pub use self::setup::{FORM, Primary, SecondaryZones, setup};
+pub use self::setup::{FORM, PrimaryServerSettings, SecondaryZones, setup};
 pub use self::store::ZoneStore;
-pub(crate) use self::zone_set::{SecondaryShared, SecondaryZoneSet};
+pub(crate) use self::zone_set::{SecondaryZoneSet, SharedSecondaryResources};
 use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 use crate::primary::PrimaryServer;
 
@@ -31,7 +31,7 @@ use crate::primary::PrimaryServer;
 /// changed directive starts with the zones of its predecessor.
 pub(crate) struct SecondaryTasks {
     /// The limits and metrics that all secondary zones share.
-    shared: SecondaryShared,
+    shared: SharedSecondaryResources,
     /// The running directives. Dead entries are removed lazily.
     running: Mutex<Vec<Weak<RunningSecondary>>>,
     /// Tracks the refresh tasks.
@@ -42,7 +42,7 @@ pub(crate) struct SecondaryTasks {
 
 /// The zones and refresh tasks of one `secondary` directive.
 struct RunningSecondary {
-    identity: SecondaryIdentity,
+    identity: SecondaryDirectiveKey,
     zone_set: Arc<SecondaryZoneSet>,
     /// The IDs (Corefile keys and view name) of the server blocks that have used these zones.
     blocks: Mutex<BTreeSet<String>>,
@@ -56,7 +56,7 @@ struct RunningSecondary {
 
 /// The settings of a `secondary` directive. Directives with equal settings share their zones.
 #[derive(Clone, PartialEq)]
-struct SecondaryIdentity {
+struct SecondaryDirectiveKey {
     zones: Vec<Name>,
     primaries: Vec<PrimaryServer>,
     /// The on-disk store for the last transferred versions, if configured.
@@ -69,7 +69,7 @@ struct NotifyDispatcher(Vec<Arc<SecondaryZoneSet>>);
 
 impl SecondaryTasks {
     pub(crate) fn new(
-        shared: SecondaryShared,
+        shared: SharedSecondaryResources,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Self {
@@ -122,14 +122,18 @@ impl SecondaryTasks {
 
     /// Returns the running zones with this identity, starting their refresh tasks if there are none
     /// yet.
-    fn reuse_or_start(&self, identity: SecondaryIdentity, block_id: &str) -> Arc<RunningSecondary> {
+    fn reuse_or_start(
+        &self,
+        identity: SecondaryDirectiveKey,
+        block_id: &str,
+    ) -> Arc<RunningSecondary> {
         let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|running| running.strong_count() > 0);
         let mut running = all.iter().filter_map(Weak::upgrade);
         if let Some(known) = running.find(|running| running.identity == identity) {
             return known;
         }
-        let SecondaryIdentity {
+        let SecondaryDirectiveKey {
             zones,
             primaries,
             store,
@@ -173,12 +177,12 @@ impl RunningSecondary {
     }
 }
 
-fn identity(directive: &SecondaryZones, keys: &TsigKeyring) -> SecondaryIdentity {
-    let primary = |primary: &Primary| PrimaryServer {
+fn identity(directive: &SecondaryZones, keys: &TsigKeyring) -> SecondaryDirectiveKey {
+    let primary = |primary: &PrimaryServerSettings| PrimaryServer {
         server: primary.server,
         key: primary.key.as_ref().and_then(|key| keys.get(key).cloned()),
     };
-    SecondaryIdentity {
+    SecondaryDirectiveKey {
         zones: directive.zones.clone(),
         primaries: directive.primaries.iter().map(primary).collect(),
         store: directive.store.clone().map(ZoneStore::new),

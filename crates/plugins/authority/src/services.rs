@@ -7,13 +7,13 @@ use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
-use portolan_server::bind::Bind;
+use portolan_server::bind::BindDirective;
 use portolan_server::{
-    ListenAddr, LocalLayer, NotifyHandler, ResponseFilter, ServedZones, Stage, StartupProgress,
-    TransferHandler, ZoneStage, bind,
+    ListenAddr, LocalRecordLayer, NotifyHandler, QueryStage, ResponseFilter, ServedZones,
+    SourceStartupProgress, TransferHandler, ZoneQueryStage, bind,
 };
 use portolan_table::RecordTable;
-use portolan_table::writer::BuilderHandle;
+use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_tsig::TsigKeyring;
 use prometheus::Registry;
@@ -23,17 +23,17 @@ use tokio_util::task::TaskTracker;
 use crate::active_zones::ActiveZones;
 use crate::assembly::metrics::ZoneMetrics;
 use crate::assembly::names::LocalNameTracker;
-use crate::assembly::serials::SerialRegistry;
+use crate::assembly::serials::ZoneSerialRegistry;
 use crate::assembly::{ZoneAssembler, updater};
 use crate::clock::ClockReading;
 use crate::directive_zones::DirectiveZones;
 use crate::dnssec::signing::{SigningContext, SigningServices};
-use crate::dnssec::{Dnssec, presigned};
+use crate::dnssec::{DnssecSettings, presigned};
 use crate::file::auto::ZoneDirectory;
 use crate::file::{ZoneFile, ZoneFileTasks};
 use crate::secondary::{SecondaryTasks, SecondaryZones};
-use crate::transfer::secondaries::BlockSecondaries;
-use crate::transfer::{Transfer, TransferServices, TransferredZones};
+use crate::transfer::secondaries::AllowedSecondaries;
+use crate::transfer::{TransferServices, TransferSettings, TransferredZones};
 use crate::zone::SynthesizedZone;
 use crate::{k8s_gateway, zone};
 
@@ -46,9 +46,9 @@ pub struct ZoneServices {
     /// The record table, whose names are merged into the zones.
     table: Arc<RecordTable>,
     /// The table builder, which signals changes to the table.
-    builder: BuilderHandle,
+    builder: TableBuilderHandle,
     /// The SOA serials assigned to zones so far.
-    serials: SerialRegistry,
+    serials: ZoneSerialRegistry,
     /// The shared state of `transfer` directives.
     transfers: TransferServices,
     /// The shared state of `dnssec` directives.
@@ -70,9 +70,9 @@ pub struct ZoneDirectives<'a> {
     /// The `k8s_gateway` directives that answer queries.
     pub k8s_gateway: Vec<&'a Located<K8sGateway>>,
     /// The `transfer` directives.
-    pub transfer: &'a [Located<Transfer>],
+    pub transfer: &'a [Located<TransferSettings>],
     /// The `dnssec` directive.
-    pub dnssec: Option<&'a Located<Dnssec>>,
+    pub dnssec: Option<&'a Located<DnssecSettings>>,
     /// Whether the block has a source whose names are added and removed at run time.
     pub has_dynamic_names: bool,
     /// The server block's keys: the zones and ports in its Corefile header.
@@ -80,29 +80,29 @@ pub struct ZoneDirectives<'a> {
     /// The name of the block's view, or an empty string.
     pub view: &'a str,
     /// The `bind` directives.
-    pub bind: &'a [Located<Bind>],
+    pub bind: &'a [Located<BindDirective>],
 }
 
 /// The local name sources of a block, which are merged into its zones.
-pub struct LocalNames<'a> {
+pub struct LocalNameSources<'a> {
     /// The record table layers (one per directive) of the server block, in lookup order.
-    pub layers: &'a [LocalLayer],
+    pub layers: &'a [LocalRecordLayer],
     /// The sources of the block's answering `k8s_gateway` directives, in order.
     pub gateways: Vec<Arc<KubernetesHandle>>,
     /// The loading progress of the sources.
-    pub startup: StartupProgress,
+    pub startup: SourceStartupProgress,
     /// The exchange of zone versions with the other cluster members, if the block is clustered.
     pub versions: Option<ZoneVersionExchange>,
 }
 
 /// The zones of a server block.
-pub struct BlockZones {
+pub struct ServerBlockZones {
     /// The handler of outgoing zone transfers, if the block has a `transfer` directive.
     pub transfers: Option<Arc<TransferHandler>>,
     /// The zones currently served, for display in the web console.
     pub active: ActiveZones,
     /// The stage that answers queries from the zones.
-    pub stage: Arc<dyn Stage>,
+    pub stage: Arc<dyn QueryStage>,
     /// The handler of NOTIFY messages for secondary zones.
     pub notified: Option<Arc<dyn NotifyHandler>>,
 }
@@ -116,7 +116,7 @@ impl ZoneServices {
     /// Fails if the registry already contains one of the metrics.
     pub fn new(
         table: Arc<RecordTable>,
-        builder: BuilderHandle,
+        builder: TableBuilderHandle,
         build_time: &str,
         metrics: &Registry,
         tasks: &TaskTracker,
@@ -128,7 +128,7 @@ impl ZoneServices {
             secondary_zones: SecondaryTasks::new(transfers.secondary_shared(), tasks, stop),
             table,
             builder,
-            serials: SerialRegistry::default(),
+            serials: ZoneSerialRegistry::default(),
             transfers,
             signing: SigningServices::new(metrics, build_time)?,
             families: ZoneMetrics::register(metrics)?,
@@ -155,12 +155,12 @@ impl ZoneServices {
     pub async fn serve(
         &self,
         block: ZoneDirectives<'_>,
-        local: LocalNames<'_>,
+        local: LocalNameSources<'_>,
         pools: Option<Arc<dyn ResponseFilter>>,
         keys: &TsigKeyring,
         tasks: &TaskTracker,
         (activated, stop): (&CancellationToken, &CancellationToken),
-    ) -> anyhow::Result<Option<BlockZones>> {
+    ) -> anyhow::Result<Option<ServerBlockZones>> {
         let block_keys = block.keys.iter().map(|key| format!("{:?}", key.value));
         let block_id: String = block_keys.chain([block.view.to_owned()]).collect();
         // If several directives provide the same zone, the first one wins.
@@ -204,7 +204,7 @@ impl ZoneServices {
             zone::aliases(block.zone),
             &local.gateways,
         );
-        let secondaries = BlockSecondaries::new(block.transfer);
+        let secondaries = AllowedSecondaries::new(block.transfer);
         let serials = self
             .serials
             .for_block(block_id, secondaries.clone(), ClockReading::now());
@@ -247,7 +247,7 @@ impl ZoneServices {
         );
         updater::serve(assembly, secondaries.servers, &self.builder, tasks, stop).await;
         let stage = Arc::new(
-            ZoneStage::new(plugin, served, fallthrough)
+            ZoneQueryStage::new(plugin, served, fallthrough)
                 .with_name_servers(has_file_or_secondary)
                 .with_selector(pools)
                 .with_signing(signing),
@@ -255,7 +255,7 @@ impl ZoneServices {
         let transfers =
             self.transfers
                 .handler(block.transfer, &transferred, keys, tasks, (activated, stop));
-        Ok(Some(BlockZones {
+        Ok(Some(ServerBlockZones {
             transfers,
             active,
             stage,

@@ -18,7 +18,7 @@ use portolan_corefile::position::Located;
 use portolan_proto::Name;
 use portolan_server::{ServedZones, TransferHandler, TransferLimiter};
 use portolan_tsig::TsigKeyring;
-use portolan_zone::JournalSet;
+use portolan_zone::ZoneJournalSet;
 use prometheus::{IntCounterVec, Opts, Registry};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -26,9 +26,9 @@ use tokio_util::task::TaskTracker;
 
 use self::notifier::ZoneNotifier;
 use self::notify_target::NotifyTarget;
-pub use self::setup::{FORM, Transfer, TransferClients, TransferGrant, note, setup};
-use crate::secondary::expiry::ExpiryMetrics;
-use crate::secondary::{SecondaryShared, SecondaryZoneSet};
+pub use self::setup::{FORM, TransferClients, TransferGrant, TransferSettings, note, setup};
+use crate::secondary::expiry::ZoneExpiryMetrics;
+use crate::secondary::{SecondaryZoneSet, SharedSecondaryResources};
 
 /// The limits, metrics and journals that all zone transfers share across reloads.
 pub(crate) struct TransferServices {
@@ -39,10 +39,10 @@ pub(crate) struct TransferServices {
     /// Counts NOTIFY messages.
     notifies: IntCounterVec,
     /// The expiry time metrics of secondary zones.
-    expires: ExpiryMetrics,
+    expires: ZoneExpiryMetrics,
     /// The IXFR journals of each server block, indexed by its Corefile keys (zones and ports) and
     /// bind addresses so that they survive a reload.
-    journals: Mutex<BTreeMap<String, Weak<ArcSwap<JournalSet>>>>,
+    journals: Mutex<BTreeMap<String, Weak<ArcSwap<ZoneJournalSet>>>>,
 }
 
 /// The zones of one block in the form that secondaries receive.
@@ -65,7 +65,7 @@ impl TransferServices {
             Ok::<_, prometheus::Error>(counter)
         };
         Ok(Self {
-            expires: ExpiryMetrics::register(registry)?,
+            expires: ZoneExpiryMetrics::register(registry)?,
             limiter: Arc::default(),
             transfers: counter(
                 "portolan_transfers_total",
@@ -82,8 +82,8 @@ impl TransferServices {
     }
 
     /// Creates the limits and metrics that all secondary zones share.
-    pub(crate) fn secondary_shared(&self) -> SecondaryShared {
-        SecondaryShared {
+    pub(crate) fn secondary_shared(&self) -> SharedSecondaryResources {
+        SharedSecondaryResources {
             transfer_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_TRANSFERS)),
             query_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_QUERIES)),
             transfers: self.transfers.clone(),
@@ -97,7 +97,7 @@ impl TransferServices {
     /// `stop` is.
     pub(crate) fn handler(
         &self,
-        directives: &[Located<Transfer>],
+        directives: &[Located<TransferSettings>],
         zones: &TransferredZones,
         keys: &TsigKeyring,
         tasks: &TaskTracker,
@@ -122,7 +122,7 @@ impl TransferServices {
             notifier.run(versions).await;
         };
         tasks.spawn(stop.clone().run_until_cancelled_owned(notify));
-        let rules: Vec<Transfer> = directives.iter().map(|it| it.value.clone()).collect();
+        let rules: Vec<TransferSettings> = directives.iter().map(|it| it.value.clone()).collect();
         Some(Arc::new(TransferHandler {
             zones: zones.served.clone(),
             always_axfr: zones.always_axfr.clone(),
@@ -136,7 +136,7 @@ impl TransferServices {
     }
 
     /// Returns the block's journals from the previous configuration, or new ones.
-    fn journals_of(&self, endpoint_id: &str) -> Arc<ArcSwap<JournalSet>> {
+    fn journals_of(&self, endpoint_id: &str) -> Arc<ArcSwap<ZoneJournalSet>> {
         let mut known = self.journals.lock().unwrap_or_else(PoisonError::into_inner);
         known.retain(|_, journals| journals.strong_count() > 0);
         if let Some(journals) = known.get(endpoint_id).and_then(Weak::upgrade) {
@@ -149,7 +149,7 @@ impl TransferServices {
 }
 
 /// Returns the secondaries to notify: the servers that a directive lists by address.
-fn notify_targets(transfer: &Transfer, keys: &TsigKeyring) -> Vec<NotifyTarget> {
+fn notify_targets(transfer: &TransferSettings, keys: &TsigKeyring) -> Vec<NotifyTarget> {
     let secondary = |to: &TransferGrant| {
         let TransferClients::Server(server) = to.clients else {
             return None;

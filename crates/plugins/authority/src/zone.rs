@@ -13,7 +13,7 @@ use portolan_proto::{Class, Name, ReplyRecord, Rtype, Section};
 use portolan_zone::{Zone, ZoneMap};
 use tokio::sync::watch;
 
-pub use self::setup::{FORM, SynthesizedZone, ZoneServer, ZoneTimes, setup};
+pub use self::setup::{FORM, SoaTimerSettings, SynthesizedZone, ZoneNameServer, setup};
 use crate::directive_zones::{DirectiveZones, SerialSource};
 
 /// Returns the zones of a block's `zone` directives, in order of precedence.
@@ -65,7 +65,7 @@ pub(crate) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyReco
         ttl,
         rdata,
     };
-    let ZoneTimes {
+    let SoaTimerSettings {
         refresh,
         retry,
         expire,

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use portolan_corefile::position::Located;
 use portolan_corefile::zone::list;
-use portolan_proto::{Ede, Name, Rcode, Rtype};
-use portolan_server::{DnsRequest, FilterVerdict, QueryFilter};
+use portolan_proto::{ExtendedDnsError, Name, Rcode, Rtype};
+use portolan_server::{DnsRequest, QueryFilter, QueryFilterVerdict};
 
-use self::metrics::AclFamilies;
+use self::metrics::AclMetrics;
 pub(crate) use self::setup::{FORM, setup};
-use crate::install::{CounterRegistry, Handlers, InstallContext};
+use crate::install::{CounterRegistry, DirectiveInstallContext, ServerBlockHandlers};
 
 /// An `acl` directive: the access policies for queries within some zones.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,11 +55,11 @@ pub(crate) fn note(rule: &AclRule) -> String {
 
 pub(crate) fn install(
     rules: &[Located<AclRule>],
-    context: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    context: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     let rules: Arc<[AclRule]> = rules.iter().map(|rule| rule.value.clone()).collect();
-    let families = AclFamilies::new(context.counters)?;
+    let families = AclMetrics::new(context.counters)?;
     let view = context.view.to_owned();
     handlers.add_listener_query_filter(move |server| {
         Arc::new(AclFilter {
@@ -77,7 +77,7 @@ pub(crate) fn install(
 struct AclFilter {
     /// The rules, in configuration order.
     rules: Arc<[AclRule]>,
-    families: AclFamilies,
+    families: AclMetrics,
     /// The value of the `server` metric label.
     server: String,
     /// The value of the `view` metric label; empty if the block has no view.
@@ -117,7 +117,7 @@ impl QueryFilter for AclFilter {
         self.decide(request).0 == AclAction::Allow
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let (action, zone) = self.decide(request);
         let (family, verdict) = match action {
             AclAction::Allow => {
@@ -125,17 +125,23 @@ impl QueryFilter for AclFilter {
                     .allowed
                     .with_label_values(&[&self.server, &self.view])
                     .inc();
-                return FilterVerdict::Pass;
+                return QueryFilterVerdict::Pass;
             }
             AclAction::Block => {
-                let (rcode, ede) = (Rcode::REFUSED, Ede::BLOCKED);
-                (&self.families.blocked, FilterVerdict::Deny { rcode, ede })
+                let (rcode, ede) = (Rcode::REFUSED, ExtendedDnsError::BLOCKED);
+                (
+                    &self.families.blocked,
+                    QueryFilterVerdict::Deny { rcode, ede },
+                )
             }
             AclAction::Filter => {
-                let (rcode, ede) = (Rcode::NOERROR, Ede::FILTERED);
-                (&self.families.filtered, FilterVerdict::Deny { rcode, ede })
+                let (rcode, ede) = (Rcode::NOERROR, ExtendedDnsError::FILTERED);
+                (
+                    &self.families.filtered,
+                    QueryFilterVerdict::Deny { rcode, ede },
+                )
             }
-            AclAction::Drop => (&self.families.dropped, FilterVerdict::Drop),
+            AclAction::Drop => (&self.families.dropped, QueryFilterVerdict::Drop),
         };
         let zone = zone.map(ToString::to_string).unwrap_or_default();
         family
@@ -145,7 +151,7 @@ impl QueryFilter for AclFilter {
     }
 
     fn without_metrics(&self) -> Option<Arc<dyn QueryFilter>> {
-        let families = AclFamilies::new(&CounterRegistry::default());
+        let families = AclMetrics::new(&CounterRegistry::default());
         Some(Arc::new(Self {
             rules: Arc::clone(&self.rules),
             families: families.expect("a new registry has no families"),
@@ -213,7 +219,7 @@ mod tests {
         let registry = Registry::new();
         let acl = AclFilter {
             rules: rules.into(),
-            families: AclFamilies::new(&CounterRegistry::new(&registry)).unwrap(),
+            families: AclMetrics::new(&CounterRegistry::new(&registry)).unwrap(),
             server: "dns://:53".to_owned(),
             view: String::new(),
         };
@@ -226,7 +232,7 @@ mod tests {
         let (action, _) = acl.decide(&request);
         let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));
         assert!(!counted);
-        let passes = matches!(acl.check(&request), FilterVerdict::Pass);
+        let passes = matches!(acl.check(&request), QueryFilterVerdict::Pass);
         assert!(acl.controls_access());
         assert_eq!(acl.permits(&request), passes);
         let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));

@@ -2,23 +2,23 @@
 
 use std::sync::Arc;
 
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_proto::{Class, DecodedReply, Flags, Rcode, ReplyRecord, Rtype, Section};
-use portolan_server::{DnsRequest, Stage, StageResult};
+use portolan_server::{DnsRequest, QueryStage, QueryStageResult};
 
-use crate::install::{Handlers, InstallContext};
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("any");
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("any");
 
 pub(crate) fn note((): &()) -> String {
     "answers queries of type ANY with one small record".to_owned()
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<()>> {
     for directive in written {
@@ -31,8 +31,8 @@ pub(crate) fn setup(
 
 pub(crate) fn install(
     _: &Located<()>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     handlers.early_stages.push(Arc::new(MinimalAnyStage));
     Ok(())
@@ -42,7 +42,7 @@ pub(crate) fn install(
 #[derive(Clone, Copy, Debug)]
 struct MinimalAnyStage;
 
-impl Stage for MinimalAnyStage {
+impl QueryStage for MinimalAnyStage {
     fn plugin(&self) -> &'static str {
         "any"
     }
@@ -51,10 +51,10 @@ impl Stage for MinimalAnyStage {
         true
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let query = request.query;
         if query.qtype != Rtype::ANY || query.qclass != Class::IN {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         }
         let reply = DecodedReply {
             rcode: Rcode::NOERROR,
@@ -68,6 +68,6 @@ impl Stage for MinimalAnyStage {
                 rdata: b"\x0dANY obsoleted\x0cSee RFC 8482".to_vec(),
             }],
         };
-        StageResult::Reply(reply, None)
+        QueryStageResult::Reply(reply, None)
     }
 }

@@ -1,24 +1,24 @@
 //! The `bufsize` directive: limits the size of UDP responses.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
-use portolan_server::{DnsRequest, FilterVerdict, QueryFilter};
+use portolan_server::{DnsRequest, QueryFilter, QueryFilterVerdict};
 
-use crate::install::{Handlers, InstallContext};
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 
-pub(crate) const FORM: DirectiveForm =
-    DirectiveForm::new("bufsize [OCTETS]").arguments(&[ArgumentForm::word("octets")]);
+pub(crate) const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("bufsize [OCTETS]").arguments(&[ArgumentSyntax::word("octets")]);
 
 pub(crate) fn note(octets: &u16) -> String {
     format!("limits UDP responses to {octets} bytes")
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<u16>> {
     let directive = scope.last(written)?;
@@ -51,8 +51,8 @@ const SIZE_RANGE: std::ops::RangeInclusive<u16> = 512..=4096;
 
 pub(crate) fn install(
     octets: &Located<u16>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     handlers.add_query_filter(BufsizeFilter(octets.value));
     Ok(())
@@ -68,8 +68,8 @@ impl QueryFilter for BufsizeFilter {
         "bufsize"
     }
 
-    fn check(&self, _: &DnsRequest<'_>) -> FilterVerdict {
-        FilterVerdict::Pass
+    fn check(&self, _: &DnsRequest<'_>) -> QueryFilterVerdict {
+        QueryFilterVerdict::Pass
     }
 
     fn udp_limit(&self) -> Option<u16> {
@@ -83,7 +83,7 @@ mod tests {
     use std::sync::Arc;
 
     use portolan_proto::Qname;
-    use portolan_server::{BlockComponents, RuntimeBlock};
+    use portolan_server::{RuntimeServerBlock, ServerBlockComponents};
 
     use super::*;
 
@@ -94,9 +94,9 @@ mod tests {
             (1232, (1232, true)),
             (4096, (4096, false)),
         ] {
-            let block = RuntimeBlock::new(BlockComponents {
+            let block = RuntimeServerBlock::new(ServerBlockComponents {
                 query_filters: vec![Arc::new(BufsizeFilter(octets))],
-                ..BlockComponents::default()
+                ..ServerBlockComponents::default()
             });
             let limit = block.udp_payload(Ipv4Addr::LOCALHOST.into());
             assert_eq!((limit, block.allows_fast_path(&Qname::default())), expected);

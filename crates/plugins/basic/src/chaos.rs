@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, TomlArgumentFallback};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::{Class, DecodedReply, Flags, Name, Rcode, ReplyRecord, Rtype, Section};
-use portolan_server::{DnsRequest, Stage, StageResult, host_name};
+use portolan_server::{DnsRequest, QueryStage, QueryStageResult, host_name};
 
-use crate::install::{Handlers, InstallContext};
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("chaos [VERSION] [AUTHORS...]")
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("chaos [VERSION] [AUTHORS...]")
     .arguments(&[
-        ArgumentForm::word("version").or(ArgumentFallback::Default("")),
-        ArgumentForm::words("authors"),
+        ArgumentSyntax::word("version").or(TomlArgumentFallback::Default("")),
+        ArgumentSyntax::words("authors"),
     ]);
 
 /// The version and authors that the `chaos` directive reports.
@@ -32,7 +32,7 @@ pub(crate) fn note(_: &ChaosSettings) -> String {
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<ChaosSettings>> {
     let directive = scope.last(written)?;
@@ -49,8 +49,8 @@ pub(crate) fn setup(
 
 pub(crate) fn install(
     chaos: &Located<ChaosSettings>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     let version = chaos.version.as_deref().unwrap_or(VERSION);
     let stage = ChaosStage::new(version, &chaos.authors, &host_name());
@@ -86,7 +86,7 @@ impl ChaosStage {
     }
 }
 
-impl Stage for ChaosStage {
+impl QueryStage for ChaosStage {
     fn plugin(&self) -> &'static str {
         "chaos"
     }
@@ -99,14 +99,14 @@ impl Stage for ChaosStage {
         true
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let query = request.query;
         if query.qclass != Class::CH || query.qtype != Rtype::TXT {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         }
         let qname = query.qname.to_name();
         let Some((_, texts)) = self.texts.iter().find(|(name, _)| *name == qname) else {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         };
         let records = texts.iter().map(|text| ReplyRecord {
             section: Section::Answer,
@@ -121,7 +121,7 @@ impl Stage for ChaosStage {
             flags: Flags::default(),
             records: records.collect(),
         };
-        StageResult::Reply(reply, None)
+        QueryStageResult::Reply(reply, None)
     }
 }
 
@@ -150,10 +150,10 @@ mod tests {
         let octets = query_with(name, qtype, class, &[]);
         let query = Query::read(&octets).unwrap();
         match chaos.answer(&request(&query)) {
-            StageResult::Reply(reply, None) => {
+            QueryStageResult::Reply(reply, None) => {
                 Some(reply.records.into_iter().map(|r| r.rdata).collect())
             }
-            StageResult::Next => None,
+            QueryStageResult::Next => None,
             other => panic!("{other:?}"),
         }
     }

@@ -16,11 +16,11 @@ use portolan_server::{DnsRequest, ResponseFilter, ResponseRewriter, RewrittenQue
 use prometheus::IntCounter;
 
 pub(crate) use self::setup::{FORM, setup};
-use crate::install::{Handlers, InstallContext, ResponsePhase};
+use crate::install::{DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers};
 
 /// The settings of the `dns64` directive: the prefix, and the queries that are translated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Dns64 {
+pub struct Dns64Settings {
     /// The prefix in which IPv4 addresses are embedded: 32 to 96 bits, in whole octets. Default
     /// `64:ff9b::/96`.
     pub prefix: Ipv6Net,
@@ -30,14 +30,14 @@ pub struct Dns64 {
     pub allow_ipv4: bool,
 }
 
-pub(crate) fn note(dns64: &Dns64) -> String {
+pub(crate) fn note(dns64: &Dns64Settings) -> String {
     format!("translates IPv4 addresses into {}", dns64.prefix)
 }
 
 pub(crate) fn install(
-    dns64: &Located<Dns64>,
-    context: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    dns64: &Located<Dns64Settings>,
+    context: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     let settings = dns64.value;
     let family = context.counters.family(
@@ -45,7 +45,7 @@ pub(crate) fn install(
         "Responses with addresses translated by DNS64.",
         &["server"],
     )?;
-    handlers.add_listener_response_filter(ResponsePhase::Extend, move |server| {
+    handlers.add_listener_response_filter(ResponseFilterPhase::Extend, move |server| {
         let translated = family.with_label_values(&[server]);
         Arc::new(Dns64Filter {
             settings,
@@ -59,7 +59,7 @@ pub(crate) fn install(
 /// AAAA records from them.
 #[derive(Debug)]
 struct Dns64Filter {
-    settings: Dns64,
+    settings: Dns64Settings,
     /// Counts translated responses.
     translated: IntCounter,
 }

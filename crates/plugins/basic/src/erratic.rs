@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use portolan_corefile::position::Located;
 use portolan_proto::{Class, DecodedReply, Flags, Rcode, ReplyRecord, Rtype, Section};
-use portolan_server::{DnsRequest, Stage, StageResult};
+use portolan_server::{DnsRequest, QueryStage, QueryStageResult};
 
 pub(crate) use self::setup::{FORM, setup};
-use crate::install::{Handlers, InstallContext};
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 
 /// The settings of the `erratic` directive, which drops, truncates or delays responses to test
 /// clients. Responses are numbered from 0, and a value of 0 disables the corresponding fault.
@@ -35,8 +35,8 @@ pub(crate) fn note(_: &ErraticSettings) -> String {
 
 pub(crate) fn install(
     erratic: &Located<ErraticSettings>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     handlers.late_stages.push(Arc::new(ErraticStage {
         settings: erratic.value,
@@ -54,17 +54,17 @@ struct ErraticStage {
     count: AtomicU32,
 }
 
-impl Stage for ErraticStage {
+impl QueryStage for ErraticStage {
     fn plugin(&self) -> &'static str {
         "erratic"
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let settings = &self.settings;
         let number = self.count.fetch_add(1, Ordering::Relaxed);
         let is_hit = |amount: u32| amount > 0 && number.is_multiple_of(amount);
         if is_hit(settings.drop) {
-            return StageResult::NoResponse;
+            return QueryStageResult::NoResponse;
         }
         let query = request.query;
         let rdata = match query.qtype {
@@ -72,7 +72,11 @@ impl Stage for ErraticStage {
             Rtype::AAAA => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0x53)
                 .octets()
                 .to_vec(),
-            _ => return StageResult::Failed("erratic answers only A and AAAA queries".to_owned()),
+            _ => {
+                return QueryStageResult::Failed(
+                    "erratic answers only A and AAAA queries".to_owned(),
+                );
+            }
         };
         let is_truncated = settings.truncate > 0 && number & settings.truncate == 0;
         let truncated = if is_truncated { Flags::TRUNCATED } else { 0 };
@@ -89,9 +93,9 @@ impl Stage for ErraticStage {
             }],
         };
         if is_hit(settings.delay) {
-            StageResult::Delayed(reply, settings.duration)
+            QueryStageResult::Delayed(reply, settings.duration)
         } else {
-            StageResult::Reply(reply, None)
+            QueryStageResult::Reply(reply, None)
         }
     }
 }

@@ -7,67 +7,67 @@ use std::sync::Arc;
 use portolan_corefile::position::Located;
 use portolan_proto::{DecodedReply, Flags};
 use portolan_server::{
-    DnsRequest, FilterVerdict, QueryFilter, ResponseFilter, ResponseRewriter, RewrittenQuery,
+    DnsRequest, QueryFilter, QueryFilterVerdict, ResponseFilter, ResponseRewriter, RewrittenQuery,
 };
 
 pub(crate) use self::setup::{FORM, setup};
-use crate::install::{Handlers, InstallContext, ResponsePhase};
+use crate::install::{DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers};
 
 /// The settings of the `header` directive: the flags to change in queries and in responses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HeaderChanges {
+pub struct HeaderFlagChanges {
     /// The changes to queries.
-    pub query: HeaderBits,
+    pub query: HeaderFlagMasks,
     /// The changes to responses.
-    pub response: HeaderBits,
+    pub response: HeaderFlagMasks,
 }
 
 /// The DNS header flags to set and to clear, as bit masks. The type serves as both a query filter
 /// and a response filter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HeaderBits {
+pub struct HeaderFlagMasks {
     /// The flags to set.
     pub set: u16,
     /// The flags to clear.
     pub clear: u16,
 }
 
-pub(crate) fn note(_: &HeaderChanges) -> String {
+pub(crate) fn note(_: &HeaderFlagChanges) -> String {
     "changes flags of queries and responses".to_owned()
 }
 
 pub(crate) fn install(
-    header: &Located<HeaderChanges>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    header: &Located<HeaderFlagChanges>,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
-    if header.query != HeaderBits::default() {
+    if header.query != HeaderFlagMasks::default() {
         handlers.add_query_filter(header.query);
     }
-    if header.response != HeaderBits::default() {
-        handlers.add_response_filter(ResponsePhase::Edit, header.response);
+    if header.response != HeaderFlagMasks::default() {
+        handlers.add_response_filter(ResponseFilterPhase::Edit, header.response);
     }
     Ok(())
 }
 
-impl HeaderBits {
+impl HeaderFlagMasks {
     fn apply(self, flags: Flags) -> Flags {
         Flags(flags.0 & !self.clear | self.set)
     }
 }
 
-impl QueryFilter for HeaderBits {
+impl QueryFilter for HeaderFlagMasks {
     fn plugin(&self) -> &'static str {
         "header"
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let query = request.query;
         let flags = self.apply(query.flags);
         if flags == query.flags {
-            return FilterVerdict::Pass;
+            return QueryFilterVerdict::Pass;
         }
-        FilterVerdict::Rewrite(RewrittenQuery {
+        QueryFilterVerdict::Rewrite(RewrittenQuery {
             flags,
             question: query.question.to_vec(),
             options: None,
@@ -76,13 +76,13 @@ impl QueryFilter for HeaderBits {
     }
 }
 
-impl ResponseRewriter for HeaderBits {
+impl ResponseRewriter for HeaderFlagMasks {
     /// Does nothing, because the response already copies its flags from the client's original
     /// query.
     fn revert(&self, _: &mut DecodedReply) {}
 }
 
-impl ResponseFilter for HeaderBits {
+impl ResponseFilter for HeaderFlagMasks {
     fn flags(&self, flags: Flags) -> Flags {
         self.apply(flags)
     }

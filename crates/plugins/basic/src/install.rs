@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use portolan_server::{QueryFilter, ResponseFilter, Stage};
+use portolan_server::{QueryFilter, QueryStage, ResponseFilter};
 use prometheus::{IntCounterVec, Opts, Registry};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// The services that a directive may use while its handlers are created.
 #[derive(Debug)]
-pub struct InstallContext<'a> {
+pub struct DirectiveInstallContext<'a> {
     /// The name of the block's view, or empty if it has none.
     pub view: &'a str,
     /// The registry of the directives' metrics.
@@ -24,19 +24,19 @@ pub struct InstallContext<'a> {
 
 /// The filters and stages of a server block, each list in execution order.
 #[derive(Default)]
-pub struct Handlers {
+pub struct ServerBlockHandlers {
     query_filters: Vec<FilterFactory<dyn QueryFilter>>,
     /// The stages that run before the local names are looked up.
-    pub early_stages: Vec<Arc<dyn Stage>>,
+    pub early_stages: Vec<Arc<dyn QueryStage>>,
     /// The stages that run last, for queries that are not forwarded.
-    pub late_stages: Vec<Arc<dyn Stage>>,
-    response_filters: BTreeMap<ResponsePhase, Vec<FilterFactory<dyn ResponseFilter>>>,
+    pub late_stages: Vec<Arc<dyn QueryStage>>,
+    response_filters: BTreeMap<ResponseFilterPhase, Vec<FilterFactory<dyn ResponseFilter>>>,
 }
 
 /// The phases in which response filters run. Within a phase, they run in the order in which they
 /// were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ResponsePhase {
+pub enum ResponseFilterPhase {
     /// The phase that removes whole message sections, so that later filters have less to do.
     Trim,
     /// Changes flags, or reorders or selects records.
@@ -48,7 +48,7 @@ pub enum ResponsePhase {
 /// A function that creates a filter for a listener, given the listener's `server` metric label.
 type FilterFactory<T> = Box<dyn Fn(&str) -> Arc<T>>;
 
-impl Handlers {
+impl ServerBlockHandlers {
     /// Adds a query filter that all listeners share.
     pub(crate) fn add_query_filter(&mut self, filter: impl QueryFilter + 'static) {
         let filter: Arc<dyn QueryFilter> = Arc::new(filter);
@@ -66,7 +66,7 @@ impl Handlers {
     /// Adds a response filter that all listeners share.
     pub(crate) fn add_response_filter(
         &mut self,
-        phase: ResponsePhase,
+        phase: ResponseFilterPhase,
         filter: impl ResponseFilter + 'static,
     ) {
         let filter: Arc<dyn ResponseFilter> = Arc::new(filter);
@@ -76,7 +76,7 @@ impl Handlers {
     /// Adds a response filter that is created for each listener, from its `server` metric label.
     pub fn add_listener_response_filter(
         &mut self,
-        phase: ResponsePhase,
+        phase: ResponseFilterPhase,
         create: impl Fn(&str) -> Arc<dyn ResponseFilter> + 'static,
     ) {
         let filters = self.response_filters.entry(phase).or_default();
@@ -96,9 +96,10 @@ impl Handlers {
     }
 }
 
-impl std::fmt::Debug for Handlers {
+impl std::fmt::Debug for ServerBlockHandlers {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Handlers").finish_non_exhaustive()
+        f.debug_struct("ServerBlockHandlers")
+            .finish_non_exhaustive()
     }
 }
 

@@ -7,7 +7,7 @@
 //! - `setup` parses all occurrences in a server block into the directive's settings. It records
 //!   errors in the scope and continues; its result is used only if there were none.
 //! - `note` describes the effect of the settings in one line, for `portolan check`.
-//! - `install` creates filters or stages from the settings and adds them to the [`Handlers`]. It is
+//! - `install` creates filters or stages from the settings and adds them to the [`ServerBlockHandlers`]. It is
 //!   called at start and on each reload, for each block that contains the directive.
 
 #![forbid(unsafe_code)]
@@ -37,8 +37,10 @@ mod pattern;
 #[cfg(test)]
 mod testing;
 
-pub use install::{CounterRegistry, Handlers, InstallContext, ResponsePhase};
-pub use pattern::Pattern;
+pub use install::{
+    CounterRegistry, DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers,
+};
+pub use pattern::ComparableRegex;
 
 // The directives are parsed, listed and installed in this order. `Vec` marks one that may be
 // repeated.
@@ -48,7 +50,7 @@ list::directives! {
         /// The maximum size of a UDP response, in octets.
         bufsize: Option<u16>,
         /// The header flags to set or clear.
-        header: Option<header::HeaderChanges>,
+        header: Option<header::HeaderFlagChanges>,
         /// The rules that rewrite queries and answers, applied in this order.
         rewrite: Vec<rewrite::RewriteRule>,
         /// The access control rules. The first one that matches decides.
@@ -57,12 +59,12 @@ list::directives! {
     /// The directives that change a response before it is sent.
     ResponseFilters {
         /// The order of addresses in an answer.
-        loadbalance: Option<loadbalance::LoadBalance>,
+        loadbalance: Option<loadbalance::LoadBalanceSettings>,
         /// Set if the `minimal` directive is present, which strips the authority and additional
         /// sections from answers.
         minimal: Option<()>,
         /// The synthesis of IPv6 addresses from IPv4 addresses.
-        dns64: Option<dns64::Dns64>,
+        dns64: Option<dns64::Dns64Settings>,
         /// The server identifier returned to clients that request it.
         nsid: Option<nsid::ServerId>,
     }

@@ -5,10 +5,10 @@ macro_rules! directives {
     ($($(#[$group_doc:meta])* $group:ident {
         $($(#[$doc:meta])* $module:ident: $count:ident<$settings:ty>,)+
     })+) => {
-        use portolan_corefile::form::DirectiveForm;
+        use portolan_corefile::form::DirectiveSyntax;
         use portolan_corefile::position::Located;
         use portolan_corefile::position::SourcePosition;
-        use portolan_corefile::scope::BlockSetup;
+        use portolan_corefile::scope::ServerBlockSetup;
 
         /// The settings of this crate's directives, such as `acl` and `rewrite`, in one server
         /// block.
@@ -26,7 +26,7 @@ macro_rules! directives {
 
         impl DirectiveGroup {
             /// Returns the syntax descriptions of the group's directives.
-            pub fn forms(self) -> &'static [&'static DirectiveForm] {
+            pub fn forms(self) -> &'static [&'static DirectiveSyntax] {
                 match self {
                     $(Self::$group => &[$(&$module::FORM),+],)+
                 }
@@ -35,7 +35,7 @@ macro_rules! directives {
 
         impl BasicDirectives {
             /// Parses the directives of one group.
-            pub fn read(&mut self, group: DirectiveGroup, setup: &mut BlockSetup<'_>) {
+            pub fn read(&mut self, group: DirectiveGroup, setup: &mut ServerBlockSetup<'_>) {
                 match group {
                     $(DirectiveGroup::$group => {
                         $(self.$module = setup.run(&$module::FORM, $module::setup);)+
@@ -64,8 +64,8 @@ macro_rules! directives {
             /// # Errors
             ///
             /// Fails if a directive cannot start, for example because a file is unreadable.
-            pub fn install(&self, context: &InstallContext<'_>) -> anyhow::Result<Handlers> {
-                let mut handlers = Handlers::default();
+            pub fn install(&self, context: &DirectiveInstallContext<'_>) -> anyhow::Result<ServerBlockHandlers> {
+                let mut handlers = ServerBlockHandlers::default();
                 $($(if let Some(settings) = list::directives!(@present $count self.$module) {
                     $module::install(settings, context, &mut handlers)?;
                 })+)+

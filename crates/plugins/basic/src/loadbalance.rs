@@ -14,16 +14,16 @@ use ipnet::IpNet;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
 use portolan_proto::{Message, Name, Rcode, rotated};
-use portolan_server::{DnsRequest, ResponseFilter, RotationCounters};
+use portolan_server::{DnsRequest, ResponseFilter, RoundRobinCounters};
 use rand::RngExt as _;
 
 pub(crate) use self::setup::{FORM, setup};
 use self::weights::AddressWeights;
-use crate::install::{Handlers, InstallContext, ResponsePhase};
+use crate::install::{DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers};
 
 /// The settings of the `loadbalance` directive, which orders the addresses in an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LoadBalance {
+pub struct LoadBalanceSettings {
     /// The policy that selects the first address.
     pub policy: LoadBalancePolicy,
     /// Addresses within these ranges come before the others.
@@ -44,14 +44,14 @@ pub enum LoadBalancePolicy {
     },
 }
 
-pub(crate) fn note(_: &LoadBalance) -> String {
+pub(crate) fn note(_: &LoadBalanceSettings) -> String {
     "reorders the addresses in each answer".to_owned()
 }
 
 pub(crate) fn install(
-    balance: &Located<LoadBalance>,
-    context: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    balance: &Located<LoadBalanceSettings>,
+    context: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     let weights = match &balance.policy {
         LoadBalancePolicy::RoundRobin => None,
@@ -61,7 +61,7 @@ pub(crate) fn install(
         }
     };
     let filter = LoadBalanceFilter::new(weights, balance.prefer.clone());
-    handlers.add_response_filter(ResponsePhase::Edit, filter);
+    handlers.add_response_filter(ResponseFilterPhase::Edit, filter);
     Ok(())
 }
 
@@ -73,7 +73,7 @@ struct LoadBalanceFilter {
     /// Addresses in these ranges come first.
     prefer: Vec<IpNet>,
     /// The round-robin counters.
-    rotation: RotationCounters,
+    rotation: RoundRobinCounters,
 }
 
 impl LoadBalanceFilter {
@@ -83,7 +83,7 @@ impl LoadBalanceFilter {
         Self {
             weights,
             prefer,
-            rotation: RotationCounters::default(),
+            rotation: RoundRobinCounters::default(),
         }
     }
 

@@ -9,10 +9,10 @@ use portolan_corefile::position::Located;
 use portolan_proto::{
     Class, DecodedReply, Flags, Name, Qname, Rcode, Rdata, ReplyRecord, Rtype, Section,
 };
-use portolan_server::{DnsRequest, Stage, StageResult};
+use portolan_server::{DnsRequest, QueryStage, QueryStageResult};
 
 pub(crate) use self::setup::{FORM, setup};
-use crate::install::{Handlers, InstallContext};
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 
 /// The settings of the `local` directive, which answers queries for `localhost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +27,8 @@ pub(crate) fn note(_: &LocalhostSettings) -> String {
 
 pub(crate) fn install(
     local: &Located<LocalhostSettings>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     let stage = LocalhostStage::new(local.localhost_prefix);
     handlers.early_stages.push(Arc::new(stage));
@@ -48,7 +48,7 @@ struct LocalhostStage {
 }
 
 /// The kind of a name in the zones of the `local` directive.
-enum LocalhostName {
+enum LocalhostNameKind {
     /// A name of this host.
     Host,
     /// The reverse name of 127.0.0.1.
@@ -80,43 +80,45 @@ impl LocalhostStage {
     }
 
     /// Returns the kind of `qname` and its zone, or `None` if the stage does not handle the name.
-    fn look_up(&self, qname: &Qname) -> Option<(LocalhostName, Name)> {
+    fn look_up(&self, qname: &Qname) -> Option<(LocalhostNameKind, Name)> {
         let name = qname.to_name();
         if qname.is_within(&self.localhost) {
-            return Some((LocalhostName::Host, self.localhost.clone()));
+            return Some((LocalhostNameKind::Host, self.localhost.clone()));
         }
         if self.has_prefix && name.as_wire().starts_with(b"\x09localhost") {
-            return Some((LocalhostName::Host, name));
+            return Some((LocalhostNameKind::Host, name));
         }
         let zone = self.zones.iter().find(|zone| qname.is_within(zone))?;
         let known = if name == self.loopback {
-            LocalhostName::Loopback
+            LocalhostNameKind::Loopback
         } else if name == *zone {
-            LocalhostName::Apex
+            LocalhostNameKind::Apex
         } else {
-            LocalhostName::Nonexistent
+            LocalhostNameKind::Nonexistent
         };
         Some((known, zone.clone()))
     }
 }
 
-impl Stage for LocalhostStage {
+impl QueryStage for LocalhostStage {
     fn plugin(&self) -> &'static str {
         "local"
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let query = request.query;
         let found = self.look_up(&query.qname);
         let Some((known, zone)) = found.filter(|_| query.qclass == Class::IN) else {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         };
         let rdata = match (&known, query.qtype) {
-            (LocalhostName::Host, Rtype::A) => Some(wire(&Rdata::A(Ipv4Addr::LOCALHOST))),
-            (LocalhostName::Host, Rtype::AAAA) => Some(wire(&Rdata::Aaaa(Ipv6Addr::LOCALHOST))),
-            (LocalhostName::Loopback, Rtype::PTR)
-            | (LocalhostName::Host | LocalhostName::Apex, Rtype::NS) => Some(LOCALHOST.to_vec()),
-            (LocalhostName::Host | LocalhostName::Apex, Rtype::SOA)
+            (LocalhostNameKind::Host, Rtype::A) => Some(wire(&Rdata::A(Ipv4Addr::LOCALHOST))),
+            (LocalhostNameKind::Host, Rtype::AAAA) => Some(wire(&Rdata::Aaaa(Ipv6Addr::LOCALHOST))),
+            (LocalhostNameKind::Loopback, Rtype::PTR)
+            | (LocalhostNameKind::Host | LocalhostNameKind::Apex, Rtype::NS) => {
+                Some(LOCALHOST.to_vec())
+            }
+            (LocalhostNameKind::Host | LocalhostNameKind::Apex, Rtype::SOA)
                 if query.qname.to_name() == zone =>
             {
                 Some(soa())
@@ -129,8 +131,8 @@ impl Stage for LocalhostStage {
         };
         let reply = DecodedReply {
             rcode: match known {
-                LocalhostName::Nonexistent => Rcode::NXDOMAIN,
-                LocalhostName::Host | LocalhostName::Loopback | LocalhostName::Apex => {
+                LocalhostNameKind::Nonexistent => Rcode::NXDOMAIN,
+                LocalhostNameKind::Host | LocalhostNameKind::Loopback | LocalhostNameKind::Apex => {
                     Rcode::NOERROR
                 }
             },
@@ -144,7 +146,7 @@ impl Stage for LocalhostStage {
                 rdata,
             }],
         };
-        StageResult::Reply(reply, None)
+        QueryStageResult::Reply(reply, None)
     }
 }
 
@@ -186,14 +188,14 @@ mod tests {
         let octets = query(name, qtype);
         let query = Query::read(&octets).unwrap();
         match LocalhostStage::new(has_prefix).answer(&request(&query)) {
-            StageResult::Reply(reply, None) => {
+            QueryStageResult::Reply(reply, None) => {
                 let [record] = &reply.records[..] else {
                     panic!("{reply:?}");
                 };
                 let owner = record.owner.to_string();
                 Some((reply.rcode, record.section, record.rtype, owner))
             }
-            StageResult::Next => None,
+            QueryStageResult::Next => None,
             other => panic!("{other:?}"),
         }
     }

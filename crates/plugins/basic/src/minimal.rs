@@ -1,23 +1,23 @@
 //! The `minimal` directive: removes unrequested records from responses.
 
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_flag;
 use portolan_proto::{Message, Rcode, Rtype, Section};
 use portolan_server::{DnsRequest, ResponseFilter};
 
-use crate::install::{Handlers, InstallContext, ResponsePhase};
+use crate::install::{DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers};
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("minimal");
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("minimal");
 
 pub(crate) fn note((): &()) -> String {
     "leaves the authority and additional sections out of answers".to_owned()
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<()>> {
     read_flag(scope, written)
@@ -25,10 +25,10 @@ pub(crate) fn setup(
 
 pub(crate) fn install(
     _: &Located<()>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
-    handlers.add_response_filter(ResponsePhase::Trim, MinimalResponseFilter);
+    handlers.add_response_filter(ResponseFilterPhase::Trim, MinimalResponseFilter);
     Ok(())
 }
 

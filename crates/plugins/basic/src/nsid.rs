@@ -1,15 +1,15 @@
 //! The `nsid` directive: returns a server identifier to clients that request one (RFC 5001).
 
-use portolan_corefile::form::{ArgumentForm, DirectiveForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_server::{ResponseFilter, host_name};
 
-use crate::install::{Handlers, InstallContext, ResponsePhase};
+use crate::install::{DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers};
 
-pub(crate) const FORM: DirectiveForm =
-    DirectiveForm::new("nsid [NAME]").arguments(&[ArgumentForm::words("name")]);
+pub(crate) const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("nsid [NAME]").arguments(&[ArgumentSyntax::words("name")]);
 
 /// The server identifier sent in the NSID option, or `None` to use the host name.
 pub type ServerId = Option<String>;
@@ -20,7 +20,7 @@ pub(crate) fn note(name: &ServerId) -> String {
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<ServerId>> {
     let directive = scope.once(written)?;
@@ -44,11 +44,11 @@ const MAX_NSID_LEN: usize = 128;
 
 pub(crate) fn install(
     name: &Located<ServerId>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     let name = name.value.clone().unwrap_or_else(host_name);
-    handlers.add_response_filter(ResponsePhase::Extend, NsidFilter(name));
+    handlers.add_response_filter(ResponseFilterPhase::Extend, NsidFilter(name));
     Ok(())
 }
 

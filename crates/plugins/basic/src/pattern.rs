@@ -6,17 +6,17 @@ use regex::Regex;
 
 /// A compiled regular expression. Unlike a [`Regex`] it can be compared, by its text.
 #[derive(Clone, Debug)]
-pub struct Pattern(pub(crate) Regex);
+pub struct ComparableRegex(pub(crate) Regex);
 
-impl PartialEq for Pattern {
+impl PartialEq for ComparableRegex {
     fn eq(&self, other: &Self) -> bool {
         self.as_str() == other.as_str()
     }
 }
 
-impl Eq for Pattern {}
+impl Eq for ComparableRegex {}
 
-impl Deref for Pattern {
+impl Deref for ComparableRegex {
     type Target = Regex;
 
     fn deref(&self) -> &Regex {

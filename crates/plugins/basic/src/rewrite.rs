@@ -9,14 +9,16 @@ use std::sync::Arc;
 
 use portolan_corefile::position::Located;
 use portolan_proto::{Class, DecodedReply, Name, Rcode, Rtype};
-use portolan_server::{DnsRequest, FilterVerdict, QueryFilter, ResponseRewriter, RewrittenQuery};
+use portolan_server::{
+    DnsRequest, QueryFilter, QueryFilterVerdict, ResponseRewriter, RewrittenQuery,
+};
 use regex::Regex;
 
 use self::options::EdnsOptionList;
-pub use self::options::{OptionAction, OptionData, OptionRewrite};
+pub use self::options::{EdnsOptionAction, EdnsOptionRewrite, EdnsOptionValue};
 pub(crate) use self::setup::{FORM, setup};
-use crate::install::{Handlers, InstallContext};
-use crate::pattern::Pattern;
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
+use crate::pattern::ComparableRegex;
 
 /// One rule of the `rewrite` directive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,9 +41,9 @@ pub enum RewriteAction {
     /// Clamps the TTLs of the response to a range.
     Ttl(NameMatch, TtlRange),
     /// Changes the targets of CNAME records in the response.
-    Alias(AliasRewrite),
+    Alias(CnameTargetRewrite),
     /// Adds, changes or removes an EDNS option in the query sent to upstream servers.
-    Option(OptionRewrite),
+    Option(EdnsOptionRewrite),
     /// Replaces the first response code with the second.
     Rcode(NameMatch, Rcode, Rcode),
 }
@@ -64,7 +66,7 @@ pub struct NameRewrite {
 
 /// A rule that changes the targets of CNAME records in a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AliasRewrite {
+pub struct CnameTargetRewrite {
     /// The CNAME targets that the rule matches.
     pub from: NameMatch,
     /// The replacement for the matched part of the CNAME target.
@@ -83,14 +85,14 @@ pub enum NameMatch {
     /// Names that contain this text.
     Substring(String),
     /// Names that match this regular expression.
-    Pattern(Pattern),
+    Pattern(ComparableRegex),
 }
 
 /// A replacement for the names that match a regular expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameSubstitution {
     /// The regular expression that selects the names.
-    pub pattern: Pattern,
+    pub pattern: ComparableRegex,
     /// The new name, with `{N}` for capture group N.
     pub to: String,
 }
@@ -110,8 +112,8 @@ pub(crate) fn note(_: &RewriteRule) -> String {
 
 pub(crate) fn install(
     rules: &[Located<RewriteRule>],
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     let rules = rules.iter().map(|rule| rule.value.clone()).collect();
     handlers.add_query_filter(RewriteFilter { rules });
@@ -127,16 +129,16 @@ struct RewriteFilter {
 
 /// The changes that turn the response to a rewritten query into the response for the client.
 #[derive(Debug, Default)]
-struct ResponseChanges {
+struct ResponseRewrites {
     /// The changes to the response, applied from last to first.
-    changes: Vec<ResponseChange>,
+    changes: Vec<ResponseRewrite>,
     /// The rules for CNAME targets, in configuration order.
-    aliases: Vec<AliasRewrite>,
+    aliases: Vec<CnameTargetRewrite>,
 }
 
 /// One change that a `rewrite` rule makes to a response.
 #[derive(Debug)]
-enum ResponseChange {
+enum ResponseRewrite {
     /// Replaces the first name with the second, in owners and in RDATA.
     Name(String, String),
     /// Replaces the first suffix with the second, in owners and in RDATA.
@@ -156,11 +158,11 @@ impl QueryFilter for RewriteFilter {
         "rewrite"
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let query = request.query;
         let mut name = query.qname.to_string();
         let (mut qtype, mut qclass) = (query.qtype, query.qclass);
-        let mut undo = ResponseChanges::default();
+        let mut undo = ResponseRewrites::default();
         let mut options: Option<EdnsOptionList> = None;
         let mut any_applied = false;
         for rule in &self.rules {
@@ -176,7 +178,7 @@ impl QueryFilter for RewriteFilter {
                 RewriteAction::Type(from, to) => replace(&mut qtype, *from, *to),
                 RewriteAction::Class(from, to) => replace(&mut qclass, *from, *to),
                 RewriteAction::Ttl(names, range) => {
-                    names.matches(&name) && undo.push(ResponseChange::Ttl(*range))
+                    names.matches(&name) && undo.push(ResponseRewrite::Ttl(*range))
                 }
                 RewriteAction::Alias(rule) => {
                     undo.aliases.push(rule.clone());
@@ -188,7 +190,7 @@ impl QueryFilter for RewriteFilter {
                     options.apply(rule, &name, request)
                 }
                 RewriteAction::Rcode(names, from, to) => {
-                    names.matches(&name) && undo.push(ResponseChange::Rcode(*from, *to))
+                    names.matches(&name) && undo.push(ResponseRewrite::Rcode(*from, *to))
                 }
             };
             any_applied |= applies;
@@ -197,15 +199,15 @@ impl QueryFilter for RewriteFilter {
             }
         }
         if !any_applied {
-            return FilterVerdict::Pass;
+            return QueryFilterVerdict::Pass;
         }
         let Ok(qname) = Name::from_str(&name) else {
-            return FilterVerdict::Fail(format!(
+            return QueryFilterVerdict::Fail(format!(
                 "a rewrite rule produced the invalid name {name:?}"
             ));
         };
         let (t, c) = (qtype.0.to_be_bytes(), qclass.0.to_be_bytes());
-        FilterVerdict::Rewrite(RewrittenQuery {
+        QueryFilterVerdict::Rewrite(RewrittenQuery {
             flags: request.query.flags,
             question: [qname.as_wire(), &t, &c].concat(),
             options: options.map(|options| options.to_wire()),
@@ -269,10 +271,10 @@ fn expand_template(pattern: &Regex, to: &str, name: &str) -> Option<String> {
     Some(filled)
 }
 
-impl ResponseChanges {
+impl ResponseRewrites {
     /// Records a change to make to the response. Always returns `true`, so that it can be chained
     /// after a rule's condition.
-    fn push(&mut self, change: ResponseChange) -> bool {
+    fn push(&mut self, change: ResponseRewrite) -> bool {
         self.changes.push(change);
         true
     }
@@ -281,40 +283,42 @@ impl ResponseChanges {
     fn push_name_changes(&mut self, rewrite: &NameRewrite, before: &str, after: &str) {
         // Changes are applied from last to first, so push them in reverse.
         let targets = rewrite.targets.iter().rev().cloned();
-        self.changes.extend(targets.map(ResponseChange::Targets));
+        self.changes.extend(targets.map(ResponseRewrite::Targets));
         let owners = rewrite.owners.iter().rev().cloned();
-        self.changes.extend(owners.map(ResponseChange::Owners));
+        self.changes.extend(owners.map(ResponseRewrite::Owners));
         if rewrite.reverts {
             self.changes.push(match &rewrite.from {
-                NameMatch::Suffix(text) => ResponseChange::Suffix(rewrite.to.clone(), text.clone()),
-                _ => ResponseChange::Name(after.to_owned(), before.to_owned()),
+                NameMatch::Suffix(text) => {
+                    ResponseRewrite::Suffix(rewrite.to.clone(), text.clone())
+                }
+                _ => ResponseRewrite::Name(after.to_owned(), before.to_owned()),
             });
         }
     }
 }
 
-impl ResponseRewriter for ResponseChanges {
+impl ResponseRewriter for ResponseRewrites {
     fn revert(&self, reply: &mut DecodedReply) {
         for change in self.changes.iter().rev() {
             match change {
-                ResponseChange::Name(from, to) => {
+                ResponseRewrite::Name(from, to) => {
                     names::change_all(reply, |name| (name == from).then(|| to.clone()));
                 }
-                ResponseChange::Suffix(from, to) => names::change_all(reply, |name| {
+                ResponseRewrite::Suffix(from, to) => names::change_all(reply, |name| {
                     Some([name.strip_suffix(&**from)?, &**to].concat())
                 }),
-                ResponseChange::Owners(NameSubstitution { pattern, to }) => {
+                ResponseRewrite::Owners(NameSubstitution { pattern, to }) => {
                     names::change_owners(reply, |name| expand_template(pattern, to, name));
                 }
-                ResponseChange::Targets(NameSubstitution { pattern, to }) => {
+                ResponseRewrite::Targets(NameSubstitution { pattern, to }) => {
                     names::change_targets(reply, |name| expand_template(pattern, to, name));
                 }
-                ResponseChange::Ttl(range) => {
+                ResponseRewrite::Ttl(range) => {
                     for record in &mut reply.records {
                         record.ttl = record.ttl.min(range.max).max(range.min);
                     }
                 }
-                ResponseChange::Rcode(from, to) => {
+                ResponseRewrite::Rcode(from, to) => {
                     replace(&mut reply.rcode, *from, *to);
                 }
             }

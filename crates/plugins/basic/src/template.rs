@@ -10,14 +10,14 @@ use portolan_corefile::position::Located;
 use portolan_corefile::zone::list;
 use portolan_gotemplate::{Template as GoTemplate, TemplateValue};
 use portolan_proto::{
-    Class, DecodedReply, Ede, Flags, Name, Query, Rcode, ReplyRecord, Rtype, Section,
+    Class, DecodedReply, ExtendedDnsError, Flags, Name, Query, Rcode, ReplyRecord, Rtype, Section,
 };
-use portolan_server::{DnsRequest, Stage, StageResult};
+use portolan_server::{DnsRequest, QueryStage, QueryStageResult};
 use portolan_zone::read_record;
 
 pub(crate) use self::setup::{FORM, setup};
-use crate::install::{Handlers, InstallContext};
-use crate::pattern::Pattern;
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
+use crate::pattern::ComparableRegex;
 
 /// The settings of one `template` directive, which generates responses from the query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,13 +30,13 @@ pub struct Template {
     pub zones: Vec<Name>,
     /// The regular expressions for the query name. The first match applies. If the list is
     /// empty, every name matches.
-    pub patterns: Vec<Pattern>,
+    pub patterns: Vec<ComparableRegex>,
     /// The records of the response.
     pub records: Vec<RecordTemplate>,
     /// The response code.
     pub rcode: Rcode,
     /// The info code and text of an Extended DNS Error (RFC 8914).
-    pub ederror: Option<(Ede, String)>,
+    pub ederror: Option<(ExtendedDnsError, String)>,
     /// The zones in which names that match no pattern fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
 }
@@ -57,8 +57,8 @@ pub(crate) fn note(template: &Template) -> String {
 
 pub(crate) fn install(
     templates: &[Located<Template>],
-    context: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    context: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     for template in templates {
         handlers.early_stages.push(Arc::new(TemplateStage {
@@ -85,7 +85,7 @@ struct TemplateStage {
     view: String,
 }
 
-impl Stage for TemplateStage {
+impl QueryStage for TemplateStage {
     fn plugin(&self) -> &'static str {
         "template"
     }
@@ -94,7 +94,7 @@ impl Stage for TemplateStage {
         true
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let (query, settings) = (request.query, &self.settings);
         let is_other = settings.class.is_some_and(|class| class != query.qclass)
             || settings.rtype.is_some_and(|qtype| qtype != query.qtype);
@@ -103,15 +103,15 @@ impl Stage for TemplateStage {
             .iter()
             .filter(|zone| query.qname.is_within(zone));
         let Some(zone) = within.max_by_key(|z| z.label_count()).filter(|_| !is_other) else {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         };
         let name = query.qname.to_string();
         let Some(groups) = self.groups(&name) else {
             let mut zones = settings.fallthrough.iter().flat_map(|it| &it.zones);
             return if zones.any(|zone| query.qname.is_within(zone)) {
-                StageResult::Next
+                QueryStageResult::Next
             } else {
-                StageResult::Failed("no pattern of this template matches".to_owned())
+                QueryStageResult::Failed("no pattern of this template matches".to_owned())
             };
         };
         match self.records(request, zone, name, groups) {
@@ -121,9 +121,9 @@ impl Stage for TemplateStage {
                     flags: Flags(Flags::AUTHORITATIVE),
                     records,
                 };
-                StageResult::Reply(reply, settings.ederror.clone())
+                QueryStageResult::Reply(reply, settings.ederror.clone())
             }
-            Err(why) => StageResult::Failed(why),
+            Err(why) => QueryStageResult::Failed(why),
         }
     }
 }

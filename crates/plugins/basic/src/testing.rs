@@ -6,8 +6,8 @@ use std::path::Path;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::lexer::lex;
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::BlockSetup;
-use portolan_corefile::token::{RawBlock, RawDirective, RawProperty};
+use portolan_corefile::scope::ServerBlockSetup;
+use portolan_corefile::token::{RawDirective, RawProperty, RawServerBlock};
 use portolan_proto::{Class, Name, Query, Rdata, Rtype};
 use portolan_server::{DnsRequest, Transport};
 
@@ -94,12 +94,12 @@ fn try_parse(text: &str) -> Result<BasicDirectives, String> {
             block,
         }
     });
-    let raw = RawBlock {
+    let raw = RawServerBlock {
         keys: Vec::new(),
         directives: directives.collect(),
         position,
     };
-    let mut setup = BlockSetup {
+    let mut setup = ServerBlockSetup {
         raw: &raw,
         is_directive: |_| false,
         zones: &[Name::root()],

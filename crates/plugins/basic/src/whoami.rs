@@ -3,24 +3,24 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_flag;
 use portolan_proto::{Class, DecodedReply, Flags, Name, Rcode, ReplyRecord, Rtype, Section};
-use portolan_server::{DnsRequest, Stage, StageResult, Transport};
+use portolan_server::{DnsRequest, QueryStage, QueryStageResult, Transport};
 
-use crate::install::{Handlers, InstallContext};
+use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("whoami");
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("whoami");
 
 pub(crate) fn note((): &()) -> String {
     "answers".to_owned()
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<()>> {
     read_flag(scope, written)
@@ -28,8 +28,8 @@ pub(crate) fn setup(
 
 pub(crate) fn install(
     _: &Located<()>,
-    _: &InstallContext<'_>,
-    handlers: &mut Handlers,
+    _: &DirectiveInstallContext<'_>,
+    handlers: &mut ServerBlockHandlers,
 ) -> anyhow::Result<()> {
     handlers.late_stages.push(Arc::new(WhoamiStage));
     Ok(())
@@ -40,12 +40,12 @@ pub(crate) fn install(
 #[derive(Clone, Copy, Debug)]
 struct WhoamiStage;
 
-impl Stage for WhoamiStage {
+impl QueryStage for WhoamiStage {
     fn plugin(&self) -> &'static str {
         "whoami"
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let qname = request.query.qname.to_name();
         let (rtype, address) = match request.client.ip() {
             IpAddr::V4(v4) => (Rtype::A, v4.octets().to_vec()),
@@ -71,7 +71,7 @@ impl Stage for WhoamiStage {
             flags: Flags(Flags::AUTHORITATIVE),
             records,
         };
-        StageResult::Reply(reply, None)
+        QueryStageResult::Reply(reply, None)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use portolan_table::{ChangeBatch, DesiredState, LayerId, SourceFeed};
+use portolan_table::{DesiredRecordStore, RecordChangeBatch, RecordChangeFeed, TableLayerId};
 use tokio::sync::{Notify, mpsc};
 
 /// A handle that connects a directive's record table layers to the cluster: local records are sent
@@ -11,37 +11,37 @@ use tokio::sync::{Notify, mpsc};
 ///
 /// Dropping the handle stops both directions. Records of other members stay in the layers.
 #[derive(Debug)]
-pub struct LayerAttachment(Arc<AttachmentState>);
+pub struct TableAttachment(Arc<TableAttachmentState>);
 
 /// A record table layer (the records of one directive), with a subscription to its local records.
 #[derive(Clone, Debug)]
-pub struct LayerFeed {
+pub struct TableLayerFeed {
     /// The ID of the directive's layer in the record table.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The current records that this server's own sources supply to the record table layer.
-    pub feed: SourceFeed,
+    pub feed: RecordChangeFeed,
 }
 
-/// The state that a `LayerAttachment`, which connects record table layers to the cluster, shares
+/// The state that a `TableAttachment`, which connects record table layers to the cluster, shares
 /// with the cluster task.
 #[derive(Debug)]
-pub(crate) struct AttachmentState {
+pub(crate) struct TableAttachmentState {
     /// The record table layer that holds explicitly configured names.
-    pub(crate) written: LayerFeed,
+    pub(crate) written: TableLayerFeed,
     /// The record table layer that holds names derived from name patterns.
-    pub(crate) derived: LayerFeed,
+    pub(crate) derived: TableLayerFeed,
     /// The channel that carries other members' records to the table.
-    pub(crate) table: mpsc::Sender<ChangeBatch>,
+    pub(crate) table: mpsc::Sender<RecordChangeBatch>,
     /// The records that local sources want published to external DNS servers.
-    pub(crate) desired: DesiredState,
-    stage: Mutex<AttachmentStage>,
-    /// Notifies the cluster task when the `AttachmentStage` advances.
+    pub(crate) desired: DesiredRecordStore,
+    stage: Mutex<TableAttachmentStage>,
+    /// Notifies the cluster task when the `TableAttachmentStage` advances.
     changed: Arc<Notify>,
 }
 
 /// The lifecycle stage of the connection between a directive's record table layers and the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum AttachmentStage {
+pub(crate) enum TableAttachmentStage {
     /// The connection to the cluster may still be discarded, so local records are not yet announced
     /// to other members.
     #[default]
@@ -52,72 +52,72 @@ pub(crate) enum AttachmentStage {
     /// The records are announced to the cluster, and all local sources have finished their initial
     /// sync.
     Complete,
-    /// The `LayerAttachment` handle was dropped, so records are no longer exchanged with the
+    /// The `TableAttachment` handle was dropped, so records are no longer exchanged with the
     /// cluster.
     Detached,
 }
 
-impl LayerAttachment {
+impl TableAttachment {
     /// Creates the handle that connects the record table layers of explicit and of pattern-derived
     /// names to the cluster.
     pub(crate) fn new(
-        written: LayerFeed,
-        derived: LayerFeed,
-        table: mpsc::Sender<ChangeBatch>,
+        written: TableLayerFeed,
+        derived: TableLayerFeed,
+        table: mpsc::Sender<RecordChangeBatch>,
         changed: Arc<Notify>,
     ) -> Self {
-        Self(Arc::new(AttachmentState {
+        Self(Arc::new(TableAttachmentState {
             written,
             derived,
             table,
-            desired: DesiredState::default(),
+            desired: DesiredRecordStore::default(),
             stage: Mutex::default(),
             changed,
         }))
     }
 
     /// Announces the records of the attached record table layers to the cluster as this member's,
-    /// replacing those of the previously published `LayerAttachment`.
+    /// replacing those of the previously published `TableAttachment`.
     pub fn publish(&self) {
-        self.0.advance(AttachmentStage::Published);
+        self.0.advance(TableAttachmentStage::Published);
     }
 
     /// Returns the store in which sources put the records that they want published to external DNS
     /// servers.
-    pub fn desired(&self) -> DesiredState {
+    pub fn desired(&self) -> DesiredRecordStore {
         self.0.desired.clone()
     }
 
     /// Marks the initial sync of all local record sources as finished.
     pub fn complete(&self) {
-        self.0.advance(AttachmentStage::Complete);
+        self.0.advance(TableAttachmentStage::Complete);
     }
 
-    pub(crate) fn shared(&self) -> Arc<AttachmentState> {
+    pub(crate) fn shared(&self) -> Arc<TableAttachmentState> {
         Arc::clone(&self.0)
     }
 }
 
-impl Drop for LayerAttachment {
+impl Drop for TableAttachment {
     fn drop(&mut self) {
-        self.0.advance(AttachmentStage::Detached);
+        self.0.advance(TableAttachmentStage::Detached);
     }
 }
 
-impl AttachmentState {
-    pub(crate) fn stage(&self) -> AttachmentStage {
+impl TableAttachmentState {
+    pub(crate) fn stage(&self) -> TableAttachmentStage {
         *self.lock()
     }
 
     /// Advances to `stage` unless the current stage is later.
-    fn advance(&self, stage: AttachmentStage) {
+    fn advance(&self, stage: TableAttachmentStage) {
         let mut current = self.lock();
         *current = stage.max(*current);
         drop(current);
         self.changed.notify_one();
     }
 
-    fn lock(&self) -> MutexGuard<'_, AttachmentStage> {
+    fn lock(&self) -> MutexGuard<'_, TableAttachmentStage> {
         self.stage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -129,17 +129,17 @@ mod tests {
     #[test]
     fn stage_never_goes_backwards() {
         let (table, _incoming) = mpsc::channel(1);
-        let layer = |id| LayerFeed {
-            layer: LayerId(id),
-            feed: SourceFeed::default(),
+        let layer = |id| TableLayerFeed {
+            layer: TableLayerId(id),
+            feed: RecordChangeFeed::default(),
         };
-        let attachment = LayerAttachment::new(layer(2), layer(3), table, Arc::default());
+        let attachment = TableAttachment::new(layer(2), layer(3), table, Arc::default());
         let layer = attachment.shared();
-        assert_eq!(layer.stage(), AttachmentStage::Preparing);
+        assert_eq!(layer.stage(), TableAttachmentStage::Preparing);
         attachment.complete();
         attachment.publish();
-        assert_eq!(layer.stage(), AttachmentStage::Complete);
+        assert_eq!(layer.stage(), TableAttachmentStage::Complete);
         drop(attachment);
-        assert_eq!(layer.stage(), AttachmentStage::Detached);
+        assert_eq!(layer.stage(), TableAttachmentStage::Detached);
     }
 }

@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
-use portolan_table::{ChangeBatch, PublisherElection};
-use portolan_target::{HealthBallot, PeerVotes};
+use portolan_table::{PublisherElection, RecordChangeBatch};
+use portolan_target::{HealthBallot, PeerHealthVotes};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::attachment::{LayerAttachment, LayerFeed};
+use crate::attachment::{TableAttachment, TableLayerFeed};
 use crate::config::{ClusterConfig, ClusterSettings};
 use crate::member::MemberStatus;
 use crate::metrics::ClusterMetrics;
-use crate::shared::{ClusterShared, report_not_started};
+use crate::shared::{SharedClusterState, report_not_started};
 use crate::start_error::ClusterStartError;
 use crate::task::ClusterTask;
 use crate::versions::ZoneVersionExchange;
@@ -27,7 +27,7 @@ use crate::versions::ZoneVersionExchange;
 /// protocol.
 #[derive(Debug)]
 pub struct ClusterHandle {
-    shared: Arc<ClusterShared>,
+    shared: Arc<SharedClusterState>,
     /// The settings that can change at run time.
     settings: watch::Sender<ClusterSettings>,
     /// Whether the first join attempt and the initial sync are over.
@@ -66,7 +66,7 @@ impl ClusterHandle {
         metrics: ClusterMetrics,
     ) -> Result<Self, ClusterStartError> {
         let runtime = BackgroundRuntime::new()?;
-        let shared = Arc::new(ClusterShared {
+        let shared = Arc::new(SharedClusterState {
             layers: Mutex::default(),
             changed: Arc::new(Notify::new()),
             versions: ZoneVersionExchange::default(),
@@ -131,12 +131,12 @@ impl ClusterHandle {
     /// `publish` is called on the returned handle.
     pub fn attach(
         &self,
-        written: LayerFeed,
-        derived: LayerFeed,
-        table: mpsc::Sender<ChangeBatch>,
-    ) -> LayerAttachment {
+        written: TableLayerFeed,
+        derived: TableLayerFeed,
+        table: mpsc::Sender<RecordChangeBatch>,
+    ) -> TableAttachment {
         let changed = Arc::clone(&self.shared.changed);
-        let attachment = LayerAttachment::new(written, derived, table, changed);
+        let attachment = TableAttachment::new(written, derived, table, changed);
         self.shared.layers().push(attachment.shared());
         self.shared.changed.notify_one();
         attachment
@@ -169,7 +169,12 @@ impl ClusterHandle {
 
     /// Returns the channels for sending this server's health check results for `pool` targets to
     /// the cluster, and for receiving the tally of the other members' results.
-    pub fn votes(&self) -> (watch::Sender<HealthBallot>, watch::Receiver<PeerVotes>) {
+    pub fn votes(
+        &self,
+    ) -> (
+        watch::Sender<HealthBallot>,
+        watch::Receiver<PeerHealthVotes>,
+    ) {
         (self.shared.ballot.clone(), self.shared.count.subscribe())
     }
 
@@ -271,7 +276,7 @@ mod tests {
     use prometheus::Registry;
 
     use super::*;
-    use crate::config::Seed;
+    use crate::config::SeedAddress;
 
     #[tokio::test]
     async fn ended_returns_after_the_task_is_aborted() {
@@ -299,7 +304,7 @@ mod tests {
             start("127.44.21.5:7946").await,
         );
         other.reconfigure(ClusterSettings {
-            seeds: vec![Seed {
+            seeds: vec![SeedAddress {
                 host: "127.44.21.4".to_owned(),
                 port: 7946,
             }],
@@ -340,7 +345,7 @@ mod tests {
             networks: Vec::new(),
             discovery_port: 0,
             settings: ClusterSettings {
-                seeds: vec![Seed {
+                seeds: vec![SeedAddress {
                     host: "127.44.21.3".to_owned(),
                     port: 9,
                 }],

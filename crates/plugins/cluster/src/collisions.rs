@@ -20,7 +20,7 @@ use crate::problems;
 #[derive(Debug, Default)]
 pub(crate) struct NameCollisionDetector {
     /// For each DNS name, the record sources (containers) that claim it.
-    holders: BTreeMap<Name, BTreeMap<MemberSourceKey, ServiceClaim>>,
+    holders: BTreeMap<Name, BTreeMap<MemberSourceKey, ComposeServiceClaim>>,
     /// The DNS names that each record source claims.
     names: BTreeMap<MemberSourceKey, Vec<Name>>,
     /// The names that are reported as problems.
@@ -34,7 +34,7 @@ type MemberSourceKey = (Option<MemberId>, u64);
 
 /// The Docker Compose project and record data of a service that claims a DNS name.
 #[derive(Debug)]
-struct ServiceClaim {
+struct ComposeServiceClaim {
     project: String,
     data: Vec<Rdata>,
 }
@@ -73,12 +73,12 @@ impl NameCollisionDetector {
         let rows = rows
             .iter()
             .filter(|row| is_derived(key) && !is_standby(row));
-        let mut services: BTreeMap<&Name, ServiceClaim> = BTreeMap::new();
+        let mut services: BTreeMap<&Name, ComposeServiceClaim> = BTreeMap::new();
         for row in rows {
             if let Some(project) = project(origin, &row.owner) {
                 let data = Vec::new();
                 let service = services.entry(&row.owner);
-                let service = service.or_insert(ServiceClaim { project, data });
+                let service = service.or_insert(ComposeServiceClaim { project, data });
                 service.data.push(row.rdata.clone());
             }
         }

@@ -58,7 +58,7 @@ pub struct ClusterAddress {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSettings {
     /// The members to join. Empty enables broadcast discovery.
-    pub seeds: Vec<Seed>,
+    pub seeds: Vec<SeedAddress>,
     /// The encryption keys: the first encrypts, and any of them decrypts. Empty means plaintext.
     /// Turning encryption on or off requires a restart.
     pub secrets: Vec<ClusterSecret>,
@@ -68,7 +68,7 @@ pub struct ClusterSettings {
 
 /// The host and port of a member to contact for joining the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Seed {
+pub struct SeedAddress {
     /// An IP address, or a host name whose addresses are all tried.
     pub host: String,
     /// The member's gossip port.

@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use ipnet::IpNet;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::setting;
 use portolan_corefile::setting::{read_list, read_value};
 use portolan_corefile::token::Token;
@@ -19,7 +19,7 @@ use portolan_corefile::words::{ArgumentCursor, is_true};
 pub use self::values::ClusterSeed;
 use self::values::DEFAULT_DISCOVERY_PORT;
 use crate::config::{
-    ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, ReplicationRules, Seed,
+    ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, ReplicationRules, SeedAddress,
 };
 
 /// The cluster settings of `docker-cluster`, which share names with other servers.
@@ -77,7 +77,7 @@ impl ClusterOptions {
         host_name: impl FnOnce() -> String,
         host_ips: &[IpAddr],
     ) -> Option<ClusterConfig> {
-        let seeds = self.seeds.iter().map(|seed| Seed {
+        let seeds = self.seeds.iter().map(|seed| SeedAddress {
             host: seed.host.clone(),
             port: seed.port.unwrap_or(self.port),
         });
@@ -100,14 +100,14 @@ impl ClusterOptions {
 
 /// A parser for the cluster settings of the `docker-cluster` directives of one server block.
 #[derive(Debug, Default)]
-pub struct ClusterParser {
+pub struct ClusterOptionsParser {
     options: ClusterOptions,
     /// The argument of `cluster_secret_file`. The file is read only if the environment has no
     /// secret.
     secret_file: Option<Token>,
 }
 
-impl ClusterParser {
+impl ClusterOptionsParser {
     /// Parses one property, and rejects it if it is not a cluster property.
     pub fn read_property(&mut self, words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
         if words.current().text != "cluster_secret_file" {
@@ -123,7 +123,7 @@ impl ClusterParser {
     /// that Portolan replaces.
     pub fn apply_legacy_environment(
         &mut self,
-        scope: &mut DirectiveScope<'_>,
+        scope: &mut DirectiveParseContext<'_>,
         position: &SourcePosition,
     ) {
         environment::apply_legacy(scope, position, &mut self.options);
@@ -133,7 +133,7 @@ impl ClusterParser {
     /// reported at `position`.
     pub fn finish(
         self,
-        scope: &mut DirectiveScope<'_>,
+        scope: &mut DirectiveParseContext<'_>,
         position: &SourcePosition,
     ) -> ClusterOptions {
         let mut options = self.options;

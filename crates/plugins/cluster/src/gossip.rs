@@ -20,7 +20,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use delegate::GossipDelegate;
-use gate::AdmissionGate;
+use gate::GossipAdmissionGate;
 use ipnet::IpNet;
 use memberlist::Memberlist;
 use memberlist_proto::{MaybeResolvedAddress, SecretKey};
@@ -50,9 +50,9 @@ pub(crate) struct GossipNode {
     /// The messages waiting to be gossiped.
     queue: Arc<BroadcastQueue>,
     /// The admission control for connections and datagrams.
-    gate: Arc<AdmissionGate>,
+    gate: Arc<GossipAdmissionGate>,
     /// The counters of dropped events and rejected members.
-    counts: Arc<delegate::DelegateCounters>,
+    counts: Arc<delegate::GossipDelegateCounters>,
     /// Tracks joins that continue after their caller has timed out.
     tracker: TaskTracker,
 }
@@ -198,14 +198,14 @@ impl GossipNode {
             .map_err(GossipStartError::Key)?;
         let encrypted = !keys.is_empty();
         let label = options::label(&config.label).map_err(GossipStartError::Label)?;
-        let gate = Arc::new(AdmissionGate::new(
+        let gate = Arc::new(GossipAdmissionGate::new(
             config.networks,
             label.as_bytes(),
             keys.clone(),
         ));
         let queue = Arc::new(BroadcastQueue::default());
         let counts = Arc::default();
-        let transport = transport::TransportOptions {
+        let transport = transport::GossipTransportOptions {
             id: config.id.shared(),
             bind: config.bind,
             advertise: config.advertise,

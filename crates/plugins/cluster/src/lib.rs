@@ -56,10 +56,10 @@ mod wire;
 
 pub use active::ActiveClusters;
 pub use advertise::AdvertiseError;
-pub use attachment::{LayerAttachment, LayerFeed};
+pub use attachment::{TableAttachment, TableLayerFeed};
 pub use cluster::ClusterHandle;
 pub use config::{
-    ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, ReplicationRules, Seed,
+    ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, ReplicationRules, SeedAddress,
 };
 pub use member::MemberStatus;
 pub use metrics::ClusterMetrics;

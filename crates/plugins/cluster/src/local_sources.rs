@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portolan_table::{RecordRow, RecordSource};
 
 use crate::features::DERIVED_KEY_BIT;
-use crate::replication::LocalChange;
+use crate::replication::LocalRecordChange;
 
 /// The numeric keys that identify this server's record sources in cluster replication, for the
 /// sources that currently have records.
@@ -33,7 +33,7 @@ impl LocalSourceIds {
     pub(crate) fn apply(
         &mut self,
         changed: Vec<(RecordSource, Arc<[RecordRow]>)>,
-    ) -> Vec<LocalChange> {
+    ) -> Vec<LocalRecordChange> {
         let changes = changed.into_iter();
         changes
             .filter_map(|(source, rows)| self.change(source, rows))
@@ -44,7 +44,7 @@ impl LocalSourceIds {
     pub(crate) fn replace(
         &mut self,
         all: Vec<(RecordSource, Arc<[RecordRow]>)>,
-    ) -> Vec<LocalChange> {
+    ) -> Vec<LocalRecordChange> {
         let stay: BTreeSet<_> = all.iter().map(|(source, _)| source).collect();
         let gone = self.keys.keys().filter(|source| !stay.contains(source));
         let gone: Vec<_> = gone
@@ -55,7 +55,11 @@ impl LocalSourceIds {
 
     /// Converts one changed record source into a replication change. Returns `None` if an unknown
     /// source is withdrawn.
-    fn change(&mut self, source: RecordSource, rows: Arc<[RecordRow]>) -> Option<LocalChange> {
+    fn change(
+        &mut self,
+        source: RecordSource,
+        rows: Arc<[RecordRow]>,
+    ) -> Option<LocalRecordChange> {
         let origin = origin(&source).into();
         let key = if rows.is_empty() {
             self.keys.remove(&source)?
@@ -65,7 +69,7 @@ impl LocalSourceIds {
                 self.last | self.key_bits
             })
         };
-        Some(LocalChange {
+        Some(LocalRecordChange {
             key,
             origin,
             rows: rows.to_vec(),
@@ -97,8 +101,8 @@ mod tests {
     #[test]
     fn keys_are_stable_and_never_reused() {
         let mut ids = LocalSourceIds::default();
-        let keys = |changes: Vec<LocalChange>| -> Vec<(u64, usize)> {
-            let key = |change: &LocalChange| (change.key, change.rows.len());
+        let keys = |changes: Vec<LocalRecordChange>| -> Vec<(u64, usize)> {
+            let key = |change: &LocalRecordChange| (change.key, change.rows.len());
             changes.iter().map(key).collect()
         };
         assert_eq!(keys(ids.apply(vec![(source("a"), rows(1))])), [(1, 1)]);

@@ -9,7 +9,7 @@ use prometheus::{
 };
 
 use crate::gossip::DropCounts;
-use crate::replication::{MemberView, WithdrawalReason};
+use crate::replication::{MemberReplicationStatus, RecordWithdrawalReason};
 
 /// The metric families of the cluster.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ pub struct ClusterMetrics {
     /// current again.
     pub(crate) convergence: Histogram,
     /// The per-cluster values from which the gauges are computed.
-    gauge_state: Arc<Mutex<GaugeState>>,
+    gauge_state: Arc<Mutex<ClusterGaugeState>>,
 }
 
 /// One cluster's contribution to the process-wide gauges. It is removed on drop.
@@ -61,7 +61,7 @@ pub(crate) struct ClusterGauges {
 
 /// The gauge values of all clusters in this process.
 #[derive(Debug, Default)]
-struct GaugeState {
+struct ClusterGaugeState {
     /// The values of each cluster, by its number.
     clusters: BTreeMap<u64, ClusterStats>,
     /// The last cluster number assigned.
@@ -89,11 +89,11 @@ struct ClusterStats {
 const STATES: [&str; 5] = ["self", "alive", "leaving", "failed", "silent"];
 
 /// The withdrawal reasons whose series are always exported.
-const WITHDRAWALS: [WithdrawalReason; 4] = [
-    WithdrawalReason::Left,
-    WithdrawalReason::Failed,
-    WithdrawalReason::Replaced,
-    WithdrawalReason::Silent,
+const WITHDRAWALS: [RecordWithdrawalReason; 4] = [
+    RecordWithdrawalReason::Left,
+    RecordWithdrawalReason::Failed,
+    RecordWithdrawalReason::Replaced,
+    RecordWithdrawalReason::Silent,
 ];
 
 impl ClusterMetrics {
@@ -203,7 +203,7 @@ impl ClusterMetrics {
     }
 
     /// Counts members whose records were withdrawn.
-    pub(crate) fn withdrawn(&self, why: WithdrawalReason, members: u64) {
+    pub(crate) fn withdrawn(&self, why: RecordWithdrawalReason, members: u64) {
         let reason = why.as_str();
         self.withdrawals
             .with_label_values(&[reason])
@@ -251,7 +251,7 @@ impl ClusterMetrics {
 
     /// Recomputes the gauges. Series that remain are never reset, so a concurrent scrape sees
     /// either the old or the new value.
-    fn update(&self, gauge_state: &mut GaugeState) {
+    fn update(&self, gauge_state: &mut ClusterGaugeState) {
         let clusters = gauge_state.clusters.values();
         for state in STATES {
             let count = clusters.clone().filter_map(|stats| stats.states.get(state));
@@ -274,7 +274,7 @@ impl ClusterMetrics {
         set_all(&self.version, before_versions, &versions);
     }
 
-    fn gauge_state(&self) -> MutexGuard<'_, GaugeState> {
+    fn gauge_state(&self) -> MutexGuard<'_, ClusterGaugeState> {
         self.gauge_state
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -283,7 +283,7 @@ impl ClusterMetrics {
 
 impl ClusterGauges {
     /// Updates the gauges from this cluster's members.
-    pub(crate) fn set_members(&self, views: &[MemberView]) {
+    pub(crate) fn set_members(&self, views: &[MemberReplicationStatus]) {
         let mut stats = ClusterStats::default();
         for view in views {
             let name = view.id.name();
@@ -386,7 +386,7 @@ mod tests {
     fn remaining_gauge_is_present_in_every_concurrent_scrape() {
         let (registry, families) = families();
         let gauges = families.gauges();
-        let views: Vec<MemberView> = (0..50)
+        let views: Vec<MemberReplicationStatus> = (0..50)
             .map(|n| view(&format!("m{n}"), n, "alive", 3, 1))
             .collect();
         gauges.set_members(&views);
@@ -416,8 +416,8 @@ mod tests {
         state: &'static str,
         records: usize,
         version: u64,
-    ) -> MemberView {
-        MemberView {
+    ) -> MemberReplicationStatus {
+        MemberReplicationStatus {
             id: MemberId::new(name, boot),
             address: None,
             state,

@@ -5,13 +5,13 @@ use crate::replication::ReplicationNotice;
 
 /// The reporter that logs replication notices and counts them in metrics.
 #[derive(Debug)]
-pub(crate) struct NoticeReporter {
+pub(crate) struct ReplicationNoticeReporter {
     pub(crate) metrics: ClusterMetrics,
     /// This cluster's contribution to the gauges.
     pub(crate) gauges: ClusterGauges,
 }
 
-impl NoticeReporter {
+impl ReplicationNoticeReporter {
     /// Logs replication events and counts them in the metrics.
     pub(crate) fn report(&self, notices: Vec<ReplicationNotice>) {
         for notice in notices {

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
 
-use crate::config::Seed;
+use crate::config::SeedAddress;
 use crate::gossip::PeerMismatch;
 use crate::member::MemberId;
 use crate::start_error::ClusterStartError;
@@ -32,39 +32,39 @@ pub(crate) const UNPROTECTED: ProblemKind = ProblemKind::info("cluster_unprotect
 pub(crate) const PLUGIN: &str = "docker-cluster";
 
 /// The most likely reason why a member has no peers.
-pub(crate) enum IsolationCause<'a> {
+pub(crate) enum MemberIsolationCause<'a> {
     /// The peer at this address was refused because its cluster settings, such as the label or
     /// secret, differ from ours.
     Refused(IpAddr, PeerMismatch),
     /// This seed cannot be joined, with the error.
     SeedUnreachable(SocketAddr, String),
     /// The host name of this seed (a configured member to join) resolves to no address.
-    SeedUnresolved(&'a Seed),
+    SeedUnresolved(&'a SeedAddress),
     /// The seeds lead only to this member.
     NoOtherSeed,
     /// There are no seeds, and no member was found by broadcast.
     NothingDiscovered { port: u16, discovery_port: u16 },
 }
 
-pub(crate) fn alone(name: &str, isolation: &IsolationCause<'_>) -> Problem {
+pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>) -> Problem {
     let (cause, remedy) = match isolation {
-        IsolationCause::Refused(ip, mismatch) => {
+        MemberIsolationCause::Refused(ip, mismatch) => {
             (mismatch_cause(*ip, *mismatch), mismatch_remedy(*mismatch))
         }
         // The seed is left out of the remedy, which has to stay the same while several fail.
-        IsolationCause::SeedUnreachable(address, error) => (
+        MemberIsolationCause::SeedUnreachable(address, error) => (
             format!("The seed {address} cannot be joined: {error}."),
             format!("On the hosts in cluster_seeds, {}.", checks(address.port())),
         ),
-        IsolationCause::SeedUnresolved(seed) => (
+        MemberIsolationCause::SeedUnresolved(seed) => (
             format!("The seed {} cannot be resolved.", seed.host),
             RESOLVE_SEED.to_owned(),
         ),
-        IsolationCause::NoOtherSeed => (
+        MemberIsolationCause::NoOtherSeed => (
             "No seed leads to another member.".to_owned(),
             "Add the other hosts to cluster_seeds.".to_owned(),
         ),
-        IsolationCause::NothingDiscovered {
+        MemberIsolationCause::NothingDiscovered {
             port,
             discovery_port,
         } => (
@@ -140,15 +140,15 @@ pub(crate) fn name_clash(name: &str) -> Problem {
         .with_remedy("Set a different node_name (NODE_NAME) on each host, and restart it.")
 }
 
-pub(crate) fn seed_unresolved(seed: &Seed, error: &str) -> Problem {
+pub(crate) fn seed_unresolved(seed: &SeedAddress, error: &str) -> Problem {
     let title = format!("The cluster seed {} cannot be resolved.", seed.host);
     problem(SEED_UNRESOLVED, &*seed.host, title)
         .with_detail(format!("The lookup fails: {error}."))
         .with_remedy(RESOLVE_SEED)
 }
 
-pub(crate) fn seed_unreachable(seed: &Seed, address: SocketAddr, error: &str) -> Problem {
-    let Seed { host, port } = seed;
+pub(crate) fn seed_unreachable(seed: &SeedAddress, address: SocketAddr, error: &str) -> Problem {
+    let SeedAddress { host, port } = seed;
     let title = format!("The cluster seed {host} cannot be joined on port {port}.");
     problem(SEED_UNREACHABLE, format!("{host} port {port}"), title)
         .with_detail(format!("Joining {address} fails: {error}."))

@@ -5,7 +5,7 @@
 //! ever sent to another member, so clock skew does not matter.
 //!
 //! **Replication.** Each other member's record set is stored with a
-//! [`SetVersion`](crate::wire::SetVersion). It only moves forward, by a delta that starts at the stored
+//! [`RecordSetVersion`](crate::wire::RecordSetVersion). It only moves forward, by a delta that starts at the stored
 //! version or by a snapshot. Deltas that arrive early are buffered. A member that learns of a newer
 //! version, from a gap, an announcement or a digest, waits briefly and pulls the set, alternating
 //! between its owner and the member that reported it.
@@ -42,14 +42,14 @@ use bytes::Bytes;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
-use self::desired_sets::DesiredSetExchange;
+use self::desired_sets::DesiredRecordsExchange;
 use self::member::RemoteMember;
 use self::own::LocalRecordSet;
-use self::tombstones::Tombstones;
-use self::votes::BallotExchange;
+use self::tombstones::MemberTombstones;
+use self::votes::HealthBallotExchange;
 use crate::config::ReplicationRules;
 use crate::member::MemberId;
-use crate::wire::{LeaveNotice, MAX_ORIGIN, Message, PullRequest, SourceRecords};
+use crate::wire::{ClusterMessage, LeaveNotice, MAX_ORIGIN, RecordSetRequest, SourceRecords};
 
 mod desired_sets;
 mod faults;
@@ -67,11 +67,11 @@ mod votes;
 
 pub(crate) use desired_sets::MISSING_GRACE;
 pub(crate) use model::{
-    LocalChange, MemberView, OutgoingMessage, RemoteChange, ReplicationActions, ReplicationNotice,
-    WithdrawalReason,
+    LocalRecordChange, MemberReplicationStatus, OutgoingMessage, RecordWithdrawalReason,
+    RemoteRecordChange, ReplicationActions, ReplicationNotice,
 };
 pub(crate) use rounds::TOO_MANY_RECORDS;
-pub(crate) use serve::RejectionCounts;
+pub(crate) use serve::RecordRejectionCounts;
 
 /// Maximum size of a gossip message in octets. With the overhead of memberlist and AES it fits into
 /// a datagram of 1,380.
@@ -97,12 +97,12 @@ pub(crate) struct ReplicationState {
     /// The last reported number of our records that exceed the limit, and that limit.
     unshared: (usize, usize),
     /// Our records that fail validation and are not shared, by source.
-    own_refusals: BTreeMap<u64, RejectionCounts>,
+    own_refusals: BTreeMap<u64, RecordRejectionCounts>,
     /// The records that each member wants published to external DNS servers, and the state of their
     /// exchange.
-    desired_sets: DesiredSetExchange,
+    desired_sets: DesiredRecordsExchange,
     /// Each member's health check results for `pool` targets, and the state of their exchange.
-    ballots: BallotExchange,
+    ballots: HealthBallotExchange,
     beat: u64,
     /// Whether we have announced that we are leaving.
     has_left: bool,
@@ -110,7 +110,7 @@ pub(crate) struct ReplicationState {
     formers: BTreeMap<MemberId, Instant>,
     members: BTreeMap<MemberId, RemoteMember>,
     /// Members that have left or were replaced.
-    tombstones: Tombstones,
+    tombstones: MemberTombstones,
     /// Pairs of members with the same name that were already reported.
     clashes: BTreeSet<(MemberId, MemberId)>,
     /// Members that others have mentioned but whose join event has not arrived yet, with the time
@@ -118,7 +118,7 @@ pub(crate) struct ReplicationState {
     awaited: BTreeMap<MemberId, Instant>,
     /// Requests for a record set that arrived before their sender's join event, with their arrival
     /// time.
-    early_pulls: VecDeque<(Instant, PullRequest)>,
+    early_pulls: VecDeque<(Instant, RecordSetRequest)>,
     /// The last member listed in the previous anti-entropy digest; the next digest continues after
     /// it.
     cursor: Option<MemberId>,
@@ -132,8 +132,8 @@ impl ReplicationState {
     pub(crate) fn new(me: MemberId, rules: ReplicationRules, seed: u64, now: Instant) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self {
-            desired_sets: DesiredSetExchange::new(&me),
-            ballots: BallotExchange::default(),
+            desired_sets: DesiredRecordsExchange::new(&me),
+            ballots: HealthBallotExchange::default(),
             me,
             address: None,
             own: LocalRecordSet::new(&rules),
@@ -144,7 +144,7 @@ impl ReplicationState {
             has_left: false,
             formers: BTreeMap::new(),
             members: BTreeMap::new(),
-            tombstones: Tombstones::default(),
+            tombstones: MemberTombstones::default(),
             clashes: BTreeSet::new(),
             awaited: BTreeMap::new(),
             early_pulls: VecDeque::new(),
@@ -158,11 +158,11 @@ impl ReplicationState {
     /// Applies changes to the records of this member's sources.
     pub(crate) fn apply_local(
         &mut self,
-        changes: Vec<LocalChange>,
+        changes: Vec<LocalRecordChange>,
         now: Instant,
     ) -> ReplicationActions {
         let mut actions = self.begin(now);
-        for LocalChange { key, origin, rows } in changes {
+        for LocalRecordChange { key, origin, rows } in changes {
             let mut refused = BTreeMap::new();
             let rows = serve::retain_valid(rows, &[], &mut refused);
             match refused.is_empty() {
@@ -203,7 +203,7 @@ impl ReplicationState {
             return actions;
         }
         let hold = hold.as_millis();
-        let message = Message::Bye(LeaveNotice {
+        let message = ClusterMessage::Bye(LeaveNotice {
             owner: self.me.clone(),
             stamp: self.own.stamp(),
             hold_ms: u64::try_from(hold).unwrap_or(u64::MAX),
@@ -282,9 +282,9 @@ impl ReplicationState {
     }
 
     /// Returns the status of all members, this one first.
-    pub(crate) fn views(&self, now: Instant) -> Vec<MemberView> {
+    pub(crate) fn views(&self, now: Instant) -> Vec<MemberReplicationStatus> {
         let stamp = self.own.stamp();
-        let me = MemberView {
+        let me = MemberReplicationStatus {
             id: self.me.clone(),
             address: self.address,
             state: "self",
@@ -295,28 +295,31 @@ impl ReplicationState {
             is_ignored: false,
             complete: self.own.is_complete(),
         };
-        let others = self.members.iter().map(|(id, member)| MemberView {
-            id: id.clone(),
-            address: Some(member.address),
-            state: member.state(now),
-            epoch: member.set.stamp().epoch,
-            version: member.set.stamp().version,
-            records: member.set.records(),
-            served: member.served,
-            is_ignored: serve::is_ignored(member, &self.rules),
-            complete: member.set.is_complete(),
-        });
+        let others = self
+            .members
+            .iter()
+            .map(|(id, member)| MemberReplicationStatus {
+                id: id.clone(),
+                address: Some(member.address),
+                state: member.state(now),
+                epoch: member.set.stamp().epoch,
+                version: member.set.stamp().version,
+                records: member.set.records(),
+                served: member.served,
+                is_ignored: serve::is_ignored(member, &self.rules),
+                complete: member.set.is_complete(),
+            });
         [me].into_iter().chain(others).collect()
     }
 
     /// Returns all served records of other members.
-    pub(crate) fn remote(&self) -> Vec<RemoteChange> {
+    pub(crate) fn remote(&self) -> Vec<RemoteRecordChange> {
         let mut all = Vec::new();
         for (id, member) in self.members.iter().filter(|(_, member)| member.served) {
             for (key, source) in member.set.sources() {
                 let rows = serve::valid_rows(source, &self.rules.allowed_zones);
                 if !rows.is_empty() {
-                    all.push(RemoteChange {
+                    all.push(RemoteRecordChange {
                         member: id.clone(),
                         key: *key,
                         origin: Arc::clone(&source.origin),

@@ -9,18 +9,18 @@ use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::config::Seed;
+use crate::config::SeedAddress;
 
 /// A resolver for the host names of seeds (configured members to join) that remembers the last
 /// results. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SeedResolver {
-    known: Arc<Mutex<BTreeMap<Seed, SeedState>>>,
+    known: Arc<Mutex<BTreeMap<SeedAddress, SeedResolutionState>>>,
 }
 
 /// The resolution state of one seed.
 #[derive(Debug, Default)]
-struct SeedState {
+struct SeedResolutionState {
     /// The addresses that were found last.
     addresses: Vec<SocketAddr>,
     /// The error, if the latest lookup failed.
@@ -32,7 +32,7 @@ struct SeedState {
 /// The result of the latest lookup of a seed.
 #[derive(Debug)]
 pub(crate) struct SeedLookup {
-    pub(crate) seed: Seed,
+    pub(crate) seed: SeedAddress,
     /// The addresses that were found last.
     pub(crate) addresses: Vec<SocketAddr>,
     /// The error, if the latest lookup failed.
@@ -51,8 +51,8 @@ const MAX_ADDRESSES: usize = 256;
 impl SeedResolver {
     /// Returns the sorted, distinct addresses of all seeds. A seed whose lookup fails keeps its
     /// previous addresses. Waits at most `LOOKUP_TIMEOUT`.
-    pub(crate) async fn resolve(&self, seeds: &[Seed]) -> Vec<SocketAddr> {
-        let seeds: BTreeSet<&Seed> = seeds.iter().take(MAX_SEEDS).collect();
+    pub(crate) async fn resolve(&self, seeds: &[SeedAddress]) -> Vec<SocketAddr> {
+        let seeds: BTreeSet<&SeedAddress> = seeds.iter().take(MAX_SEEDS).collect();
         self.known().retain(|seed, _| seeds.contains(seed));
         let mut lookups = JoinSet::new();
         for seed in &seeds {
@@ -81,7 +81,7 @@ impl SeedResolver {
 
     /// Returns the latest result for each seed.
     pub(crate) fn lookups(&self) -> Vec<SeedLookup> {
-        let lookup = |(seed, known): (&Seed, &SeedState)| SeedLookup {
+        let lookup = |(seed, known): (&SeedAddress, &SeedResolutionState)| SeedLookup {
             seed: seed.clone(),
             addresses: known.addresses.clone(),
             failure: known.failure.clone(),
@@ -90,14 +90,14 @@ impl SeedResolver {
     }
 
     /// Marks a lookup as in flight. Returns `false` if one already is.
-    fn begin(&self, seed: &Seed) -> bool {
+    fn begin(&self, seed: &SeedAddress) -> bool {
         let mut known = self.known();
         let known = known.entry(seed.clone()).or_default();
         !std::mem::replace(&mut known.busy, true)
     }
 
     /// Resolves a seed without a timeout and stores the result.
-    async fn look_up(self, seed: Seed) {
+    async fn look_up(self, seed: SeedAddress) {
         let found = lookup_host((seed.host.as_str(), seed.port)).await;
         let mut known = self.known();
         // The seed may have been removed in the meantime.
@@ -114,14 +114,14 @@ impl SeedResolver {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<Seed, SeedState>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<SeedAddress, SeedResolutionState>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl SeedState {
+impl SeedResolutionState {
     /// Stores the addresses that a lookup returned.
-    fn found(&mut self, seed: &Seed, addresses: Vec<SocketAddr>) {
+    fn found(&mut self, seed: &SeedAddress, addresses: Vec<SocketAddr>) {
         if addresses.is_empty() {
             self.failure = Some("no address".to_owned());
             return;
@@ -200,8 +200,8 @@ mod tests {
         assert!(seeds.resolve(&[slow]).await.is_empty());
     }
 
-    fn seed(host: &str, port: u16) -> Seed {
-        Seed {
+    fn seed(host: &str, port: u16) -> SeedAddress {
+        SeedAddress {
             host: host.to_owned(),
             port,
         }

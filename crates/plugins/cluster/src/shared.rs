@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
 use portolan_table::PublisherElection;
-use portolan_target::{HealthBallot, PeerVotes};
+use portolan_target::{HealthBallot, PeerHealthVotes};
 use tokio::sync::{Notify, watch};
 
-use crate::attachment::AttachmentState;
+use crate::attachment::TableAttachmentState;
 use crate::config::ClusterConfig;
 use crate::member::MemberStatus;
 use crate::problems;
@@ -17,10 +17,10 @@ use crate::versions::ZoneVersionExchange;
 
 /// The state that the cluster task shares with its handle.
 #[derive(Debug)]
-pub(crate) struct ClusterShared {
+pub(crate) struct SharedClusterState {
     /// The record table layers that are connected to the cluster, in the order in which they were
     /// connected.
-    pub(crate) layers: Mutex<Vec<Arc<AttachmentState>>>,
+    pub(crate) layers: Mutex<Vec<Arc<TableAttachmentState>>>,
     /// Notifies the cluster task that a record table layer or its sources have changed.
     pub(crate) changed: Arc<Notify>,
     pub(crate) versions: ZoneVersionExchange,
@@ -30,13 +30,13 @@ pub(crate) struct ClusterShared {
     /// This server's health check results for `pool` targets, to be sent to the other members.
     pub(crate) ballot: watch::Sender<HealthBallot>,
     /// The tally of the other members' health check results for `pool` targets.
-    pub(crate) count: watch::Sender<PeerVotes>,
+    pub(crate) count: watch::Sender<PeerHealthVotes>,
     /// The current status of all members.
     pub(crate) members: ArcSwap<Vec<MemberStatus>>,
 }
 
-impl ClusterShared {
-    pub(crate) fn layers(&self) -> MutexGuard<'_, Vec<Arc<AttachmentState>>> {
+impl SharedClusterState {
+    pub(crate) fn layers(&self) -> MutexGuard<'_, Vec<Arc<TableAttachmentState>>> {
         self.layers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

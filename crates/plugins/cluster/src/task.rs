@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use desired::LocalDesired;
+use desired::LocalDesiredRecords;
 use health::ClusterHealth;
 use joining::{DiscoveryControl, JoinResult, next_discovered};
-use outgoing::AnnouncedLayer;
+use outgoing::AnnouncedTableLayer;
 use start::{QUIET_PERIOD, StartupProgress};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::advertise::AdvertisedAddress;
-use crate::attachment::AttachmentState;
+use crate::attachment::TableAttachmentState;
 use crate::collisions::NameCollisionDetector;
 use crate::config::{ClusterConfig, ClusterSecret, ClusterSettings};
 use crate::discovery::DiscoveredPeer;
@@ -30,10 +30,10 @@ use crate::joiner::JoinScheduler;
 use crate::local_sources::LocalSourceIds;
 use crate::member::{MemberId, MemberStatus};
 use crate::metrics::ClusterMetrics;
-use crate::notice_reporter::NoticeReporter;
-use crate::replication::{MemberView, ReplicationState};
+use crate::notice_reporter::ReplicationNoticeReporter;
+use crate::replication::{MemberReplicationStatus, ReplicationState};
 use crate::seeds::SeedResolver;
-use crate::shared::ClusterShared;
+use crate::shared::SharedClusterState;
 use crate::start_error::ClusterStartError;
 use crate::{advertise, gossip, problems, secret};
 
@@ -46,7 +46,7 @@ mod start;
 
 /// The event loop of a cluster member, which drives replication, membership and joining.
 pub(crate) struct ClusterTask {
-    shared: Arc<ClusterShared>,
+    shared: Arc<SharedClusterState>,
     replication: ReplicationState,
     advertised: AdvertisedAddress,
     /// The time since which the advertised address has been missing from this machine.
@@ -69,12 +69,12 @@ pub(crate) struct ClusterTask {
     /// Detects derived names that collide with those of other members.
     collisions: NameCollisionDetector,
     /// The record table layers that have already been sent the other members' records.
-    known: Vec<Arc<AttachmentState>>,
+    known: Vec<Arc<TableAttachmentState>>,
     /// The record table layer whose local records are announced to the cluster, or `None` if there
     /// is none yet.
-    published: Option<AnnouncedLayer>,
+    published: Option<AnnouncedTableLayer>,
     /// The records that our sources want `publish` to write to external DNS servers.
-    local_desired: LocalDesired,
+    local_desired: LocalDesiredRecords,
     joiner: JoinScheduler,
     /// The results of join attempts.
     joins: mpsc::Receiver<JoinResult>,
@@ -103,7 +103,7 @@ pub(crate) struct ClusterTask {
     /// Limits the number of concurrent TCP sends.
     senders: Arc<Semaphore>,
     health: ClusterHealth,
-    notice_reporter: NoticeReporter,
+    notice_reporter: ReplicationNoticeReporter,
     /// Makes the member leave when cancelled.
     stop: CancellationToken,
 }
@@ -128,7 +128,7 @@ impl ClusterTask {
     /// Determines the advertised address, starts the membership layer and creates the task.
     pub(crate) async fn build(
         config: ClusterConfig,
-        shared: Arc<ClusterShared>,
+        shared: Arc<SharedClusterState>,
         settings: watch::Receiver<ClusterSettings>,
         settled: watch::Sender<bool>,
         metrics: ClusterMetrics,
@@ -170,7 +170,7 @@ impl ClusterTask {
             collisions: NameCollisionDetector::default(),
             known: Vec::new(),
             published: None,
-            local_desired: LocalDesired::new(),
+            local_desired: LocalDesiredRecords::new(),
             joiner: JoinScheduler::new(advertised.address, rand::random()),
             advertised,
             config,
@@ -195,7 +195,7 @@ impl ClusterTask {
             tasks,
             senders: Arc::new(Semaphore::new(MAX_CONCURRENT_SENDS)),
             health: ClusterHealth::default(),
-            notice_reporter: NoticeReporter {
+            notice_reporter: ReplicationNoticeReporter {
                 gauges: metrics.gauges(),
                 metrics,
             },
@@ -418,7 +418,7 @@ async fn keys(secrets: Vec<ClusterSecret>) -> Option<Vec<Vec<u8>>> {
     derived.await.ok()
 }
 
-fn member(view: MemberView) -> MemberStatus {
+fn member(view: MemberReplicationStatus) -> MemberStatus {
     MemberStatus {
         name: view.id.name().to_owned(),
         id: view.id.as_str().to_owned(),

@@ -26,10 +26,10 @@ pub struct ZoneVersion {
 /// A handle for announcing zone versions to other members and receiving theirs. Clones share their
 /// state.
 #[derive(Clone, Debug)]
-pub struct ZoneVersionExchange(Arc<VersionExchangeState>);
+pub struct ZoneVersionExchange(Arc<ZoneVersionExchangeState>);
 
 #[derive(Debug)]
-struct VersionExchangeState {
+struct ZoneVersionExchangeState {
     own: Mutex<LocalZoneVersions>,
     /// Notified when there is a new version to announce.
     changed: Notify,
@@ -141,7 +141,7 @@ impl ZoneVersionExchange {
 
 impl Default for ZoneVersionExchange {
     fn default() -> Self {
-        Self(Arc::new(VersionExchangeState {
+        Self(Arc::new(ZoneVersionExchangeState {
             own: Mutex::default(),
             changed: Notify::new(),
             received: broadcast::Sender::new(MAX_RECEIVED),

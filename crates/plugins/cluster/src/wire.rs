@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use portolan_proto::Rdata;
-use portolan_table::{DesiredBySource, JobOffers, RecordRow};
+use portolan_table::{DesiredRecordsBySource, PublishJobOffers, RecordRow};
 use portolan_target::HealthBallot;
 
 use crate::member::MemberId;
@@ -28,7 +28,7 @@ mod write;
 
 pub(crate) use error::WireError;
 pub(crate) use read::skip_unknown_kinds;
-pub(crate) use write::{DeltaPacker, DigestBuilder, snapshot};
+pub(crate) use write::{AntiEntropyDigestBuilder, RecordSetDeltaPacker, snapshot};
 
 /// The protocol version. Members with different versions cannot form a cluster.
 pub(crate) const PROTOCOL: u8 = 1;
@@ -50,15 +50,15 @@ pub(crate) const MAX_ENTRIES: usize = 1_024;
 
 /// A message of the cluster protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Message {
+pub(crate) enum ClusterMessage {
     /// Incremental changes to a member's record set.
-    Delta(Delta),
+    Delta(RecordSetDelta),
     /// The versions of the record sets that the sender holds.
     Digest(Digest),
     /// A request for a member's record set.
-    Pull(PullRequest),
+    Pull(RecordSetRequest),
     /// A member's complete record set.
-    Snapshot(SetSnapshot),
+    Snapshot(RecordSetSnapshot),
     /// A notice that a member is leaving.
     Bye(LeaveNotice),
     /// A notice that a member has replaced an earlier instance of itself.
@@ -66,19 +66,19 @@ pub(crate) enum Message {
     /// The zone versions that a member serves.
     Zones(ZoneAnnouncement),
     /// A request for the records that a member wants published to external DNS servers.
-    DesiredSetRequest(DesiredSetRequest),
+    DesiredSetRequest(DesiredRecordsRequest),
     /// The records that a member wants published.
-    DesiredSet(DesiredSet),
+    DesiredSet(DesiredRecordsMessage),
     /// A message that confirms the sender's health check results and requests the receiver's if
     /// they have changed.
-    Poll(BallotPoll),
+    Poll(HealthBallotPoll),
     /// A member's health check results for the targets of `pool` directives.
-    Votes(BallotMessage),
+    Votes(HealthBallotMessage),
 }
 
 /// The version of a member's record set. A higher value is newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct SetVersion {
+pub(crate) struct RecordSetVersion {
     /// Incremented when the versions of the current epoch can no longer be trusted.
     pub(crate) epoch: u64,
     /// The number of changes to the record set so far.
@@ -88,18 +88,18 @@ pub(crate) struct SetVersion {
 /// A message with consecutive changes to a record set, one version per change. With no changes it
 /// only announces the current version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Delta {
+pub(crate) struct RecordSetDelta {
     /// The member that owns the record set.
     pub(crate) owner: MemberId,
     pub(crate) epoch: u64,
     /// The version that the first change produces.
     pub(crate) first: u64,
-    pub(crate) ops: Vec<SetChange>,
+    pub(crate) ops: Vec<RecordSetChange>,
 }
 
 /// One change to a member's record set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum SetChange {
+pub(crate) enum RecordSetChange {
     /// Replaces the records of the source with this key.
     Put(u64, SourceRecords),
     /// Removes the source with this key.
@@ -124,35 +124,35 @@ pub(crate) struct Digest {
     /// Whether this digest replies to another one, in which case it gets no reply itself.
     pub(crate) reply: bool,
     /// One entry per record set; the list may be partial.
-    pub(crate) entries: Vec<DigestEntry>,
+    pub(crate) entries: Vec<AntiEntropyDigestEntry>,
 }
 
 /// The version of one record set and its owner's heartbeat, as listed in a digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DigestEntry {
+pub(crate) struct AntiEntropyDigestEntry {
     /// The member that owns the record set.
     pub(crate) owner: MemberId,
-    pub(crate) stamp: SetVersion,
+    pub(crate) stamp: RecordSetVersion,
     /// The highest heartbeat of the owner that the sender has seen.
     pub(crate) beat: u64,
 }
 
 /// A request for a newer version of a record set than the sender holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PullRequest {
+pub(crate) struct RecordSetRequest {
     pub(crate) from: MemberId,
     /// The member whose record set is requested.
     pub(crate) owner: MemberId,
     /// The version that the sender already holds.
-    pub(crate) have: SetVersion,
+    pub(crate) have: RecordSetVersion,
 }
 
 /// A message with the complete record set of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SetSnapshot {
+pub(crate) struct RecordSetSnapshot {
     /// The member that owns the record set.
     pub(crate) owner: MemberId,
-    pub(crate) stamp: SetVersion,
+    pub(crate) stamp: RecordSetVersion,
     /// Whether the member's initial sync has finished.
     pub(crate) complete: bool,
     /// The sources, in ascending order of their keys.
@@ -164,7 +164,7 @@ pub(crate) struct SetSnapshot {
 pub(crate) struct LeaveNotice {
     pub(crate) owner: MemberId,
     /// The last version of the member's record set.
-    pub(crate) stamp: SetVersion,
+    pub(crate) stamp: RecordSetVersion,
     /// The time for which the member's records are still served, in milliseconds.
     pub(crate) hold_ms: u64,
 }
@@ -188,7 +188,7 @@ pub(crate) struct ZoneAnnouncement {
 /// A request that a member send the records that it wants published to external DNS servers, now
 /// and after every change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DesiredSetRequest {
+pub(crate) struct DesiredRecordsRequest {
     pub(crate) from: MemberId,
     /// The version that the sender already holds, or 0 for none.
     pub(crate) have: u64,
@@ -197,7 +197,7 @@ pub(crate) struct DesiredSetRequest {
 /// A message with everything that `publish` directives need from one member: the records that it
 /// wants written to external DNS servers, and the publishing jobs that it offers to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DesiredSet {
+pub(crate) struct DesiredRecordsMessage {
     pub(crate) from: MemberId,
     /// The version of this member's records to publish and job offers. A higher value is newer.
     pub(crate) version: u64,
@@ -207,16 +207,16 @@ pub(crate) struct DesiredSet {
     /// about.
     pub(crate) missing: Option<MemberId>,
     /// The publishing jobs that the sender can run.
-    pub(crate) offers: JobOffers,
+    pub(crate) offers: PublishJobOffers,
     /// The records that the sender's sources want published to external DNS servers. The receiver
     /// decodes the sources as remote ones.
-    pub(crate) wanted: Arc<DesiredBySource>,
+    pub(crate) wanted: Arc<DesiredRecordsBySource>,
 }
 
 /// A message that confirms that the sender's health check results are still current, and requests
 /// the receiver's if they have changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BallotPoll {
+pub(crate) struct HealthBallotPoll {
     pub(crate) from: MemberId,
     /// The version of the sender's health check results.
     pub(crate) version: u64,
@@ -227,14 +227,14 @@ pub(crate) struct BallotPoll {
 /// A message with a member's health check results (up, down or unknown) for the targets of `pool`
 /// directives.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BallotMessage {
+pub(crate) struct HealthBallotMessage {
     pub(crate) from: MemberId,
     /// The version of these health check results. A higher value is newer.
     pub(crate) version: u64,
     pub(crate) ballot: HealthBallot,
 }
 
-impl DesiredSet {
+impl DesiredRecordsMessage {
     /// Returns whether any record to publish has properties specific to a DNS provider.
     fn has_properties(&self) -> bool {
         let mut records = self.wanted.values().flat_map(|records| records.iter());
@@ -259,19 +259,19 @@ mod kind {
     pub(super) const DESIRED_SET: u8 = 9;
     pub(super) const POLL: u8 = 10;
     pub(super) const VOTES: u8 = 11;
-    /// A `DesiredSet` in which each record is followed by its provider-specific properties, and at
+    /// A `DesiredRecordsMessage` in which each record is followed by its provider-specific properties, and at
     /// least one has some. It is sent only to members that announce the feature.
     pub(super) const DESIRED_SET_WITH_PROPERTIES: u8 = 12;
 }
 
-/// The wire codes of the `SetChange` variants.
+/// The wire codes of the `RecordSetChange` variants.
 mod op {
     pub(super) const PUT: u8 = 1;
     pub(super) const REMOVE: u8 = 2;
     pub(super) const COMPLETE: u8 = 3;
 }
 
-impl BallotMessage {
+impl HealthBallotMessage {
     /// The encoded size in octets of one health check result: the target's digest, then 0 for down,
     /// 1 for up or 2 for unknown.
     pub(crate) const VOTE_SIZE: usize = 9;

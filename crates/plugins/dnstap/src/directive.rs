@@ -4,33 +4,33 @@ use std::fmt;
 use std::path::PathBuf;
 
 use portolan_corefile::address::ListenAddress;
-use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
 use portolan_corefile::form::{
-    ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm, TomlShape,
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax, TomlArgumentFallback,
 };
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::{ArgumentCursor, parse_integer};
 
 /// The syntax of the `dnstap` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
-    .shaped(TomlShape::Tables)
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
+    .shaped(DirectiveTomlShape::Tables)
     .arguments(&[
-        ArgumentForm::word("endpoint"),
-        ArgumentForm::flag("full"),
-        ArgumentForm::word("buffer").or(ArgumentFallback::Default("1")),
-        ArgumentForm::word("queue"),
+        ArgumentSyntax::word("endpoint"),
+        ArgumentSyntax::flag("full"),
+        ArgumentSyntax::word("buffer").or(TomlArgumentFallback::Default("1")),
+        ArgumentSyntax::word("queue"),
     ])
     .properties(&[
-        PropertyForm::word("identity TEXT"),
-        PropertyForm::word("version TEXT"),
-        PropertyForm::word("extra TEXT"),
+        PropertySyntax::word("identity TEXT"),
+        PropertySyntax::word("version TEXT"),
+        PropertySyntax::word("extra TEXT"),
     ]);
 
 /// The settings of a `dnstap` directive: the destination and the content of its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dnstap {
+pub struct DnstapSettings {
     /// The destination of the messages.
     pub endpoint: DnstapEndpoint,
     /// Whether the messages include the full queries and responses.
@@ -59,7 +59,10 @@ pub enum DnstapEndpoint {
 }
 
 /// Parses the `dnstap` directives of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<Located<Dnstap>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<DnstapSettings>> {
     written
         .iter()
         .filter_map(|directive| read(scope, directive))
@@ -67,7 +70,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<L
 }
 
 /// Returns a one-line description of the `dnstap` directive's effect on queries.
-pub fn note(dnstap: &Dnstap) -> String {
+pub fn note(dnstap: &DnstapSettings) -> String {
     format!("logs queries to {}", dnstap.endpoint)
 }
 
@@ -82,14 +85,17 @@ impl fmt::Display for DnstapEndpoint {
     }
 }
 
-fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Option<Located<Dnstap>> {
+fn read(
+    scope: &mut DirectiveParseContext<'_>,
+    directive: &RawDirective,
+) -> Option<Located<DnstapSettings>> {
     let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     let first = scope.sink.ok_or_record(words.expect())?;
     let endpoint = match read_endpoint(&first.text, scope) {
         Ok(endpoint) => endpoint,
         Err(reason) => {
             let message = format!("{reason}; this 'dnstap' is ignored");
-            scope.warn_ignored(first, IgnoredExtent::Whole, message);
+            scope.warn_ignored(first, IgnoredDirectiveExtent::Whole, message);
             return None;
         }
     };
@@ -102,7 +108,11 @@ fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Option<Loca
             "version" => dnstap.version = Some(words.expect()?.text.clone()),
             "extra" => dnstap.extra.clone_from(&words.expect()?.text),
             "skipverify" | "tls" => {
-                scope.warn_ignored(words.current(), IgnoredExtent::Part, TLS_PROPERTY_WARNING);
+                scope.warn_ignored(
+                    words.current(),
+                    IgnoredDirectiveExtent::Part,
+                    TLS_PROPERTY_WARNING,
+                );
                 words.rest();
             }
             _ => scope.ignore_property(words),
@@ -116,7 +126,7 @@ fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Option<Loca
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
     endpoint: DnstapEndpoint,
-) -> Result<Dnstap, ConfigError> {
+) -> Result<DnstapSettings, ConfigError> {
     let full = words.peek().is_some_and(|it| it.text == "full") && words.take().is_some();
     let mut number = || {
         let Some(token) = words.take() else {
@@ -136,7 +146,7 @@ fn read_arguments(
     // CoreDNS has a queue in front of its buffer. Here the buffer is the only limit.
     let (mebibytes, _queue) = (number()?, number()?);
     words.end()?;
-    Ok(Dnstap {
+    Ok(DnstapSettings {
         endpoint,
         full,
         buffer: mebibytes << 20,
@@ -146,7 +156,7 @@ fn read_arguments(
     })
 }
 
-fn read_endpoint(text: &str, scope: &DirectiveScope<'_>) -> Result<DnstapEndpoint, String> {
+fn read_endpoint(text: &str, scope: &DirectiveParseContext<'_>) -> Result<DnstapEndpoint, String> {
     let address = |text| ListenAddress::parse(text).map_err(|error| error.to_string());
     match text.split_once("://").unwrap_or(("unix", text)) {
         _ if text == "listen" => Err(

@@ -10,14 +10,14 @@ use crate::frame::ControlFrame;
 
 /// A dnstap output file that frames are appended to.
 #[derive(Debug)]
-pub(crate) struct FrameFile {
+pub(crate) struct DnstapFile {
     path: PathBuf,
     file: File,
     /// The offset just past the last complete frame, or `None` until the file has been scanned.
     end: Option<u64>,
 }
 
-impl FrameFile {
+impl DnstapFile {
     /// Opens or creates the file and locks it. Fails if it contains anything other than dnstap.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let file = File::options()
@@ -117,7 +117,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         for tail in [&[][..], &ControlFrame::Stop.encode(), b"\0\0", &FRAME[..5]] {
             fs::write(&file, [&stream(1), tail].concat()).unwrap();
-            FrameFile::open(file.path()).unwrap().write(FRAME).unwrap();
+            DnstapFile::open(file.path()).unwrap().write(FRAME).unwrap();
             assert_eq!(fs::read(&file).unwrap(), stream(2), "{tail:?}");
         }
     }
@@ -126,9 +126,9 @@ mod tests {
     fn a_rotated_file_starts_a_new_stream() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tap");
-        let mut file = FrameFile::open(&path).unwrap();
+        let mut file = DnstapFile::open(&path).unwrap();
         file.write(FRAME).unwrap();
-        FrameFile::open(&path).expect_err("one writer at a time");
+        DnstapFile::open(&path).expect_err("one writer at a time");
         fs::rename(&path, directory.path().join("tap.1")).unwrap();
         file.write(FRAME).unwrap();
         assert_eq!(fs::read(&path).unwrap(), stream(1));
@@ -141,7 +141,7 @@ mod tests {
     fn a_file_of_another_kind_is_left_alone() {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "notes").unwrap();
-        FrameFile::open(file.path()).unwrap_err();
+        DnstapFile::open(file.path()).unwrap_err();
         assert_eq!(fs::read(&file).unwrap(), b"notes");
     }
 

@@ -11,7 +11,7 @@ use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
 use portolan_server::{QueryEvent, QueryLog};
 
-use crate::directive::{Dnstap, DnstapEndpoint};
+use crate::directive::{DnstapEndpoint, DnstapSettings};
 use crate::message::{ClientExchange, DnstapEncoder};
 use crate::output::{DnstapDestination, DnstapOutput, DnstapOutputs};
 
@@ -32,8 +32,11 @@ impl DnstapLogger {
     /// # Errors
     ///
     /// Fails if the file cannot be opened, or if there are no CA certificates for TLS.
-    pub fn open(directive: &Located<Dnstap>, outputs: &mut DnstapOutputs) -> anyhow::Result<Self> {
-        let Dnstap {
+    pub fn open(
+        directive: &Located<DnstapSettings>,
+        outputs: &mut DnstapOutputs,
+    ) -> anyhow::Result<Self> {
+        let DnstapSettings {
             endpoint,
             full,
             buffer,
@@ -86,7 +89,7 @@ impl QueryLog for DnstapLogger {
 /// # Errors
 ///
 /// Fails if the directory of the file is missing, or if there are no CA certificates for TLS.
-pub fn check(directive: &Dnstap) -> anyhow::Result<()> {
+pub fn check(directive: &DnstapSettings) -> anyhow::Result<()> {
     if let DnstapDestination::File(path) = destination(&directive.endpoint)? {
         let has_directory = std::path::absolute(&path)?
             .parent()

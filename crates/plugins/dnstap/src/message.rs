@@ -64,7 +64,7 @@ impl DnstapEncoder {
             dnstap.octets(2, self.version.as_bytes());
             dnstap.octets(3, self.extra.as_bytes());
             dnstap.octets(14, &self.message(exchange, kind).0);
-            // `Dnstap.Type` has this one value.
+            // `DnstapSettings.Type` has this one value.
             dnstap.number(15, 1);
             frame::append(&mut frames, &dnstap.0);
         }

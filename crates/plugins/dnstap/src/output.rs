@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::file::FrameFile;
+use crate::file::DnstapFile;
 use crate::frame::ControlFrame;
 use crate::problems::{DNSTAP_FAILS, dnstap_fails};
 use crate::socket::CollectorConnection;
@@ -36,7 +36,7 @@ pub struct DnstapOutputs {
 /// A handle for queueing dnstap frames to one destination. Dropping it ends the stream.
 #[derive(Debug)]
 pub(crate) struct DnstapOutput {
-    buffer: Arc<FrameBuffer>,
+    buffer: Arc<DnstapFrameQueue>,
     /// Stops the writer task when dropped.
     _stop: DropGuard,
 }
@@ -52,8 +52,8 @@ pub(crate) enum DnstapDestination {
 
 /// The queue of frames between the query path and the writer task.
 #[derive(Debug)]
-struct FrameBuffer {
-    batch: Mutex<FrameBatch>,
+struct DnstapFrameQueue {
+    batch: Mutex<DnstapFrameBatch>,
     /// Wakes the writer task when frames are added.
     filled: Notify,
     /// Counts the query and response pairs that were dropped instead of logged.
@@ -62,7 +62,7 @@ struct FrameBuffer {
 
 /// Encoded frames that are written in one call.
 #[derive(Debug, Default)]
-struct FrameBatch {
+struct DnstapFrameBatch {
     frames: Vec<u8>,
     /// The number of query and response pairs in `frames`.
     exchanges: u64,
@@ -72,7 +72,7 @@ struct FrameBatch {
 struct DnstapWriter {
     /// The destination's name in logs.
     name: String,
-    buffer: Arc<FrameBuffer>,
+    buffer: Arc<DnstapFrameQueue>,
     is_failing: bool,
     /// Reports a problem for as long as writing to the destination fails.
     reporter: ProblemReporter,
@@ -119,7 +119,7 @@ impl DnstapOutputs {
         if let Some(output) = self.open.get(name).and_then(Weak::upgrade) {
             return Ok(output);
         }
-        let buffer = Arc::new(FrameBuffer {
+        let buffer = Arc::new(DnstapFrameQueue {
             batch: Mutex::default(),
             filled: Notify::new(),
             dropped: self.dropped.clone(),
@@ -134,7 +134,7 @@ impl DnstapOutputs {
         };
         match destination {
             DnstapDestination::File(path) => {
-                self.tasks.spawn(writer.run_file(FrameFile::open(&path)?))
+                self.tasks.spawn(writer.run_file(DnstapFile::open(&path)?))
             }
             DnstapDestination::Socket(address) => self.tasks.spawn(writer.run_socket(address)),
         };
@@ -162,17 +162,17 @@ impl DnstapOutput {
     }
 }
 
-impl FrameBuffer {
+impl DnstapFrameQueue {
     /// Locks the batch, ignoring poisoning: a panic cannot leave it inconsistent.
-    fn lock(&self) -> MutexGuard<'_, FrameBatch> {
+    fn lock(&self) -> MutexGuard<'_, DnstapFrameBatch> {
         self.batch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl DnstapWriter {
     /// Writes to a file until the task is cancelled.
-    async fn run_file(mut self, mut file: FrameFile) {
-        while let Some(FrameBatch { frames, exchanges }) = self.next().await {
+    async fn run_file(mut self, mut file: DnstapFile) {
+        while let Some(DnstapFrameBatch { frames, exchanges }) = self.next().await {
             let Ok((written, back)) = spawn_blocking(move || (file.write(&frames), file)).await
             else {
                 return;
@@ -234,7 +234,7 @@ impl DnstapWriter {
 
     /// Waits for the next batch. Returns `None` once the buffer is empty and the task is cancelled.
     /// Cancel safe.
-    async fn next(&self) -> Option<FrameBatch> {
+    async fn next(&self) -> Option<DnstapFrameBatch> {
         loop {
             let is_stopped = self.stop.is_cancelled();
             let batch = mem::take(&mut *self.buffer.lock());

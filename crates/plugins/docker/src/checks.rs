@@ -8,53 +8,53 @@ use std::sync::Arc;
 use portolan_health::{HealthProbe, HealthProber};
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rdata};
-use portolan_table::{LayerId, RecordRow, RecordSource, SourceChange};
+use portolan_table::{RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::watch;
 
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
-use crate::failing_check::FailingCheck;
+use crate::failing_check::FailingContainerCheck;
 use crate::host_ip::host_addresses;
 use crate::inventory::ContainerInventory;
-use crate::labels::LabelCheck;
-use crate::probe_policy::{ProbeRefusal, permit};
+use crate::labels::HealthCheckLabel;
+use crate::probe_policy::{HealthProbeRefusal, permit};
 use crate::problems::{
     CHECK_SKIPPED, NO_CONTAINER_ADDRESS, PLUGIN, TARGET_DOWN, {self},
 };
 
 /// The health checks of the containers of one Docker engine.
-pub(crate) struct ContainerChecks {
+pub(crate) struct ContainerHealthChecks {
     /// The prober, with a signal for changes of its results.
     prober: Option<(HealthProber, watch::Receiver<()>)>,
     /// Publishes the checks that currently fail.
-    failing: watch::Sender<Vec<FailingCheck>>,
+    failing: watch::Sender<Vec<FailingContainerCheck>>,
     /// The containers that have a check.
-    containers: BTreeMap<RecordSource, CheckedContainer>,
+    containers: BTreeMap<RecordSource, HealthCheckedContainer>,
     /// The containers whose DNS records wait for this host's public IP address to be discovered,
     /// with their container names.
-    placeholders: BTreeMap<(RecordSource, LayerId), Arc<str>>,
+    placeholders: BTreeMap<(RecordSource, TableLayerId), Arc<str>>,
     reporter: ProblemReporter,
 }
 
 /// A container that has a health check, with its DNS records and probed addresses.
 #[derive(Default)]
-struct CheckedContainer {
+struct HealthCheckedContainer {
     /// The container's name, escaped for logging.
     name: String,
     /// The health check that the container's labels request, if any. That of a Swarm service may
     /// change.
-    label: Option<LabelCheck>,
+    label: Option<HealthCheckLabel>,
     /// The container's records in each record table layer, before any are marked as down.
-    layers: Vec<SourceChange>,
+    layers: Vec<SourceRecordsUpdate>,
     /// The distinct addresses in the container's records, each with its health.
-    targets: Vec<CheckedAddress>,
+    targets: Vec<HealthCheckedAddress>,
 }
 
 /// An address of a container, with its probe and health.
-struct CheckedAddress {
+struct HealthCheckedAddress {
     address: IpAddr,
     /// The probe, or the reason why the address is not probed.
-    probe: Result<Arc<HealthProbe>, ProbeRefusal>,
+    probe: Result<Arc<HealthProbe>, HealthProbeRefusal>,
     /// Whether the records with this address are marked as down.
     is_down: bool,
 }
@@ -62,7 +62,7 @@ struct CheckedAddress {
 /// The maximum number of addresses that are probed for one engine.
 const MAX_PROBES: usize = 1_024;
 
-impl ContainerChecks {
+impl ContainerHealthChecks {
     pub(crate) fn new(config: &DockerConfig) -> Self {
         Self {
             prober: config
@@ -78,7 +78,11 @@ impl ContainerChecks {
 
     /// Starts and stops health probes to match `changes`, and marks the records whose addresses are
     /// down.
-    pub(crate) fn apply(&mut self, changes: &mut [SourceChange], inventory: &ContainerInventory) {
+    pub(crate) fn apply(
+        &mut self,
+        changes: &mut [SourceRecordsUpdate],
+        inventory: &ContainerInventory,
+    ) {
         let mut interfaces: Option<Vec<IpAddr>> = None;
 
         for change in changes {
@@ -121,7 +125,7 @@ impl ContainerChecks {
     }
 
     /// Waits for new probe results, and returns the resulting changes. Cancel safe.
-    pub(crate) async fn changed(&mut self) -> Vec<SourceChange> {
+    pub(crate) async fn changed(&mut self) -> Vec<SourceRecordsUpdate> {
         match &mut self.prober {
             Some((_, results)) if !self.containers.is_empty() => drop(results.changed().await),
             _ => std::future::pending().await,
@@ -146,12 +150,18 @@ impl ContainerChecks {
         let mut failing = Vec::new();
         for (source, checked) in &self.containers {
             for target in checked.targets.iter().filter(|it| it.is_down) {
-                failing.extend(target.probe.as_ref().ok().map(|probe| FailingCheck {
-                    source: source.clone(),
-                    name: checked.name.clone(),
-                    address: target.address,
-                    probe: Arc::downgrade(probe),
-                }));
+                failing.extend(
+                    target
+                        .probe
+                        .as_ref()
+                        .ok()
+                        .map(|probe| FailingContainerCheck {
+                            source: source.clone(),
+                            name: checked.name.clone(),
+                            address: target.address,
+                            probe: Arc::downgrade(probe),
+                        }),
+                );
             }
         }
         self.failing.send_replace(failing);
@@ -181,14 +191,14 @@ impl ContainerChecks {
     }
 }
 
-impl CheckedContainer {
+impl HealthCheckedContainer {
     /// Replaces the container's records in one record table layer and updates the addresses to
     /// check, probing at most `max_probes` of them.
     fn update_layer(
         &mut self,
-        change: &SourceChange,
+        change: &SourceRecordsUpdate,
         max_probes: usize,
-        probe: &dyn Fn(IpAddr) -> Result<Arc<HealthProbe>, ProbeRefusal>,
+        probe: &dyn Fn(IpAddr) -> Result<Arc<HealthProbe>, HealthProbeRefusal>,
     ) {
         self.layers.retain(|it| it.layer != change.layer);
         self.layers.push(change.clone());
@@ -205,12 +215,12 @@ impl CheckedContainer {
                 let probe = if self.targets.len() < max_probes {
                     probe(address)
                 } else {
-                    Err(ProbeRefusal::TooMany)
+                    Err(HealthProbeRefusal::TooMany)
                 };
                 let is_down = probe
                     .as_ref()
                     .is_ok_and(|it| it.health().is_up == Some(false));
-                self.targets.push(CheckedAddress {
+                self.targets.push(HealthCheckedAddress {
                     address,
                     probe,
                     is_down,
@@ -240,7 +250,7 @@ impl CheckedContainer {
             _ => format!("container {container}"),
         };
         let mut is_skip_reported = false;
-        for CheckedAddress {
+        for HealthCheckedAddress {
             address,
             probe,
             is_down,
@@ -282,7 +292,7 @@ impl CheckedContainer {
     /// Reads the probe results, and returns whether any address has gone down or recovered.
     fn refresh_health(&mut self) -> bool {
         let (container, mut has_changed) = (&self.name, false);
-        for CheckedAddress {
+        for HealthCheckedAddress {
             address,
             probe,
             is_down,
@@ -303,7 +313,7 @@ impl CheckedContainer {
     }
 
     /// Marks the records in `change` whose addresses fail their health check as down.
-    fn mark(&self, change: &mut SourceChange) {
+    fn mark(&self, change: &mut SourceRecordsUpdate) {
         for row in &mut change.rows {
             if self
                 .targets

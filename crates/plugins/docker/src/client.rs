@@ -21,9 +21,9 @@ use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::events::event_stream;
 use crate::list::ContainerList;
-use crate::model::{ContainerEvent, InspectionResult, ObservedContainer};
+use crate::model::{ContainerEvent, ContainerInspectResult, ObservedContainer};
 use crate::swarm::SwarmService;
-use crate::version::VersionPrefix;
+use crate::version::ApiVersionPrefix;
 use crate::{inspection, swarm};
 
 /// Timeout of `/_ping`. It is long because a starting engine accepts connections before it
@@ -87,7 +87,7 @@ const MAX_ERROR_MESSAGE_CHARS: usize = 300;
 pub(crate) struct EngineClient {
     http: HttpClient,
     /// The API version prefix of request paths, as negotiated so far.
-    prefix: Arc<Mutex<VersionPrefix>>,
+    prefix: Arc<Mutex<ApiVersionPrefix>>,
     /// Notified when the response to `/events` begins.
     subscribed: Arc<Notify>,
 }
@@ -105,7 +105,7 @@ impl EngineClient {
     ) -> Result<Self, EngineError> {
         Ok(Self {
             http: HttpClient::new(endpoint.address()?, tracker, cancel),
-            prefix: Arc::new(Mutex::new(VersionPrefix::for_engine(None))),
+            prefix: Arc::new(Mutex::new(ApiVersionPrefix::for_engine(None))),
             subscribed: Arc::new(Notify::new()),
         })
     }
@@ -117,7 +117,7 @@ impl EngineClient {
         let answer = answer.map_err(|_| EngineError::Timeout)??;
         let version = answer.headers().get("api-version");
         let version = version.and_then(|version| version.to_str().ok());
-        self.set_prefix(VersionPrefix::for_engine(version));
+        self.set_prefix(ApiVersionPrefix::for_engine(version));
         match answer.status().as_u16() {
             403 | 404 => Ok(()),
             _ if answer.status().is_success() => Ok(()),
@@ -206,13 +206,15 @@ impl EngineClient {
     }
 
     /// Inspects a container. Also returns the error if the request was refused or failed.
-    pub(crate) async fn inspect(&self, id: &str) -> (InspectionResult, Option<EngineError>) {
+    pub(crate) async fn inspect(&self, id: &str) -> (ContainerInspectResult, Option<EngineError>) {
         let found = timeout(INSPECT_TIMEOUT, self.inspect_with_shared_networks(id)).await;
         match found.unwrap_or(Err(EngineError::Timeout)) {
-            Ok(observed) => (InspectionResult::Found(observed), None),
-            Err(error) if error.status() == Some(404) => (InspectionResult::Gone, None),
-            Err(error) if error.status() == Some(403) => (InspectionResult::Refused, Some(error)),
-            Err(error) => (InspectionResult::Failed, Some(error)),
+            Ok(observed) => (ContainerInspectResult::Found(observed), None),
+            Err(error) if error.status() == Some(404) => (ContainerInspectResult::Gone, None),
+            Err(error) if error.status() == Some(403) => {
+                (ContainerInspectResult::Refused, Some(error))
+            }
+            Err(error) => (ContainerInspectResult::Failed, Some(error)),
         }
     }
 
@@ -268,7 +270,7 @@ impl EngineClient {
     /// succeeds.
     async fn get_with_prefix(
         &self,
-        prefix: VersionPrefix,
+        prefix: ApiVersionPrefix,
         target: &str,
     ) -> Result<Response<Incoming>, EngineError> {
         let answer = self.send(&format!("{prefix}{target}")).await?;
@@ -285,11 +287,11 @@ impl EngineClient {
         Ok(self.http.send(request.map_err(HttpError::from)?).await?)
     }
 
-    fn prefix(&self) -> VersionPrefix {
+    fn prefix(&self) -> ApiVersionPrefix {
         *self.prefix.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn set_prefix(&self, prefix: VersionPrefix) {
+    fn set_prefix(&self, prefix: ApiVersionPrefix) {
         *self.prefix.lock().unwrap_or_else(PoisonError::into_inner) = prefix;
     }
 }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_health::HealthProber;
-use portolan_table::{DesiredState, LayerId};
+use portolan_table::{DesiredRecordStore, TableLayerId};
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
 
 use crate::directive::DockerSettings;
 use crate::endpoint::EngineEndpoint;
-use crate::failing_check::FailingCheck;
-use crate::labels::LabelOptions;
-use crate::pattern::DerivedNames;
+use crate::failing_check::FailingContainerCheck;
+use crate::labels::LabelParseOptions;
+use crate::pattern::NamePatternConfig;
 
 /// The default interval at which the container list is fetched to correct for missed events.
 pub const DEFAULT_RECONCILE: Duration = Duration::from_mins(1);
@@ -24,13 +24,13 @@ pub struct DockerConfig {
     /// The settings of the directive.
     pub settings: DockerSettings,
     /// The record table layer that the containers' records belong to.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// Cluster member, or engine, that the records are attributed to.
     pub member: Arc<str>,
     /// The address of the engine's API.
     pub endpoint: EngineEndpoint,
     /// The patterns from which names are derived, if any are configured.
-    pub derived: Option<DerivedNames>,
+    pub derived: Option<NamePatternConfig>,
     /// The current addresses of this host. Names point to them unless a container sets its own
     /// target.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
@@ -42,12 +42,12 @@ pub struct DockerConfig {
     /// The prober that runs the health checks requested by labels.
     pub prober: Option<HealthProber>,
     /// The channel that receives the list of failing health checks.
-    pub failing: watch::Sender<Vec<FailingCheck>>,
+    pub failing: watch::Sender<Vec<FailingContainerCheck>>,
     /// The interval at which the container list is fetched to correct for missed events.
     pub reconcile: Duration,
     /// The store for the records that `publish` should write to external DNS servers, or `None` if
     /// nothing is published.
-    pub desired: Option<DesiredState>,
+    pub desired: Option<DesiredRecordStore>,
     /// Whether all names are offered to `publish` for external DNS servers, even if no label
     /// requests that.
     pub desires_all_names: bool,
@@ -57,7 +57,7 @@ impl DockerConfig {
     /// Creates a configuration with fixed host addresses, no PTR records and otherwise default
     /// settings.
     pub fn new(
-        layer: LayerId,
+        layer: TableLayerId,
         member: Arc<str>,
         endpoint: EngineEndpoint,
         host_ips: Vec<IpAddr>,
@@ -101,12 +101,14 @@ impl DockerConfig {
             || self
                 .derived
                 .as_ref()
-                .is_some_and(DerivedNames::needs_details)
+                .is_some_and(NamePatternConfig::needs_details)
     }
 
     /// Returns whether names are derived from a container's network aliases.
     pub(crate) fn has_aliases(&self) -> bool {
-        self.derived.as_ref().is_some_and(DerivedNames::has_aliases)
+        self.derived
+            .as_ref()
+            .is_some_and(NamePatternConfig::has_aliases)
     }
 
     /// Returns whether network connect and disconnect events must be followed.
@@ -115,8 +117,8 @@ impl DockerConfig {
     }
 
     /// Returns the settings that select which labels provide names.
-    pub(crate) fn label_options(&self) -> LabelOptions<'_> {
-        LabelOptions {
+    pub(crate) fn label_options(&self) -> LabelParseOptions<'_> {
+        LabelParseOptions {
             keys: &self.settings.labels,
             rules: self.settings.traefik_labels,
             caddy: &self.settings.caddy_labels,

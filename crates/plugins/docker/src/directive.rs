@@ -13,9 +13,9 @@ use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::host_ip::{HostAddresses, read_host};
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::Token;
-use portolan_corefile::unknown_action::{UnknownAction, VALID_ACTIONS};
+use portolan_corefile::unknown_action::{UnknownNameAction, VALID_ACTIONS};
 use portolan_corefile::values::{networks, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::{fallthrough, setting};
@@ -61,7 +61,7 @@ pub struct DockerSettings {
     /// next directive. Default no.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name. By default the query is dropped.
-    pub unknown_action: UnknownAction,
+    pub unknown_action: UnknownNameAction,
     /// The time for which the names of a stopped container are still served. Default 5 s.
     pub linger: Duration,
     /// Whether the names of a stopped container are served beyond `linger`, until it is removed.
@@ -102,7 +102,7 @@ impl Default for DockerSettings {
             ttl: 60,
             fallthrough: None,
             fallthrough_unsupported: false,
-            unknown_action: UnknownAction::Drop,
+            unknown_action: UnknownNameAction::Drop,
             linger: DEFAULT_LINGER,
             keeps_stopped: false,
             healthy_only: false,
@@ -118,7 +118,11 @@ impl Default for DockerSettings {
 
 impl DockerSettings {
     /// Overrides the settings with environment variables. Errors are reported at `position`.
-    pub fn apply_environment(&mut self, scope: &mut DirectiveScope<'_>, position: &SourcePosition) {
+    pub fn apply_environment(
+        &mut self,
+        scope: &mut DirectiveParseContext<'_>,
+        position: &SourcePosition,
+    ) {
         environment::apply(scope, position, self);
     }
 
@@ -168,7 +172,7 @@ impl fmt::Display for DockerEndpoint {
 
 /// A parser for the container settings of the `docker-cluster` directives of one server block.
 #[derive(Debug)]
-pub struct DockerParser {
+pub struct DockerSettingsParser {
     docker: DockerSettings,
     /// The `fallthrough_unsupported` property, if it is written.
     unsupported: Option<Token>,
@@ -176,7 +180,7 @@ pub struct DockerParser {
     healthy_only: Option<Token>,
 }
 
-impl Default for DockerParser {
+impl Default for DockerSettingsParser {
     fn default() -> Self {
         Self {
             docker: DockerSettings {
@@ -189,12 +193,12 @@ impl Default for DockerParser {
     }
 }
 
-impl DockerParser {
+impl DockerSettingsParser {
     /// Parses one property. A property that is not a container setting is passed to `other`.
     pub fn read_property(
         &mut self,
         words: &mut ArgumentCursor<'_>,
-        scope: &mut DirectiveScope<'_>,
+        scope: &mut DirectiveParseContext<'_>,
         other: impl FnOnce(&mut ArgumentCursor<'_>) -> Result<(), ConfigError>,
     ) -> Result<(), ConfigError> {
         match words.current().text.as_str() {
@@ -213,7 +217,7 @@ impl DockerParser {
     }
 
     /// Checks the properties against each other, and returns the settings that the file defines.
-    pub fn finish(self, scope: &mut DirectiveScope<'_>) -> DockerSettings {
+    pub fn finish(self, scope: &mut DirectiveParseContext<'_>) -> DockerSettings {
         let Self {
             mut docker,
             unsupported,
@@ -261,7 +265,7 @@ fn read_property(
         "fallthrough" => docker.fallthrough = Some(Fallthrough::read(words)?),
         "unknown_action" => {
             let token = words.expect()?;
-            docker.unknown_action = UnknownAction::parse(&token.text).ok_or_else(|| {
+            docker.unknown_action = UnknownNameAction::parse(&token.text).ok_or_else(|| {
                 words.error(format!(
                     "invalid unknown_action: {} ({VALID_ACTIONS})",
                     token.text

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use futures_util::{Stream, stream};
 use hyper::body::Incoming;
-use portolan_client::BodyLines;
+use portolan_client::BodyLineReader;
 use serde::Deserialize;
 
 use crate::error::EngineError;
-use crate::model::{ContainerEvent, EventAction, Labels, strip_leading_slash};
+use crate::model::{ContainerEvent, ContainerEventAction, Labels, strip_leading_slash};
 
 /// Maximum size of an event in octets. An event contains all labels of its container.
 const MAX_EVENT_SIZE: usize = 16 << 20;
@@ -50,7 +50,7 @@ pub(crate) fn event_stream(
     body: Incoming,
 ) -> impl Stream<Item = Result<ContainerEvent, EngineError>> {
     stream::try_unfold(
-        BodyLines::new(body, MAX_EVENT_SIZE),
+        BodyLineReader::new(body, MAX_EVENT_SIZE),
         |mut lines| async move {
             while let Some(line) = lines.next().await? {
                 if let Some(event) = parse_line(&line)? {
@@ -78,9 +78,9 @@ fn convert_event(message: EventJson) -> Option<ContainerEvent> {
     if message.kind.as_deref() == Some("network") {
         let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
         let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
-            Some(container) => (container, EventAction::Network),
+            Some(container) => (container, ContainerEventAction::Network),
             // For Podman, the actor is the container instead of the network.
-            None if is_move => (id, EventAction::PodmanNetwork),
+            None if is_move => (id, ContainerEventAction::PodmanNetwork),
             None => return None,
         };
         return Some(ContainerEvent {
@@ -94,8 +94,8 @@ fn convert_event(message: EventJson) -> Option<ContainerEvent> {
     let health = message.health.as_deref();
     let health = health.or_else(|| labels.get("health_status").map(String::as_str));
     let action = match message.kind.as_deref() {
-        Some("service" | "node") => EventAction::Swarm,
-        _ => EventAction::parse(message.action.as_deref().unwrap_or_default(), health),
+        Some("service" | "node") => ContainerEventAction::Swarm,
+        _ => ContainerEventAction::parse(message.action.as_deref().unwrap_or_default(), health),
     };
     let seconds = || {
         message
@@ -135,19 +135,19 @@ mod tests {
         for (message, expected) in [
             (
                 r#""Action": "health_status: healthy""#,
-                EventAction::Health(HealthStatus::Healthy),
+                ContainerEventAction::Health(HealthStatus::Healthy),
             ),
             (
                 r#""Action": "health_status", "HealthStatus": "unhealthy""#,
-                EventAction::PodmanHealth(HealthStatus::Unhealthy),
+                ContainerEventAction::PodmanHealth(HealthStatus::Unhealthy),
             ),
             (
                 r#""Action": "health_status""#,
-                EventAction::PodmanHealth(HealthStatus::Unknown),
+                ContainerEventAction::PodmanHealth(HealthStatus::Unknown),
             ),
             (
                 r#""Action": "health_status", "HealthStatus": null"#,
-                EventAction::PodmanHealth(HealthStatus::Unknown),
+                ContainerEventAction::PodmanHealth(HealthStatus::Unknown),
             ),
         ] {
             let line = format!(r#"{{"Actor": {{"ID": "c1", "Attributes": null}}, {message}}}"#);
@@ -161,14 +161,17 @@ mod tests {
         let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"949d",
             "Attributes":{"container":"c1","name":"shop_default","type":"bridge"}}}"#;
         let event = parse_line(line.as_bytes()).unwrap().unwrap();
-        assert_eq!((&*event.id, event.action), ("c1", EventAction::Network));
+        assert_eq!(
+            (&*event.id, event.action),
+            ("c1", ContainerEventAction::Network)
+        );
         assert!(event.name.is_none() && event.facts().is_none());
         let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"c1",
             "Attributes":{"containerExitCode":"0","image":"","name":"web","podId":""}}}"#;
         let event = parse_line(line.as_bytes()).unwrap().unwrap();
         assert_eq!(
             (&*event.id, event.action),
-            ("c1", EventAction::PodmanNetwork)
+            ("c1", ContainerEventAction::PodmanNetwork)
         );
         let line = line.replace("connect", "create");
         assert!(parse_line(line.as_bytes()).unwrap().is_none());

@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::container_match::{ContainerMatch, MatchReason};
+pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
 use crate::client::EngineClient;
 use crate::clock::now;
 use crate::config::DockerConfig;
@@ -28,11 +28,11 @@ use crate::swarm::SwarmService;
 /// A handle for finding out why the containers of one Docker engine do or do not have a given DNS
 /// name. Clones share their state.
 #[derive(Clone, Debug)]
-pub struct DockerExplainer(Arc<ExplainerState>);
+pub struct DockerExplainer(Arc<DockerExplainerState>);
 
 /// The state that all clones of a `DockerExplainer` share.
 #[derive(Debug)]
-struct ExplainerState {
+struct DockerExplainerState {
     config: Arc<DockerConfig>,
     tracker: TaskTracker,
     cancel: CancellationToken,
@@ -42,7 +42,7 @@ struct ExplainerState {
     /// The latest list of Swarm services.
     services: watch::Receiver<Vec<SwarmService>>,
     /// The channel to the task that follows the engine.
-    requests: mpsc::Sender<ExplainRequest>,
+    requests: mpsc::Sender<ContainerExplainRequest>,
 }
 
 /// The time for which a container list is cached.
@@ -54,18 +54,18 @@ const MAX_PENDING_REQUESTS: usize = 16;
 /// A request from `DockerExplainer` for data that only the container inventory has, with the
 /// channel for the reply.
 #[derive(Debug)]
-pub(crate) enum ExplainRequest {
+pub(crate) enum ContainerExplainRequest {
     /// Requests the time until which the stopped container with this ID keeps its DNS records.
     Lingers(Arc<str>, oneshot::Sender<Option<Instant>>),
     /// Requests the containers and services whose claim to this DNS name was rejected. The engine's
     /// container list cannot show that, because it lacks environment variables.
-    Rejected(Name, oneshot::Sender<Vec<ContainerMatch>>),
+    Rejected(Name, oneshot::Sender<Vec<ContainerNameMatch>>),
 }
 
 /// The watcher task's end of the channels of a `DockerExplainer`.
 #[derive(Debug)]
-pub(crate) struct ExplainReceiver {
-    waiting: mpsc::Receiver<ExplainRequest>,
+pub(crate) struct ExplainRequestReceiver {
+    waiting: mpsc::Receiver<ContainerExplainRequest>,
     /// Publishes the latest list of Swarm services to the explainer.
     pub(crate) services: watch::Sender<Vec<SwarmService>>,
 }
@@ -76,10 +76,10 @@ impl DockerExplainer {
         config: &Arc<DockerConfig>,
         tracker: &TaskTracker,
         cancel: &CancellationToken,
-    ) -> (Self, ExplainReceiver) {
+    ) -> (Self, ExplainRequestReceiver) {
         let (requests, waiting) = mpsc::channel(MAX_PENDING_REQUESTS);
         let services = watch::Sender::default();
-        let shared = ExplainerState {
+        let shared = DockerExplainerState {
             services: services.subscribe(),
             config: Arc::clone(config),
             tracker: tracker.clone(),
@@ -89,16 +89,16 @@ impl DockerExplainer {
         };
         (
             Self(Arc::new(shared)),
-            ExplainReceiver { waiting, services },
+            ExplainRequestReceiver { waiting, services },
         )
     }
 
     /// Returns the containers and services that have the DNS name `name`, or would have it but for
     /// a problem such as a wrong label. Returns `None` if the engine does not respond.
-    pub async fn find_matches(&self, name: &Name) -> Option<Vec<ContainerMatch>> {
+    pub async fn find_matches(&self, name: &Name) -> Option<Vec<ContainerNameMatch>> {
         let list = self.list().await?;
         let mut left_out = self
-            .call(|reply_tx| ExplainRequest::Rejected(name.clone(), reply_tx))
+            .call(|reply_tx| ContainerExplainRequest::Rejected(name.clone(), reply_tx))
             .await?;
         let (mut matches, mut hint) = (Vec::new(), None);
         list.for_each(|observed| {
@@ -119,7 +119,7 @@ impl DockerExplainer {
         matches.extend(found.take(MAX_MATCHES));
         // Another label with the same name would not help.
         matches.retain(|it| {
-            matches!(it.reason, MatchReason::Served(_))
+            matches!(it.reason, ContainerMatchReason::Served(_))
                 || left_out.iter().all(|other| other.id != it.id)
         });
         matches.append(&mut left_out);
@@ -138,13 +138,14 @@ impl DockerExplainer {
     /// Returns the remaining time for which a stopped container keeps its DNS records, or `None` if
     /// it is not keeping any or the engine's task has ended.
     pub async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
-        let until = self.call(|reply_tx| ExplainRequest::Lingers(Arc::clone(id), reply_tx));
+        let until =
+            self.call(|reply_tx| ContainerExplainRequest::Lingers(Arc::clone(id), reply_tx));
         Some(until.await??.saturating_duration_since(now()))
     }
 
     async fn call<T>(
         &self,
-        request: impl FnOnce(oneshot::Sender<T>) -> ExplainRequest,
+        request: impl FnOnce(oneshot::Sender<T>) -> ContainerExplainRequest,
     ) -> Option<T> {
         let (reply_tx, answer) = oneshot::channel();
         self.0.requests.send(request(reply_tx)).await.ok()?;
@@ -153,15 +154,15 @@ impl DockerExplainer {
 
     /// Returns a hint if the container is nginx-proxy or a Swarm task, but reading such names is
     /// not enabled. Does not inspect the container, because environment variables hold passwords.
-    fn disabled_source_hint(&self, observed: &ObservedContainer) -> Option<ContainerMatch> {
+    fn disabled_source_hint(&self, observed: &ObservedContainer) -> Option<ContainerNameMatch> {
         let reason = if !self.0.config.settings.nginx_proxy && is_nginx_proxy(&observed.image) {
-            MatchReason::VariablesNotRead
+            ContainerMatchReason::VariablesNotRead
         } else if is_task(&observed.labels) && self.0.services.borrow().is_empty() {
-            MatchReason::ServicesNotRead
+            ContainerMatchReason::ServicesNotRead
         } else {
             return None;
         };
-        observed.is_alive().then(|| ContainerMatch {
+        observed.is_alive().then(|| ContainerNameMatch {
             kind: WorkloadKind::Container,
             id: Arc::clone(&observed.id),
             container: observed.name.clone(),
@@ -178,7 +179,7 @@ impl DockerExplainer {
         {
             return Some(Arc::clone(list));
         }
-        let ExplainerState {
+        let DockerExplainerState {
             config,
             tracker,
             cancel,
@@ -191,7 +192,7 @@ impl DockerExplainer {
     }
 }
 
-impl ExplainRequest {
+impl ContainerExplainRequest {
     /// Looks up the reply in `inventory` and sends it to the requester, which may have stopped
     /// waiting.
     pub(crate) fn answer(self, inventory: &ContainerInventory) {
@@ -211,9 +212,9 @@ impl ExplainRequest {
     }
 }
 
-impl ExplainReceiver {
+impl ExplainRequestReceiver {
     /// Waits for the next request. Cancel safe.
-    pub(crate) async fn next(&mut self) -> ExplainRequest {
+    pub(crate) async fn next(&mut self) -> ContainerExplainRequest {
         match self.waiting.recv().await {
             Some(request) => request,
             None => std::future::pending().await,
@@ -228,17 +229,17 @@ fn match_container(
     name: &Name,
     observed: &ObservedContainer,
     config: &DockerConfig,
-) -> Option<ContainerMatch> {
+) -> Option<ContainerNameMatch> {
     let reason = match near_miss::source_label(name, observed, config) {
-        Some(_) if !observed.is_alive() => MatchReason::Stopped,
+        Some(_) if !observed.is_alive() => ContainerMatchReason::Stopped,
         Some(_) if config.settings.healthy_only && is_unhealthy(observed.health) => {
-            MatchReason::Unhealthy
+            ContainerMatchReason::Unhealthy
         }
-        Some(_) if near_miss::lacks_address(observed, config) => MatchReason::NoAddress,
-        Some(label) => MatchReason::Served(label),
+        Some(_) if near_miss::lacks_address(observed, config) => ContainerMatchReason::NoAddress,
+        Some(label) => ContainerMatchReason::Served(label),
         None => near_miss::near_miss_reason(name, observed, config)?,
     };
-    Some(ContainerMatch {
+    Some(ContainerNameMatch {
         kind,
         id: Arc::clone(&observed.id),
         container: observed.name.clone(),

@@ -8,7 +8,7 @@ use portolan_table::RecordSource;
 
 /// An address of a container that fails its health check.
 #[derive(Clone, Debug)]
-pub struct FailingCheck {
+pub struct FailingContainerCheck {
     /// The container.
     pub source: RecordSource,
     /// The container's name, escaped for display.
@@ -18,7 +18,7 @@ pub struct FailingCheck {
     pub(crate) probe: Weak<HealthProbe>,
 }
 
-impl FailingCheck {
+impl FailingContainerCheck {
     /// Describes the check and the cause of its last failure. Returns `None` if the check has since
     /// passed or been removed.
     pub fn cause(&self) -> Option<String> {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use portolan_problems::{Problem, ProblemReporter};
 
 use crate::escape::escape_for_log;
-use crate::inventory::{AddressProblem, InventoryProblem};
-use crate::labels::{IgnoredValues, MisspelledTarget};
+use crate::inventory::{ContainerAddressProblem, ContainerProblem};
+use crate::labels::{IgnoredLabelValues, MisspelledTargetLabel};
 use crate::metrics::DockerMetrics;
 use crate::model::WorkloadKind;
 use crate::problems::{
@@ -19,26 +19,26 @@ const MAX_LOGGED: usize = 4_096;
 /// The faults of one engine's containers and services that are currently raised in the problem
 /// registry.
 #[derive(Debug, Default)]
-pub(crate) struct FaultReport {
+pub(crate) struct ContainerProblemReporter {
     reporter: ProblemReporter,
-    raised: BTreeSet<InventoryProblem>,
+    raised: BTreeSet<ContainerProblem>,
     /// The problems that have been logged, so that a container that keeps restarting is logged and
     /// counted only once.
-    logged: BTreeSet<InventoryProblem>,
+    logged: BTreeSet<ContainerProblem>,
 }
 
 /// Writes the log lines of one problem.
-struct ProblemLogger<'a> {
+struct ContainerProblemLogger<'a> {
     endpoint: &'a str,
     problem: &'a Problem,
     metrics: &'a DockerMetrics,
 }
 
-impl FaultReport {
+impl ContainerProblemReporter {
     /// Raises the new container problems in the problem registry, and clears those that are gone.
     pub(crate) fn update(
         &mut self,
-        faults: BTreeSet<InventoryProblem>,
+        faults: BTreeSet<ContainerProblem>,
         endpoint: &str,
         metrics: &DockerMetrics,
     ) {
@@ -61,16 +61,16 @@ impl FaultReport {
                 }
                 let may_repeat = matches!(
                     fault,
-                    InventoryProblem::Labels {
+                    ContainerProblem::Labels {
                         kind: WorkloadKind::Container,
                         ..
-                    } | InventoryProblem::Name {
+                    } | ContainerProblem::Name {
                         kind: WorkloadKind::Container,
                         ..
-                    } | InventoryProblem::Address { .. }
+                    } | ContainerProblem::Address { .. }
                 );
                 if !may_repeat || self.logged.insert(fault.clone()) {
-                    ProblemLogger {
+                    ContainerProblemLogger {
                         endpoint,
                         problem,
                         metrics,
@@ -83,13 +83,13 @@ impl FaultReport {
     }
 }
 
-impl ProblemLogger<'_> {
-    fn write(&self, fault: &InventoryProblem) {
+impl ContainerProblemLogger<'_> {
+    fn write(&self, fault: &ContainerProblem) {
         match fault {
-            InventoryProblem::Labels {
+            ContainerProblem::Labels {
                 kind, name, faults, ..
             } => {
-                if let Some(MisspelledTarget { word, meant }) = &faults.misspelt {
+                if let Some(MisspelledTargetLabel { word, meant }) = &faults.misspelt {
                     self.warn(None, &format!(
                         "names of {kind} {} are aliases of the name {word}, as its label \
                          portolan.target says: write {meant} if you mean that, or {word}. with a dot",
@@ -100,14 +100,14 @@ impl ProblemLogger<'_> {
                     self.ignored(*kind, name, &faults.ignored);
                 }
             }
-            InventoryProblem::Address {
+            ContainerProblem::Address {
                 name,
-                fault: AddressProblem::NotInNetwork(label),
+                fault: ContainerAddressProblem::NotInNetwork(label),
                 ..
             } => {
                 self.ignored(WorkloadKind::Container, name, label);
             }
-            InventoryProblem::Address { name, .. } => self.warn(
+            ContainerProblem::Address { name, .. } => self.warn(
                 None,
                 &format!(
                     "the engine knows no address of container {}, whose names point to this host \
@@ -115,12 +115,12 @@ impl ProblemLogger<'_> {
                     escape_for_log(name)
                 ),
             ),
-            InventoryProblem::Name { .. } => {
+            ContainerProblem::Name { .. } => {
                 let Problem { title, detail, .. } = self.problem;
                 self.warn(None, &format!("{title} {detail}"));
             }
-            InventoryProblem::Inspection { .. } => self.warn(None, &self.problem.title),
-            InventoryProblem::UnknownNetwork {
+            ContainerProblem::Inspection { .. } => self.warn(None, &self.problem.title),
+            ContainerProblem::UnknownNetwork {
                 wanted,
                 name,
                 networks,
@@ -132,7 +132,7 @@ impl ProblemLogger<'_> {
                     escape_for_log(name)
                 ),
             ),
-            InventoryProblem::Clash {
+            ContainerProblem::Clash {
                 name,
                 projects: [one, other],
                 instead,
@@ -145,7 +145,7 @@ impl ProblemLogger<'_> {
                     escape_for_log(other)
                 ),
             ),
-            InventoryProblem::TooMany { kind, name } => {
+            ContainerProblem::TooMany { kind, name } => {
                 let name = escape_for_log(name);
                 let message = match kind {
                     WorkloadKind::Container => format!("too many containers, ignoring {name}"),
@@ -158,7 +158,7 @@ impl ProblemLogger<'_> {
         }
     }
 
-    fn ignored(&self, kind: WorkloadKind, name: &str, ignored: &IgnoredValues) {
+    fn ignored(&self, kind: WorkloadKind, name: &str, ignored: &IgnoredLabelValues) {
         self.metrics.invalid_names.inc_by(ignored.count);
         let name = escape_for_log(name);
         if ignored

@@ -6,15 +6,15 @@ use portolan_proto::Name;
 /// A DNS name that a container requests and that is either rejected, or served although it is
 /// sensitive.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FlaggedName {
-    pub(crate) verdict: ScreeningVerdict,
+pub(crate) struct FlaggedContainerName {
+    pub(crate) verdict: NameScreeningVerdict,
     pub(crate) name: Name,
 }
 
 /// The decision to serve or reject a container's name that is sensitive or outside the allowed
 /// zones. The most important verdict sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ScreeningVerdict {
+pub(crate) enum NameScreeningVerdict {
     /// The name is rejected because it is sensitive and does not point to this host.
     Redirected(SensitiveNameKind),
     /// The name is served although it is sensitive.
@@ -23,7 +23,7 @@ pub(crate) enum ScreeningVerdict {
     OutsideZones,
 }
 
-impl FlaggedName {
+impl FlaggedContainerName {
     /// Returns whether this is `name`, or a wildcard that would answer for it.
     pub(crate) fn covers(&self, name: &Name) -> bool {
         let parent = self.name.parent().filter(|_| self.name.is_wildcard());
@@ -36,7 +36,7 @@ impl FlaggedName {
     }
 }
 
-impl ScreeningVerdict {
+impl NameScreeningVerdict {
     /// Returns why the name is left out, as a clause, and the remedy. `None` if it is served.
     pub(crate) fn refusal(self) -> Option<(&'static str, &'static str)> {
         const OUTSIDE: &str = "Add its zone to label_allowed_zones in docker-cluster, or remove \
@@ -65,8 +65,8 @@ mod tests {
 
     #[test]
     fn a_wildcard_covers_names_at_any_depth_but_not_its_parent() {
-        let flagged = FlaggedName {
-            verdict: ScreeningVerdict::OutsideZones,
+        let flagged = FlaggedContainerName {
+            verdict: NameScreeningVerdict::OutsideZones,
             name: "*.org".parse().unwrap(),
         };
         let covers = ["a.org", "a.b.org", "*.org", "org", "a.net"];

@@ -26,8 +26,8 @@ mod system;
 mod tests;
 
 pub use container_warning::warn_of_container_address;
-pub use follow::{AddressReporter, AddressRequester, HostContext};
-pub use lost::LostAddresses;
+pub use follow::{HostAddressConsumer, HostAddressContext, HostAddressReporter};
+pub use lost::LostAddressTracker;
 
 /// The time for which an address may be missing before it is dropped or replaced by one of another
 /// interface. An address disappears briefly when its lease is renewed.

@@ -3,11 +3,13 @@
 use std::net::IpAddr;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{ChangeBatch, LayerId, RecordRow, RecordSource, SourceChange};
+use portolan_table::{
+    RecordChangeBatch, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId,
+};
 use tokio::sync::{mpsc, watch};
 
 use crate::directive::DockerSettings;
-use crate::host_ip::HostContext;
+use crate::host_ip::HostAddressContext;
 
 /// Serves address records for this host under the directive's host name and under its name server
 /// names, and updates them when the host's addresses change.
@@ -15,9 +17,9 @@ pub async fn serve_host_names(
     directive: &DockerSettings,
     servers: &[Name],
     mut host_ips: watch::Receiver<Vec<IpAddr>>,
-    layer: LayerId,
-    batches: mpsc::Sender<ChangeBatch>,
-    context: &HostContext,
+    layer: TableLayerId,
+    batches: mpsc::Sender<RecordChangeBatch>,
+    context: &HostAddressContext,
 ) {
     let (name, servers) = (directive.host_name.clone(), servers.to_vec());
     if name.is_none() && servers.is_empty() {
@@ -25,8 +27,8 @@ pub async fn serve_host_names(
     }
     let (ttl, has_reverse) = (directive.ttl, directive.reverse);
     let is_public = directive.host_is_public();
-    let batch = move |addresses: &[IpAddr]| ChangeBatch {
-        changes: vec![SourceChange {
+    let batch = move |addresses: &[IpAddr]| RecordChangeBatch {
+        changes: vec![SourceRecordsUpdate {
             layer,
             source: RecordSource::Inline,
             rows: if is_public && addresses.is_empty() {

@@ -18,7 +18,7 @@ use crate::variables::NginxProxyVariables;
 /// The relevant fields of a container inspection. Missing and null values are both `None`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct InspectionJson {
+struct ContainerInspectionJson {
     id: Option<String>,
     name: Option<String>,
     config: Option<ContainerConfigJson>,
@@ -61,13 +61,13 @@ struct ContainerStateJson {
     running: Option<bool>,
     restarting: Option<bool>,
     /// The state of the container's health check, if it has one.
-    health: Option<HealthJson>,
+    health: Option<ContainerHealthJson>,
 }
 
 /// The state of a container's health check.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct HealthJson {
+struct ContainerHealthJson {
     status: Option<String>,
     /// The most recent runs of the health check, oldest first.
     log: Option<LenientJson<Vec<HealthLogEntry>>>,
@@ -89,7 +89,7 @@ pub(crate) fn parse(
     id: &str,
     answer: &[u8],
 ) -> Result<(ObservedContainer, Option<String>), serde_json::Error> {
-    let container: InspectionJson = serde_json::from_slice(answer)?;
+    let container: ContainerInspectionJson = serde_json::from_slice(answer)?;
     let id = container.id.as_deref().unwrap_or(id);
     let network_host = container.host_config.and_then(|mode| match mode {
         LenientJson::Known(mode) => mode.host().map(str::to_owned),
@@ -121,7 +121,10 @@ pub(crate) fn parse(
         networks: Some(networks.with_project(project(&labels))),
         labels,
         process: state.process(),
-        checked_at: state.health.as_ref().and_then(HealthJson::ended_at),
+        checked_at: state
+            .health
+            .as_ref()
+            .and_then(ContainerHealthJson::ended_at),
         health: match health {
             None | Some("") => HealthStatus::Unchecked,
             Some(status) => HealthStatus::parse(status),
@@ -140,7 +143,7 @@ impl ContainerConfigJson {
     }
 }
 
-impl HealthJson {
+impl ContainerHealthJson {
     fn ended_at(&self) -> Option<i64> {
         match self.log.as_ref()? {
             LenientJson::Known(runs) => unix_nanos(&runs.last()?.end),

@@ -26,7 +26,7 @@
 //! snapshot from some moment between request and response, so it is ignored for containers that had
 //! an event in that window: such an event is either newer than the snapshot or agrees with it. The
 //! same holds for inspections. A `die` event arrives before the engine's state reflects it: see
-//! [`RecentExits`].
+//! [`RecentContainerExits`].
 //!
 //! If names point to a container's own address, another container may be assigned that address
 //! while they linger. They are then removed immediately ([`ReleasedAddresses`]).
@@ -39,11 +39,11 @@ use std::time::Instant;
 use portolan_proto::Name;
 
 use self::clashes::NameClashDetector;
-use self::container::{InspectionState, TrackedContainer};
+use self::container::{ContainerInspectState, TrackedContainer};
 use self::limits::MAX_CONTAINERS;
 use self::mislabeled::MislabeledContainers;
-use self::recent_exits::RecentExits;
-use self::refusals::RefusalBackoff;
+use self::recent_exits::RecentContainerExits;
+use self::refusals::RefusedInspectionBackoff;
 use self::released_addresses::ReleasedAddresses;
 use self::services::ServiceInventory;
 use self::unused_networks::UnusedNetworks;
@@ -52,7 +52,7 @@ use crate::endpoint::EngineEndpoint;
 use crate::labels;
 use crate::model::ContainerId;
 use crate::names::PackedNames;
-use crate::probe_policy::ProbePolicy;
+use crate::probe_policy::HealthProbePolicy;
 
 mod actions;
 mod addresses;
@@ -75,8 +75,8 @@ mod serving;
 mod timers;
 mod unused_networks;
 
-pub(crate) use actions::{InspectionRequest, InventoryActions, ServingNotice};
-pub(crate) use faults::{AddressProblem, InventoryProblem, LabelDiagnostics};
+pub(crate) use actions::{ContainerInspectRequest, ContainerInventoryActions, NameChangeNotice};
+pub(crate) use faults::{ContainerAddressProblem, ContainerProblem, LabelDiagnostics};
 
 /// The state machine that tracks the containers and services of one engine.
 #[derive(Debug)]
@@ -93,7 +93,7 @@ pub(crate) struct ContainerInventory {
     /// is pending.
     touched: Option<BTreeSet<ContainerId>>,
     /// Containers that have just ended.
-    ended: RecentExits,
+    ended: RecentContainerExits,
     /// Containers that had a problem when their records were last reconciled with their state.
     faulty: BTreeSet<ContainerId>,
     /// Containers that are served with the addresses of this host.
@@ -110,7 +110,7 @@ pub(crate) struct ContainerInventory {
     /// Addresses that names still point to although their containers have released them.
     released_addresses: ReleasedAddresses,
     /// The retry schedule for refused inspections.
-    refusals: RefusalBackoff,
+    refusals: RefusedInspectionBackoff,
     /// A counter that increases with every update and supplies the generation numbers of
     /// containers.
     generation: u64,
@@ -130,7 +130,7 @@ impl ContainerInventory {
             containers: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             touched: None,
-            ended: RecentExits::default(),
+            ended: RecentContainerExits::default(),
             faulty: BTreeSet::new(),
             host_users: BTreeSet::new(),
             first_ignored: None,
@@ -138,7 +138,7 @@ impl ContainerInventory {
             clashes: NameClashDetector::default(),
             unused_networks,
             released_addresses: ReleasedAddresses::default(),
-            refusals: RefusalBackoff::default(),
+            refusals: RefusedInspectionBackoff::default(),
             generation: 0,
             name_count: 0,
             served_count: 0,
@@ -167,9 +167,12 @@ impl ContainerInventory {
 
     /// Drops the notices that should not be logged. A DNS name is reported as stopped only if no
     /// container of this engine still has it, so a replaced container produces no stop notice.
-    pub(crate) fn filter_notices(&self, mut notices: Vec<ServingNotice>) -> Vec<ServingNotice> {
+    pub(crate) fn filter_notices(
+        &self,
+        mut notices: Vec<NameChangeNotice>,
+    ) -> Vec<NameChangeNotice> {
         let stopped = notices.iter().filter_map(|notice| match notice {
-            ServingNotice::Stopped { hostnames, .. } => Some(hostnames),
+            NameChangeNotice::Stopped { hostnames, .. } => Some(hostnames),
             _ => None,
         });
         let mut gone: BTreeSet<Name> = stopped.flat_map(PackedNames::iter).collect();
@@ -183,7 +186,7 @@ impl ContainerInventory {
             }
         }
         notices.retain_mut(|notice| {
-            let ServingNotice::Stopped { hostnames, .. } = notice else {
+            let NameChangeNotice::Stopped { hostnames, .. } = notice else {
                 return true;
             };
             let left: Vec<Name> = hostnames.iter().filter(|it| gone.contains(it)).collect();
@@ -197,11 +200,11 @@ impl ContainerInventory {
     /// Containers may have joined networks in the meantime.
     pub(crate) fn forget_requests(&mut self) {
         self.touched = None;
-        self.ended = RecentExits::default();
-        self.refusals = RefusalBackoff::default();
+        self.ended = RecentContainerExits::default();
+        self.refusals = RefusedInspectionBackoff::default();
         let has_aliases = self.config.has_aliases();
         for container in self.containers.values_mut() {
-            container.inspection = InspectionState::Idle;
+            container.inspection = ContainerInspectState::Idle;
             container.are_details_stale |= has_aliases;
         }
     }
@@ -211,12 +214,12 @@ impl ContainerInventory {
     pub(crate) fn requested_check(
         &self,
         id: &str,
-    ) -> Option<(&labels::LabelCheck, ProbePolicy<'_>)> {
+    ) -> Option<(&labels::HealthCheckLabel, HealthProbePolicy<'_>)> {
         let container = self.containers.get(id);
         let records = container.and_then(|it| it.records.as_ref());
         let check = records.or_else(|| self.services.records(id))?.check()?;
         let own = container.and_then(|it| it.addresses.as_deref());
-        let reach = ProbePolicy {
+        let reach = HealthProbePolicy {
             host_ips: &self.host_ips,
             public: self
                 .config

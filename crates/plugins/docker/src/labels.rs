@@ -24,20 +24,20 @@ use portolan_text::{LabelSelector, unquoted, words};
 use portolan_traefik_rule::RouterRule;
 
 use self::check::CHECK_LABEL;
-pub(crate) use self::check::LabelCheck;
-pub(crate) use self::misspelled::MisspelledTarget;
-pub(crate) use self::problems::IgnoredValues;
+pub(crate) use self::check::HealthCheckLabel;
+pub(crate) use self::misspelled::MisspelledTargetLabel;
+pub(crate) use self::problems::IgnoredLabelValues;
 use self::problems::bounded;
-pub(crate) use self::publish::PublishRequest;
+pub(crate) use self::publish::ContainerPublishRequest;
 pub use self::target::TARGET_LABEL;
 use self::target::read_target;
-pub(crate) use self::target::{LabelTarget, MAX_TARGETS, missing_network_problem};
+pub(crate) use self::target::{ContainerDnsTarget, MAX_TARGETS, missing_network_problem};
 use self::ttl::read_ttl;
 pub use self::ttl::{MAX_TTL, TTL_LABEL};
-use crate::flagged::FlaggedName;
-use crate::model::{Labels, NamingInputs};
+use crate::flagged::FlaggedContainerName;
+use crate::model::{ContainerNamingInputs, Labels};
 use crate::pattern;
-use crate::pattern::DerivedNames;
+use crate::pattern::NamePatternConfig;
 use crate::variables::NginxProxyVariables;
 
 /// The label that opts a container out of names from patterns and from other tools' labels.
@@ -48,32 +48,32 @@ const PATTERNS_KEY: &str = "names";
 
 /// The names and record options that a container requests through its labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LabelRequest {
+pub(crate) struct ParsedContainerLabels {
     /// The names in the order written, without duplicates.
     pub(crate) names: Vec<Name>,
     /// The number of explicit names at the start of `names`. The rest are derived from patterns.
     pub(crate) explicit_count: usize,
     /// The target of the names, or `None` for the default target.
-    pub(crate) target: Option<LabelTarget>,
+    pub(crate) target: Option<ContainerDnsTarget>,
     /// The health check for the addresses, if any.
-    pub(crate) check: Option<LabelCheck>,
+    pub(crate) check: Option<HealthCheckLabel>,
     /// The TTL in seconds, or `None` for the configured one.
     pub(crate) ttl: Option<u32>,
     /// The request to publish names to external DNS servers, if any.
-    pub(crate) published: Option<PublishRequest>,
+    pub(crate) published: Option<ContainerPublishRequest>,
     /// Whether a label forbids publishing any of the container's names.
     pub(crate) is_publish_disabled: bool,
     /// The probable typo in the target label, if any.
-    pub(crate) misspelt: Option<MisspelledTarget>,
+    pub(crate) misspelt: Option<MisspelledTargetLabel>,
     /// The names that are sensitive or outside the allowed zones, most important first.
-    pub(crate) flagged: Vec<FlaggedName>,
+    pub(crate) flagged: Vec<FlaggedContainerName>,
     /// The values that were ignored as invalid.
-    pub(crate) problems: IgnoredValues,
+    pub(crate) problems: IgnoredLabelValues,
 }
 
 /// The settings that select where a container's names come from.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LabelOptions<'a> {
+pub(crate) struct LabelParseOptions<'a> {
     /// Labels that hold names, most important first.
     pub(crate) keys: &'a [String],
     /// Whether Traefik router rules also provide names.
@@ -83,7 +83,7 @@ pub(crate) struct LabelOptions<'a> {
     /// Whether the environment variables of nginx-proxy also provide names.
     pub(crate) nginx_proxy: bool,
     /// The patterns from which names are derived, if any.
-    pub(crate) derived: Option<&'a DerivedNames>,
+    pub(crate) derived: Option<&'a NamePatternConfig>,
     /// Restricts patterns and other tools' labels to containers that match one of these selectors.
     /// Empty means all containers.
     pub(crate) only: &'a [LabelSelector],
@@ -95,8 +95,8 @@ pub(crate) struct LabelOptions<'a> {
 
 /// A collector of the DNS names in a container's labels, which removes duplicates and enforces the
 /// limit on names.
-struct NameCollector<'r> {
-    request: &'r mut LabelRequest,
+struct ContainerNameCollector<'r> {
+    request: &'r mut ParsedContainerLabels,
     seen: HashSet<Name>,
     max_names: usize,
     /// The number of names of the current label that exceeded the limit.
@@ -104,7 +104,7 @@ struct NameCollector<'r> {
 }
 
 /// Returns whether a container with these labels may have names.
-pub(crate) fn has_names(labels: &Labels, options: LabelOptions<'_>) -> bool {
+pub(crate) fn has_names(labels: &Labels, options: LabelParseOptions<'_>) -> bool {
     options.keys.iter().any(|key| labels.contains_key(key))
         || options.derived.is_some()
         || options.nginx_proxy
@@ -117,9 +117,12 @@ pub(crate) fn has_names(labels: &Labels, options: LabelOptions<'_>) -> bool {
 }
 
 /// Parses the names and record options that a container requests.
-pub(crate) fn read(facts: NamingInputs<'_>, options: LabelOptions<'_>) -> LabelRequest {
+pub(crate) fn read(
+    facts: ContainerNamingInputs<'_>,
+    options: LabelParseOptions<'_>,
+) -> ParsedContainerLabels {
     let labels = facts.labels;
-    let mut request = LabelRequest::default();
+    let mut request = ParsedContainerLabels::default();
     read_names(facts, options, &mut request);
     if options.publishes {
         request.is_publish_disabled = publish::is_disabled(labels);
@@ -128,13 +131,13 @@ pub(crate) fn read(facts: NamingInputs<'_>, options: LabelOptions<'_>) -> LabelR
     if !request.names.is_empty() || request.published.is_some() {
         if let Some(text) = labels.get(TARGET_LABEL) {
             request.target = read_target(TARGET_LABEL, text, &mut request.problems);
-            if matches!(request.target, Some(LabelTarget::Alias(_))) {
+            if matches!(request.target, Some(ContainerDnsTarget::Alias(_))) {
                 request.misspelt = misspelled::find(text);
             }
         }
         if let (Some(text), Some(name)) = (labels.get(CHECK_LABEL), request.names.first()) {
             let check = match request.target {
-                Some(LabelTarget::Alias(_)) => Err("an alias has no address to check"),
+                Some(ContainerDnsTarget::Alias(_)) => Err("an alias has no address to check"),
                 _ => check::read(text, name),
             };
             request.check = check
@@ -148,7 +151,7 @@ pub(crate) fn read(facts: NamingInputs<'_>, options: LabelOptions<'_>) -> LabelR
     request
 }
 
-impl NameCollector<'_> {
+impl ContainerNameCollector<'_> {
     /// Reads a label that contains a list of names.
     fn read_list(&mut self, key: &str, text: &str) {
         for word in words(bounded(key, text, &mut self.request.problems)) {
@@ -185,7 +188,7 @@ impl NameCollector<'_> {
     }
 
     /// Reads the site addresses in the labels of caddy-docker-proxy.
-    fn read_sites(&mut self, facts: NamingInputs<'_>, prefix: &str) {
+    fn read_sites(&mut self, facts: ContainerNamingInputs<'_>, prefix: &str) {
         for label in caddy::hosts(facts, prefix) {
             for word in &label.unknown {
                 let reason = "only Caddy can resolve this placeholder";
@@ -227,7 +230,7 @@ impl NameCollector<'_> {
     }
 
     /// Adds the names that are derived from patterns.
-    fn derive(&mut self, facts: NamingInputs<'_>, derived: &DerivedNames) {
+    fn derive(&mut self, facts: ContainerNamingInputs<'_>, derived: &NamePatternConfig) {
         if pattern::is_one_off(facts.labels) {
             return;
         }
@@ -275,10 +278,14 @@ impl NameCollector<'_> {
 
 /// Reads the names from all enabled sources in order of priority: our own labels, then those of
 /// other tools, then patterns.
-fn read_names(facts: NamingInputs<'_>, options: LabelOptions<'_>, request: &mut LabelRequest) {
+fn read_names(
+    facts: ContainerNamingInputs<'_>,
+    options: LabelParseOptions<'_>,
+    request: &mut ParsedContainerLabels,
+) {
     let labels = facts.labels;
     let allows_implicit_names = allows_implicit_names(labels, options.only, &mut request.problems);
-    let mut names = NameCollector {
+    let mut names = ContainerNameCollector {
         request,
         seen: HashSet::new(),
         max_names: options.max_names,
@@ -312,7 +319,7 @@ fn read_names(facts: NamingInputs<'_>, options: LabelOptions<'_>, request: &mut 
 fn allows_implicit_names(
     labels: &Labels,
     only: &[LabelSelector],
-    problems: &mut IgnoredValues,
+    problems: &mut IgnoredLabelValues,
 ) -> bool {
     if let Some(text) = labels.get(NAMES_LABEL) {
         if unquoted(text).eq_ignore_ascii_case("off") {

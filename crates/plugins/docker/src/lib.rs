@@ -1,7 +1,7 @@
 //! Turns the containers of a Docker Engine into changes to the record table.
 //!
 //! [`DockerTask`] follows the containers of one engine and sends a
-//! [`ChangeBatch`](portolan_table::ChangeBatch) whenever their names change. It subscribes to events
+//! [`RecordChangeBatch`](portolan_table::RecordChangeBatch) whenever their names change. It subscribes to events
 //! before it lists the containers, so that nothing is missed in between, and lists again every
 //! minute and after each reconnect. While the engine is unreachable, the last known records stay.
 //!
@@ -59,11 +59,11 @@ mod watcher;
 pub use config::{DEFAULT_RECONCILE, DockerConfig};
 pub use endpoint::{EndpointError, EngineEndpoint};
 pub use engines::EngineSettingError;
-pub use explain::{ContainerMatch, DockerExplainer, MatchReason};
-pub use failing_check::FailingCheck;
+pub use explain::{ContainerMatchReason, ContainerNameMatch, DockerExplainer};
+pub use failing_check::FailingContainerCheck;
 pub use host_ip::{
-    AddressReporter, AddressRequester, HostContext, HostIps, LostAddresses, host_addresses,
-    warn_of_container_address,
+    HostAddressConsumer, HostAddressContext, HostAddressReporter, HostIps, LostAddressTracker,
+    host_addresses, warn_of_container_address,
 };
 pub use host_name::serve_host_names;
 #[cfg(any(test, fuzzing))]
@@ -71,6 +71,6 @@ pub use labels::fuzz::check as fuzz_labels;
 pub use labels::{MAX_TTL, NAMES_LABEL, TARGET_LABEL, TTL_LABEL};
 pub use metrics::DockerMetrics;
 pub use model::WorkloadKind;
-pub use pattern::DerivedNames;
+pub use pattern::NamePatternConfig;
 pub use sink::InitialSyncState;
 pub use task::{DockerHandle, DockerTask};

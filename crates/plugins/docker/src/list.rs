@@ -36,7 +36,7 @@ struct ContainerSummaryJson {
 }
 
 /// A serde visitor that passes each container of the list to a callback.
-struct ForEachVisitor<F>(F);
+struct ContainerListVisitor<F>(F);
 
 impl ContainerList {
     /// Validates and wraps a response body.
@@ -68,12 +68,12 @@ impl ContainerList {
     /// Parses the whole list, passing each entry to the callback.
     fn read(&self, take: impl FnMut(ContainerSummaryJson)) -> Result<(), serde_json::Error> {
         let mut json = serde_json::Deserializer::from_slice(&self.0);
-        json.deserialize_seq(ForEachVisitor(take))?;
+        json.deserialize_seq(ContainerListVisitor(take))?;
         json.end()
     }
 }
 
-impl<'de, F: FnMut(ContainerSummaryJson)> Visitor<'de> for ForEachVisitor<F> {
+impl<'de, F: FnMut(ContainerSummaryJson)> Visitor<'de> for ContainerListVisitor<F> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

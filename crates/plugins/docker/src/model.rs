@@ -28,7 +28,7 @@ pub enum WorkloadKind {
 #[derive(Clone, Debug)]
 pub(crate) struct ContainerEvent {
     pub(crate) id: Arc<str>,
-    pub(crate) action: EventAction,
+    pub(crate) action: ContainerEventAction,
     /// The container's name after the event.
     pub(crate) name: Option<String>,
     /// The container's labels. Some engines omit them.
@@ -39,7 +39,7 @@ pub(crate) struct ContainerEvent {
 
 /// The properties of a container from which its names are computed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct NamingInputs<'a> {
+pub(crate) struct ContainerNamingInputs<'a> {
     pub(crate) labels: &'a Labels,
     pub(crate) name: &'a str,
     /// The image reference as the user wrote it.
@@ -50,7 +50,7 @@ pub(crate) struct NamingInputs<'a> {
 
 /// The type of a container event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EventAction {
+pub(crate) enum ContainerEventAction {
     /// The container started.
     Start,
     /// The container was restarted. A `Start` event precedes this one.
@@ -72,7 +72,7 @@ pub(crate) enum EventAction {
     Kill,
     /// The container joined or left a network.
     Network,
-    /// Podman's form of [`EventAction::Network`].
+    /// Podman's form of [`ContainerEventAction::Network`].
     PodmanNetwork,
     /// A Swarm service or node changed. The event is not about a container.
     Swarm,
@@ -137,7 +137,7 @@ pub(crate) struct ObservedContainer {
     clippy::large_enum_variant,
     reason = "nearly every inspection finds its container"
 )]
-pub(crate) enum InspectionResult {
+pub(crate) enum ContainerInspectResult {
     Found(ObservedContainer),
     /// There is no such container.
     Gone,
@@ -167,7 +167,7 @@ impl fmt::Display for WorkloadKind {
     }
 }
 
-impl EventAction {
+impl ContainerEventAction {
     /// Parses a Docker or Podman action. Podman reports a health check's result separately, passed
     /// here as `health`.
     pub(crate) fn parse(text: &str, health: Option<&str>) -> Self {
@@ -214,21 +214,24 @@ impl EventAction {
 impl ContainerEvent {
     /// Returns the properties from which the container's DNS names are computed, or `None` if the
     /// engine omitted the labels and sent only event attributes.
-    pub(crate) fn facts(&self) -> Option<NamingInputs<'_>> {
+    pub(crate) fn facts(&self) -> Option<ContainerNamingInputs<'_>> {
         let is_label = |key: &String| !EVENT_ATTRIBUTES.contains(&key.as_str());
-        self.labels.keys().any(is_label).then(|| NamingInputs {
-            labels: &self.labels,
-            name: self.name.as_deref().unwrap_or_default(),
-            image: self.labels.get("image").map_or("", String::as_str),
-            details: None,
-        })
+        self.labels
+            .keys()
+            .any(is_label)
+            .then(|| ContainerNamingInputs {
+                labels: &self.labels,
+                name: self.name.as_deref().unwrap_or_default(),
+                image: self.labels.get("image").map_or("", String::as_str),
+                details: None,
+            })
     }
 }
 
 impl ObservedContainer {
     /// Returns the inputs for computing the container's names.
-    pub(crate) fn facts(&self) -> NamingInputs<'_> {
-        NamingInputs {
+    pub(crate) fn facts(&self) -> ContainerNamingInputs<'_> {
+        ContainerNamingInputs {
             labels: &self.labels,
             name: &self.name,
             image: &self.image,
@@ -307,31 +310,31 @@ mod tests {
     #[test]
     fn actions_of_docker_and_podman_are_read() {
         for (text, expected) in [
-            ("start", EventAction::Start),
-            ("die", EventAction::Die),
-            ("died", EventAction::Die),
-            ("remove", EventAction::Destroy),
+            ("start", ContainerEventAction::Start),
+            ("die", ContainerEventAction::Die),
+            ("died", ContainerEventAction::Die),
+            ("remove", ContainerEventAction::Destroy),
             (
                 "health_status: healthy",
-                EventAction::Health(HealthStatus::Healthy),
+                ContainerEventAction::Health(HealthStatus::Healthy),
             ),
             (
                 "health_status: starting",
-                EventAction::Health(HealthStatus::Starting),
+                ContainerEventAction::Health(HealthStatus::Starting),
             ),
             (
                 "health_status",
-                EventAction::PodmanHealth(HealthStatus::Unhealthy),
+                ContainerEventAction::PodmanHealth(HealthStatus::Unhealthy),
             ),
             (
                 "health_status: odd",
-                EventAction::Health(HealthStatus::Unknown),
+                ContainerEventAction::Health(HealthStatus::Unknown),
             ),
-            ("exec_create: sh", EventAction::Other),
-            ("", EventAction::Other),
+            ("exec_create: sh", ContainerEventAction::Other),
+            ("", ContainerEventAction::Other),
         ] {
             assert_eq!(
-                EventAction::parse(text, Some("unhealthy")),
+                ContainerEventAction::parse(text, Some("unhealthy")),
                 expected,
                 "{text}"
             );

@@ -17,7 +17,7 @@ use tokio_rustls::rustls;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::problems::{
-    DOCKER_AWAY, OutageCause, PLUGIN, {self},
+    DOCKER_AWAY, EngineOutageCause, PLUGIN, {self},
 };
 
 /// The time after which a socket that refuses connections is considered stale. An engine restart
@@ -29,14 +29,14 @@ const GROUP_WRITE: u32 = 0o020;
 
 /// The reporting state while an engine is unreachable or unusable.
 #[derive(Debug, Default)]
-pub(crate) struct OutageReporter {
+pub(crate) struct EngineOutageReporter {
     reporter: ProblemReporter,
     /// The causes that have been logged during this outage.
-    logged: Vec<OutageCause>,
+    logged: Vec<EngineOutageCause>,
     refused_since: Option<Instant>,
 }
 
-impl OutageReporter {
+impl EngineOutageReporter {
     /// Reports a failed attempt to use the Docker engine. `was_synced` says whether there are
     /// records from an earlier connection to keep.
     pub(crate) fn failed(
@@ -47,10 +47,10 @@ impl OutageReporter {
         now: Instant,
     ) {
         let mut cause = diagnose(error, endpoint);
-        if cause == OutageCause::NotListening {
+        if cause == EngineOutageCause::NotListening {
             let since = *self.refused_since.get_or_insert(now);
             if now.saturating_duration_since(since) >= STALE_AFTER {
-                cause = OutageCause::Stale;
+                cause = EngineOutageCause::Stale;
             }
         } else {
             self.refused_since = None;
@@ -80,51 +80,53 @@ impl OutageReporter {
     }
 }
 
-fn diagnose(error: &EngineError, endpoint: &EngineEndpoint) -> OutageCause {
+fn diagnose(error: &EngineError, endpoint: &EngineEndpoint) -> EngineOutageCause {
     match error {
-        EngineError::Certificate(_) => OutageCause::CertificateFiles,
-        EngineError::Timeout => OutageCause::Unresponsive,
-        EngineError::EndOfEvents => OutageCause::Interrupted,
-        EngineError::Json(_) => OutageCause::NotAnEngine,
+        EngineError::Certificate(_) => EngineOutageCause::CertificateFiles,
+        EngineError::Timeout => EngineOutageCause::Unresponsive,
+        EngineError::EndOfEvents => EngineOutageCause::Interrupted,
+        EngineError::Json(_) => EngineOutageCause::NotAnEngine,
         EngineError::Refused { status, message } => match status {
-            400 if message.contains("HTTPS") => OutageCause::NeedsTls,
-            401 | 403 => OutageCause::Forbidden,
-            500.. => OutageCause::ServerError,
-            _ => OutageCause::NotAnEngine,
+            400 if message.contains("HTTPS") => EngineOutageCause::NeedsTls,
+            401 | 403 => EngineOutageCause::Forbidden,
+            500.. => EngineOutageCause::ServerError,
+            _ => EngineOutageCause::NotAnEngine,
         },
         EngineError::Http(http) => match (tls_error(http), error.io_kind(), endpoint.socket_path())
         {
             (Some(tls), ..) => diagnose_tls(tls),
             (None, Some(kind), Some(path)) => diagnose_socket(kind, path),
-            (None, Some(io::ErrorKind::ConnectionRefused), None) => OutageCause::PortClosed,
-            (None, Some(_), None) => OutageCause::Unreachable,
-            _ if matches!(http, HttpError::Http(it) if it.is_parse()) => OutageCause::NotAnEngine,
-            _ => OutageCause::Interrupted,
+            (None, Some(io::ErrorKind::ConnectionRefused), None) => EngineOutageCause::PortClosed,
+            (None, Some(_), None) => EngineOutageCause::Unreachable,
+            _ if matches!(http, HttpError::Http(it) if it.is_parse()) => {
+                EngineOutageCause::NotAnEngine
+            }
+            _ => EngineOutageCause::Interrupted,
         },
     }
 }
 
-fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> OutageCause {
+fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> EngineOutageCause {
     match (kind, fs::metadata(path)) {
-        (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => OutageCause::NoSocket,
-        (_, Ok(file)) if !file.file_type().is_socket() => OutageCause::NotASocket,
-        (io::ErrorKind::ConnectionRefused, _) => OutageCause::NotListening,
-        (io::ErrorKind::PermissionDenied, Err(_)) => OutageCause::DirectoryDenied,
+        (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => EngineOutageCause::NoSocket,
+        (_, Ok(file)) if !file.file_type().is_socket() => EngineOutageCause::NotASocket,
+        (io::ErrorKind::ConnectionRefused, _) => EngineOutageCause::NotListening,
+        (io::ErrorKind::PermissionDenied, Err(_)) => EngineOutageCause::DirectoryDenied,
         (io::ErrorKind::PermissionDenied, Ok(socket)) => {
             let group = Gid::from_raw(socket.gid());
             if socket.mode() & GROUP_WRITE == 0 {
-                OutageCause::ModeDenied
+                EngineOutageCause::ModeDenied
             } else if getegid() == group || getgroups().is_ok_and(|all| all.contains(&group)) {
-                OutageCause::PolicyDenied
+                EngineOutageCause::PolicyDenied
             } else {
-                OutageCause::NotInGroup(socket.gid())
+                EngineOutageCause::NotInGroup(socket.gid())
             }
         }
-        _ => OutageCause::Interrupted,
+        _ => EngineOutageCause::Interrupted,
     }
 }
 
-fn diagnose_tls(error: &rustls::Error) -> OutageCause {
+fn diagnose_tls(error: &rustls::Error) -> EngineOutageCause {
     use rustls::CertificateError as Certificate;
     match error {
         rustls::Error::InvalidCertificate(
@@ -132,13 +134,13 @@ fn diagnose_tls(error: &rustls::Error) -> OutageCause {
             | Certificate::ExpiredContext { .. }
             | Certificate::NotValidYet
             | Certificate::NotValidYetContext { .. },
-        ) => OutageCause::CertificateDates,
+        ) => EngineOutageCause::CertificateDates,
         rustls::Error::InvalidCertificate(
             Certificate::NotValidForName | Certificate::NotValidForNameContext { .. },
-        ) => OutageCause::CertificateName,
-        rustls::Error::InvalidCertificate(_) => OutageCause::CertificateIssuer,
-        rustls::Error::AlertReceived(_) => OutageCause::ClientRejected,
-        _ => OutageCause::NoTls,
+        ) => EngineOutageCause::CertificateName,
+        rustls::Error::InvalidCertificate(_) => EngineOutageCause::CertificateIssuer,
+        rustls::Error::AlertReceived(_) => EngineOutageCause::ClientRejected,
+        _ => EngineOutageCause::NoTls,
     }
 }
 
@@ -169,7 +171,7 @@ mod tests {
     #[test]
     fn a_restart_is_logged_once_and_a_socket_that_keeps_refusing_once_more() {
         let endpoint = EngineEndpoint::Unix("/nonexistent/docker.sock".into());
-        let (mut outage, start) = (OutageReporter::default(), now());
+        let (mut outage, start) = (EngineOutageReporter::default(), now());
         let refused = error(io::ErrorKind::ConnectionRefused);
         let mut fail = |error: &EngineError, after: Duration| {
             outage.failed(error, &endpoint, true, start + after);
@@ -190,11 +192,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("docker.sock");
         let denied = || diagnose_socket(io::ErrorKind::PermissionDenied, &path);
-        assert_eq!(denied(), OutageCause::DirectoryDenied);
+        assert_eq!(denied(), EngineOutageCause::DirectoryDenied);
         let _listener = UnixListener::bind(&path).unwrap();
         for (mode, expected) in [
-            (0o600, OutageCause::ModeDenied),
-            (0o660, OutageCause::PolicyDenied),
+            (0o600, EngineOutageCause::ModeDenied),
+            (0o660, EngineOutageCause::PolicyDenied),
         ] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             assert_eq!(denied(), expected);
@@ -212,19 +214,22 @@ mod tests {
         for (error, expected) in [
             (
                 error(io::ErrorKind::ConnectionRefused),
-                OutageCause::PortClosed,
+                EngineOutageCause::PortClosed,
             ),
-            (error(io::ErrorKind::TimedOut), OutageCause::Unreachable),
-            (EngineError::Timeout, OutageCause::Unresponsive),
+            (
+                error(io::ErrorKind::TimedOut),
+                EngineOutageCause::Unreachable,
+            ),
+            (EngineError::Timeout, EngineOutageCause::Unresponsive),
             (
                 status(400, "Client sent an HTTP request to an HTTPS server."),
-                OutageCause::NeedsTls,
+                EngineOutageCause::NeedsTls,
             ),
-            (status(404, ""), OutageCause::NotAnEngine),
-            (status(503, ""), OutageCause::ServerError),
+            (status(404, ""), EngineOutageCause::NotAnEngine),
+            (status(503, ""), EngineOutageCause::ServerError),
             (
                 HttpError::from(io::Error::other(alert)).into(),
-                OutageCause::ClientRejected,
+                EngineOutageCause::ClientRejected,
             ),
         ] {
             assert_eq!(diagnose(&error, &endpoint), expected, "{error}");

@@ -7,17 +7,17 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::LayerId;
-use portolan_text::{NamePattern, PatternSegment, Placeholder, words};
+use portolan_table::TableLayerId;
+use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment, words};
 
-use crate::model::{Labels, NamingInputs};
+use crate::model::{ContainerNamingInputs, Labels};
 
 /// The configuration of names that are derived from patterns.
 #[derive(Clone, Debug)]
-pub struct DerivedNames {
+pub struct NamePatternConfig {
     /// The record table layer that holds the derived names. It is separate so that they never
     /// override explicitly configured names.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The patterns to expand for each container.
     pub patterns: Vec<NamePattern>,
     /// The value of the `{node}` placeholder.
@@ -25,7 +25,7 @@ pub struct DerivedNames {
 }
 
 /// The value of a placeholder for one container.
-enum PlaceholderValue<'a> {
+enum NamePlaceholderValue<'a> {
     /// Raw text that becomes one DNS label. Empty if the value is missing.
     Label(Cow<'a, str>),
     /// DNS names that are substituted as they are, including their dots.
@@ -34,23 +34,24 @@ enum PlaceholderValue<'a> {
 
 /// The error that a placeholder's value is too long for a DNS label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LabelTooLong;
+pub(crate) struct DnsLabelTooLong;
 
-impl DerivedNames {
+impl NamePatternConfig {
     /// Returns whether any pattern needs details that only an inspection provides.
     pub(crate) fn needs_details(&self) -> bool {
-        self.has(&Placeholder::Hostname) || self.has_aliases()
+        self.has(&NamePatternPlaceholder::Hostname) || self.has_aliases()
     }
 
     /// Returns whether any pattern uses network aliases, which can change.
     pub(crate) fn has_aliases(&self) -> bool {
-        self.has(&Placeholder::Alias)
+        self.has(&NamePatternPlaceholder::Alias)
     }
 
     /// Returns the patterns that can give services of two projects the same name.
     fn ambiguous_patterns(&self) -> impl Iterator<Item = &NamePattern> {
         let is_unclear = |pattern: &&NamePattern| {
-            pattern.has(&Placeholder::Service) && !pattern.has(&Placeholder::Project)
+            pattern.has(&NamePatternPlaceholder::Service)
+                && !pattern.has(&NamePatternPlaceholder::Project)
         };
         self.patterns.iter().filter(is_unclear)
     }
@@ -69,7 +70,7 @@ impl DerivedNames {
         let lower = |text: &str| text.trim_end_matches('.').to_ascii_lowercase();
         let name = lower(&name.to_string());
         let matches_suffix = |pattern: &&NamePattern| match pattern.0.last() {
-            Some(PatternSegment::Text(end)) => name.ends_with(&lower(end)),
+            Some(NamePatternSegment::Text(end)) => name.ends_with(&lower(end)),
             _ => true,
         };
         let made_it = self.ambiguous_patterns().find(matches_suffix);
@@ -77,7 +78,7 @@ impl DerivedNames {
         made_it.replace("{service}", "{service}.{project}")
     }
 
-    fn has(&self, placeholder: &Placeholder) -> bool {
+    fn has(&self, placeholder: &NamePatternPlaceholder) -> bool {
         self.patterns.iter().any(|pattern| pattern.has(placeholder))
     }
 }
@@ -90,30 +91,31 @@ impl DerivedNames {
 /// Fails if a value is too long for a DNS label.
 pub(crate) fn expand(
     pattern: &NamePattern,
-    facts: &NamingInputs<'_>,
+    facts: &ContainerNamingInputs<'_>,
     node: &str,
     limit: usize,
-) -> Result<Vec<String>, LabelTooLong> {
+) -> Result<Vec<String>, DnsLabelTooLong> {
     let mut names = vec![String::new()];
     for part in &pattern.0 {
         let values = match part {
-            PatternSegment::Text(text) => vec![Cow::Borrowed(text.as_str())],
-            PatternSegment::Value(placeholder) => match placeholder_value(placeholder, facts, node)
-            {
-                PlaceholderValue::Names(names) => {
-                    names.into_iter().take(limit).map(Cow::Borrowed).collect()
-                }
-                PlaceholderValue::Label(text) => {
-                    let label = label(&text);
-                    if label.len() > MAX_LABEL {
-                        return Err(LabelTooLong);
+            NamePatternSegment::Text(text) => vec![Cow::Borrowed(text.as_str())],
+            NamePatternSegment::Value(placeholder) => {
+                match placeholder_value(placeholder, facts, node) {
+                    NamePlaceholderValue::Names(names) => {
+                        names.into_iter().take(limit).map(Cow::Borrowed).collect()
                     }
-                    Some(label)
-                        .filter(|it| !it.is_empty())
-                        .into_iter()
-                        .collect()
+                    NamePlaceholderValue::Label(text) => {
+                        let label = label(&text);
+                        if label.len() > MAX_LABEL {
+                            return Err(DnsLabelTooLong);
+                        }
+                        Some(label)
+                            .filter(|it| !it.is_empty())
+                            .into_iter()
+                            .collect()
+                    }
                 }
-            },
+            }
         };
         let longer = names.iter().flat_map(|name| {
             let values = values.iter();
@@ -125,46 +127,46 @@ pub(crate) fn expand(
 }
 
 fn placeholder_value<'a>(
-    placeholder: &Placeholder,
-    facts: &NamingInputs<'a>,
+    placeholder: &NamePatternPlaceholder,
+    facts: &ContainerNamingInputs<'a>,
     node: &'a str,
-) -> PlaceholderValue<'a> {
+) -> NamePlaceholderValue<'a> {
     let labels = facts.labels;
     let get = |key: &str| labels.get(key).map(String::as_str);
     let details = facts.details;
     let text = match placeholder {
-        Placeholder::Service => service(labels),
-        Placeholder::Project => project(labels),
-        Placeholder::Number => {
+        NamePatternPlaceholder::Service => service(labels),
+        NamePatternPlaceholder::Project => project(labels),
+        NamePatternPlaceholder::Number => {
             let of_task = || get(TASK)?.split('.').nth(1);
             get(NUMBER).or_else(of_task)
         }
-        Placeholder::Container => Some(container(facts)),
-        Placeholder::Image => image(facts.image),
-        Placeholder::Name => {
+        NamePatternPlaceholder::Container => Some(container(facts)),
+        NamePatternPlaceholder::Image => image(facts.image),
+        NamePatternPlaceholder::Name => {
             let name = match (get(SERVICE), get(PROJECT)) {
                 (Some(service), Some(project)) => Cow::Owned(format!("{service}-{project}")),
                 _ => Cow::Borrowed(facts.name),
             };
             let words = name.split(|c: char| !c.is_alphanumeric());
             let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-            return PlaceholderValue::Label(Cow::Owned(words.join("-")));
+            return NamePlaceholderValue::Label(Cow::Owned(words.join("-")));
         }
-        Placeholder::Node => Some(node),
-        Placeholder::Hostname => {
+        NamePatternPlaceholder::Node => Some(node),
+        NamePatternPlaceholder::Hostname => {
             let hostname = details.and_then(|details| details.hostname.as_deref());
-            return PlaceholderValue::Names(hostname.into_iter().collect());
+            return NamePlaceholderValue::Names(hostname.into_iter().collect());
         }
-        Placeholder::Alias => {
+        NamePatternPlaceholder::Alias => {
             let aliases = details.map(|details| details.aliases.as_slice());
             let aliases = aliases.unwrap_or_default().iter();
-            return PlaceholderValue::Names(aliases.map(String::as_str).collect());
+            return NamePlaceholderValue::Names(aliases.map(String::as_str).collect());
         }
-        Placeholder::Label(key) => {
-            return PlaceholderValue::Names(words(get(key).unwrap_or_default()).collect());
+        NamePatternPlaceholder::Label(key) => {
+            return NamePlaceholderValue::Names(words(get(key).unwrap_or_default()).collect());
         }
     };
-    PlaceholderValue::Label(Cow::Borrowed(text.unwrap_or_default()))
+    NamePlaceholderValue::Label(Cow::Borrowed(text.unwrap_or_default()))
 }
 
 /// Returns whether Compose created the container for a single command or hook. Such containers get
@@ -209,7 +211,7 @@ fn service(labels: &Labels) -> Option<&str> {
 
 /// Returns the container's name, without the 12-digit ID prefix that Compose adds while recreating
 /// it.
-fn container<'a>(facts: &NamingInputs<'a>) -> &'a str {
+fn container<'a>(facts: &ContainerNamingInputs<'a>) -> &'a str {
     let name = facts.name;
     let own = name.split_once('_').filter(|(id, own)| {
         let is_id = id.len() == 12 && id.bytes().all(|octet| octet.is_ascii_hexdigit());
@@ -326,7 +328,7 @@ mod tests {
             aliases: ["a".to_owned(), "b".to_owned()].to_vec(),
             ..ContainerDetails::default()
         });
-        let inspected = NamingInputs {
+        let inspected = ContainerNamingInputs {
             details: Some(&details),
             ..facts(&labels, "x")
         };
@@ -395,12 +397,12 @@ mod tests {
         }
     }
 
-    use PatternSegment::{Text, Value};
-    use Placeholder::{
+    use NamePatternPlaceholder::{
         Alias, Container, Hostname, Image, Label, Name, Node, Number, Project, Service,
     };
+    use NamePatternSegment::{Text, Value};
 
-    fn dot() -> PatternSegment {
+    fn dot() -> NamePatternSegment {
         Text(".".to_owned())
     }
 
@@ -409,8 +411,8 @@ mod tests {
         Labels::from(labels.map(|(key, value)| (key.to_owned(), value.to_owned())))
     }
 
-    fn facts<'a>(labels: &'a Labels, name: &'a str) -> NamingInputs<'a> {
-        NamingInputs {
+    fn facts<'a>(labels: &'a Labels, name: &'a str) -> ContainerNamingInputs<'a> {
+        ContainerNamingInputs {
             labels,
             name,
             image: "postgres:16",
@@ -418,7 +420,7 @@ mod tests {
         }
     }
 
-    fn names(parts: Vec<PatternSegment>, labels: &Labels, name: &str) -> Vec<String> {
+    fn names(parts: Vec<NamePatternSegment>, labels: &Labels, name: &str) -> Vec<String> {
         expand(&NamePattern(parts), &facts(labels, name), "host-a", 9).unwrap()
     }
 }

@@ -6,7 +6,7 @@ use portolan_target::PublicAddresses;
 
 /// The inputs that decide which addresses a container's health check may probe.
 #[derive(Default)]
-pub(crate) struct ProbePolicy<'a> {
+pub(crate) struct HealthProbePolicy<'a> {
     /// The addresses that `host_ip` resolves to.
     pub(crate) host_ips: &'a [IpAddr],
     /// The public address, if it is among `host_ips`. It may belong to a router rather than this
@@ -22,7 +22,7 @@ pub(crate) struct ProbePolicy<'a> {
 
 /// The reason why an address is not probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ProbeRefusal {
+pub(crate) enum HealthProbeRefusal {
     #[error("link-local, multicast and unspecified addresses are never checked")]
     Forbidden,
     #[error("it is not an address of the engine's host; 'label_checks any' allows other addresses")]
@@ -35,9 +35,9 @@ pub(crate) enum ProbeRefusal {
 /// this machine.
 pub(crate) fn permit(
     address: IpAddr,
-    policy: &ProbePolicy<'_>,
+    policy: &HealthProbePolicy<'_>,
     interfaces: &[IpAddr],
-) -> Result<(), ProbeRefusal> {
+) -> Result<(), HealthProbeRefusal> {
     let address = address.to_canonical();
     // The metadata services of clouds are link-local.
     let is_link_local = match address {
@@ -45,7 +45,7 @@ pub(crate) fn permit(
         IpAddr::V6(v6) => v6.is_unicast_link_local(),
     };
     if is_link_local || address.is_multicast() || address.is_unspecified() {
-        return Err(ProbeRefusal::Forbidden);
+        return Err(HealthProbeRefusal::Forbidden);
     }
     let is_host =
         policy.host_ips.contains(&address) && !policy.public.is_some_and(|it| it.has(address));
@@ -53,7 +53,7 @@ pub(crate) fn permit(
         || interfaces.contains(&address)
         || policy.container.contains(&address);
     if !(policy.allows_any_host || is_host || policy.is_local && is_here) {
-        return Err(ProbeRefusal::OtherHost);
+        return Err(HealthProbeRefusal::OtherHost);
     }
     Ok(())
 }
@@ -78,7 +78,7 @@ mod tests {
             for (is_local, allows_any_host) in
                 [(false, false), (true, false), (false, true), (true, true)]
             {
-                let policy = ProbePolicy {
+                let policy = HealthProbePolicy {
                     host_ips: &own,
                     public: None,
                     container: &own,
@@ -88,7 +88,7 @@ mod tests {
                 // The warning must not advise 'label_checks any', which would not help.
                 assert_eq!(
                     permit(address, &policy, &own),
-                    Err(ProbeRefusal::Forbidden),
+                    Err(HealthProbeRefusal::Forbidden),
                     "{text}"
                 );
             }
@@ -110,7 +110,7 @@ mod tests {
         for (is_local, allows_any_host, count) in
             [(false, false, 1), (true, false, 4), (false, true, 6)]
         {
-            let policy = ProbePolicy {
+            let policy = HealthProbePolicy {
                 host_ips: &[host, router],
                 public: Some(PublicAddresses {
                     v4: Some([192, 0, 2, 4].into()),

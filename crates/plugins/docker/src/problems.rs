@@ -9,15 +9,15 @@ use portolan_namespace::SensitiveNameKind;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
 
-pub(crate) use self::cause::OutageCause;
+pub(crate) use self::cause::EngineOutageCause;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::escape::escape_for_log;
-use crate::flagged::{FlaggedName, ScreeningVerdict};
-use crate::inventory::{AddressProblem, InventoryProblem, LabelDiagnostics};
-use crate::labels::MisspelledTarget;
+use crate::flagged::{FlaggedContainerName, NameScreeningVerdict};
+use crate::inventory::{ContainerAddressProblem, ContainerProblem, LabelDiagnostics};
+use crate::labels::MisspelledTargetLabel;
 use crate::model;
-use crate::probe_policy::ProbeRefusal;
+use crate::probe_policy::HealthProbeRefusal;
 
 /// The name of the directive under which Docker problems are reported.
 pub(crate) const PLUGIN: &str = "docker-cluster";
@@ -39,7 +39,7 @@ const UNUSED_NETWORK: ProblemKind = ProblemKind::info("unused_network");
 pub(crate) fn docker_away(
     endpoint: &EngineEndpoint,
     error: &EngineError,
-    cause: OutageCause,
+    cause: EngineOutageCause,
     was_synced: bool,
 ) -> Problem {
     let effect = match was_synced {
@@ -90,13 +90,15 @@ pub(crate) fn target_down(owner: &str, address: IpAddr, probe: &HealthProbe) -> 
         .with_remedy("Fix the service at that address, or correct the label portolan.check.")
 }
 
-pub(crate) fn check_skipped(owner: &str, address: IpAddr, refusal: ProbeRefusal) -> Problem {
+pub(crate) fn check_skipped(owner: &str, address: IpAddr, refusal: HealthProbeRefusal) -> Problem {
     let remedy = match refusal {
-        ProbeRefusal::Forbidden => "Change the label portolan.target, or remove portolan.check.",
-        ProbeRefusal::OtherHost => {
+        HealthProbeRefusal::Forbidden => {
+            "Change the label portolan.target, or remove portolan.check."
+        }
+        HealthProbeRefusal::OtherHost => {
             "Add 'label_checks any' to docker-cluster, or remove portolan.check."
         }
-        ProbeRefusal::TooMany => {
+        HealthProbeRefusal::TooMany => {
             "Remove portolan.check from other containers, and restart this one."
         }
     };
@@ -119,21 +121,21 @@ pub(crate) fn public_address_pending(example: &str) -> Problem {
 }
 
 /// Describes a fault that the inventory of an engine has found.
-pub(crate) fn from_fault(fault: &InventoryProblem, endpoint: &str) -> Problem {
+pub(crate) fn from_fault(fault: &ContainerProblem, endpoint: &str) -> Problem {
     match fault {
-        InventoryProblem::Labels {
+        ContainerProblem::Labels {
             kind, name, faults, ..
         } => bad_labels(*kind, name, faults),
-        InventoryProblem::Name {
+        ContainerProblem::Name {
             kind,
             name,
             flagged,
             ..
         } => flagged_name(*kind, name, flagged),
-        InventoryProblem::Address {
+        ContainerProblem::Address {
             name, zone, fault, ..
         } => scope_to_name(no_container_address(name, fault), zone.as_ref()),
-        InventoryProblem::Inspection { name } => {
+        ContainerProblem::Inspection { name } => {
             let title = format!(
                 "Docker fails to inspect container {}.",
                 escape_for_log(name)
@@ -145,7 +147,7 @@ pub(crate) fn from_fault(fault: &InventoryProblem, endpoint: &str) -> Problem {
                      and of any proxy in front of it.",
                 )
         }
-        InventoryProblem::UnknownNetwork {
+        ContainerProblem::UnknownNetwork {
             wanted,
             name,
             networks,
@@ -160,7 +162,7 @@ pub(crate) fn from_fault(fault: &InventoryProblem, endpoint: &str) -> Problem {
                     "Compare the networks after 'target container' with `docker network ls`.",
                 )
         }
-        InventoryProblem::Clash {
+        ContainerProblem::Clash {
             name,
             projects: [one, other],
             instead,
@@ -176,7 +178,7 @@ pub(crate) fn from_fault(fault: &InventoryProblem, endpoint: &str) -> Problem {
                 .with_remedy(format!("Write 'names {instead}' in docker-cluster."))
                 .with_zone(name)
         }
-        InventoryProblem::TooMany { kind, name } => {
+        ContainerProblem::TooMany { kind, name } => {
             let title = format!("Docker at {endpoint} has more {kind}s than the server can track.");
             new(TOO_MANY_CONTAINERS, format!("{kind}s at {endpoint}"), title)
                 .with_detail(format!(
@@ -215,7 +217,7 @@ fn bad_labels(kind: model::WorkloadKind, name: &str, faults: &LabelDiagnostics) 
             ignored.descriptions.join("; ")
         ));
     }
-    if let Some(MisspelledTarget { word, meant }) = misspelt {
+    if let Some(MisspelledTargetLabel { word, meant }) = misspelt {
         sentences.push(format!(
             "portolan.target makes its names aliases of the name {word}, but {meant} was probably meant."
         ));
@@ -236,7 +238,7 @@ fn bad_labels(kind: model::WorkloadKind, name: &str, faults: &LabelDiagnostics) 
     scope_to_name(problem, zone.as_ref())
 }
 
-fn flagged_name(kind: model::WorkloadKind, owner: &str, flagged: &FlaggedName) -> Problem {
+fn flagged_name(kind: model::WorkloadKind, owner: &str, flagged: &FlaggedContainerName) -> Problem {
     let name = flagged.text();
     let subject = format!("{kind} {owner}: {name}");
     let owner = format!("{kind} {}", escape_for_log(owner));
@@ -247,10 +249,10 @@ fn flagged_name(kind: model::WorkloadKind, owner: &str, flagged: &FlaggedName) -
             .with_remedy(remedy)
     } else {
         let effect = match flagged.verdict {
-            ScreeningVerdict::Served(SensitiveNameKind::PublicWildcard) => {
+            NameScreeningVerdict::Served(SensitiveNameKind::PublicWildcard) => {
                 "Every name below this public suffix points to this host."
             }
-            ScreeningVerdict::Served(SensitiveNameKind::Wpad) => {
+            NameScreeningVerdict::Served(SensitiveNameKind::Wpad) => {
                 "Clients that detect their proxy automatically take its settings from this name."
             }
             _ => "Clients that query this name expect their own loopback address.",
@@ -268,21 +270,21 @@ fn flagged_name(kind: model::WorkloadKind, owner: &str, flagged: &FlaggedName) -
     scope_to_name(problem, Some(&flagged.name))
 }
 
-fn no_container_address(name: &str, fault: &AddressProblem) -> Problem {
+fn no_container_address(name: &str, fault: &ContainerAddressProblem) -> Problem {
     let (cause, remedy) = match fault {
-        AddressProblem::NotInNetwork(label) => (
+        ContainerAddressProblem::NotInNetwork(label) => (
             format!(
                 "It is not in the network that its label names: {}",
                 label.descriptions.join("; ")
             ),
             "Connect the container to that network, or correct the label portolan.target.",
         ),
-        AddressProblem::Unknown => (
+        ContainerAddressProblem::Unknown => (
             "Docker reports no address for the container, as happens with DHCP in a macvlan network"
                 .to_owned(),
             "Write its address into the label portolan.target.",
         ),
-        AddressProblem::UnknownShared => (
+        ContainerAddressProblem::UnknownShared => (
             "The container whose network it shares has no address".to_owned(),
             "Start that container and then recreate this one, or write the address into the label \
              portolan.target.",

@@ -3,10 +3,12 @@
 use std::net::IpAddr;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecord, Precedence, RecordRow};
+use portolan_table::{DesiredRecord, PublishPrecedence, RecordRow};
 
 use crate::config::DockerConfig;
-use crate::labels::{LabelCheck, LabelRequest, LabelTarget, PublishRequest};
+use crate::labels::{
+    ContainerDnsTarget, ContainerPublishRequest, HealthCheckLabel, ParsedContainerLabels,
+};
 use crate::names::PackedNames;
 
 /// The names that a container requests and their target, in compact form.
@@ -18,12 +20,12 @@ pub(crate) struct ContainerRecords {
     /// The number of explicit names at the start of `names`. The rest are derived from patterns.
     explicit_count: u32,
     /// The target of the names, or `None` for the default target.
-    target: Option<Box<LabelTarget>>,
-    check: Option<Box<LabelCheck>>,
+    target: Option<Box<ContainerDnsTarget>>,
+    check: Option<Box<HealthCheckLabel>>,
     /// The TTL in seconds, or `None` for the configured one.
     ttl: Option<u32>,
     /// The request to publish names to external DNS servers, if any.
-    published: Option<Box<PublishRequest>>,
+    published: Option<Box<ContainerPublishRequest>>,
     /// Whether a label forbids publishing any of the names.
     is_publish_disabled: bool,
     /// Whether the container yields any local or externally published records, provided that this
@@ -32,14 +34,14 @@ pub(crate) struct ContainerRecords {
 }
 
 impl ContainerRecords {
-    pub(crate) fn new(request: &LabelRequest) -> Self {
+    pub(crate) fn new(request: &ParsedContainerLabels) -> Self {
         let points = match &request.target {
-            Some(LabelTarget::Addresses(addresses)) => !addresses.is_empty(),
+            Some(ContainerDnsTarget::Addresses(addresses)) => !addresses.is_empty(),
             Some(
-                LabelTarget::Alias(_)
-                | LabelTarget::Host
-                | LabelTarget::Own(_)
-                | LabelTarget::Public(_),
+                ContainerDnsTarget::Alias(_)
+                | ContainerDnsTarget::Host
+                | ContainerDnsTarget::Own(_)
+                | ContainerDnsTarget::Public(_),
             )
             | None => true,
         };
@@ -71,7 +73,11 @@ impl ContainerRecords {
         let target = self.target.as_deref();
         matches!(
             target,
-            None | Some(LabelTarget::Host | LabelTarget::Own(_) | LabelTarget::Public(_))
+            None | Some(
+                ContainerDnsTarget::Host
+                    | ContainerDnsTarget::Own(_)
+                    | ContainerDnsTarget::Public(_)
+            )
         )
     }
 
@@ -79,11 +85,13 @@ impl ContainerRecords {
     /// the container's own addresses.
     pub(crate) fn uses_host(&self, own: &[IpAddr]) -> bool {
         match self.target.as_deref() {
-            Some(LabelTarget::Host) => true,
-            None | Some(LabelTarget::Own(_)) => own.is_empty(),
-            Some(LabelTarget::Addresses(_) | LabelTarget::Public(_) | LabelTarget::Alias(_)) => {
-                false
-            }
+            Some(ContainerDnsTarget::Host) => true,
+            None | Some(ContainerDnsTarget::Own(_)) => own.is_empty(),
+            Some(
+                ContainerDnsTarget::Addresses(_)
+                | ContainerDnsTarget::Public(_)
+                | ContainerDnsTarget::Alias(_),
+            ) => false,
         }
     }
 
@@ -92,11 +100,11 @@ impl ContainerRecords {
         let target = self.target.as_deref();
         matches!(
             target,
-            Some(LabelTarget::Addresses(_) | LabelTarget::Public(_))
+            Some(ContainerDnsTarget::Addresses(_) | ContainerDnsTarget::Public(_))
         )
     }
 
-    pub(crate) fn check(&self) -> Option<&LabelCheck> {
+    pub(crate) fn check(&self) -> Option<&HealthCheckLabel> {
         self.check.as_deref()
     }
 
@@ -104,7 +112,9 @@ impl ContainerRecords {
     /// (WAN) address, and otherwise `None`.
     pub(crate) fn public(&self, config: &DockerConfig) -> Option<Vec<IpAddr>> {
         match self.target.as_deref() {
-            Some(LabelTarget::Public(targets)) => Some(config.public.borrow().resolve(targets)),
+            Some(ContainerDnsTarget::Public(targets)) => {
+                Some(config.public.borrow().resolve(targets))
+            }
             _ => None,
         }
     }
@@ -112,10 +122,10 @@ impl ContainerRecords {
     /// Returns whether the names point to `wan`, the public address of both families.
     pub(crate) fn is_wan(&self, config: &DockerConfig) -> bool {
         match self.target.as_deref() {
-            Some(LabelTarget::Public(targets)) => {
+            Some(ContainerDnsTarget::Public(targets)) => {
                 targets.contains(&portolan_target::AddressTarget::Wan)
             }
-            Some(LabelTarget::Host) | None => config.settings.host_is_wan(),
+            Some(ContainerDnsTarget::Host) | None => config.settings.host_is_wan(),
             Some(_) => false,
         }
     }
@@ -123,7 +133,7 @@ impl ContainerRecords {
     /// Returns the network that the target label names, if any.
     pub(crate) fn requested_network(&self) -> Option<&str> {
         match self.target.as_deref() {
-            Some(LabelTarget::Own(networks)) => networks.first().map(String::as_str),
+            Some(ContainerDnsTarget::Own(networks)) => networks.first().map(String::as_str),
             _ => None,
         }
     }
@@ -132,7 +142,7 @@ impl ContainerRecords {
     /// point elsewhere.
     pub(crate) fn own_networks<'a>(&'a self, config: &'a DockerConfig) -> Option<&'a [String]> {
         match self.target.as_deref() {
-            Some(LabelTarget::Own(networks)) => Some(networks),
+            Some(ContainerDnsTarget::Own(networks)) => Some(networks),
             Some(_) => None,
             None => config.settings.own_networks.as_deref(),
         }
@@ -176,7 +186,7 @@ impl ContainerRecords {
 
     /// Returns the record data that all names share.
     pub(crate) fn data(&self, host_ips: &[IpAddr]) -> Vec<Rdata> {
-        if let Some(LabelTarget::Alias(name)) = self.target.as_deref() {
+        if let Some(ContainerDnsTarget::Alias(name)) = self.target.as_deref() {
             return vec![Rdata::Cname(name.clone())];
         }
         let addresses = self.addresses(host_ips).iter();
@@ -191,13 +201,16 @@ impl ContainerRecords {
         };
         let named = published.records.iter().map(|record| {
             let data = match &record.target {
-                Some(LabelTarget::Addresses(addresses)) => {
+                Some(ContainerDnsTarget::Addresses(addresses)) => {
                     addresses.iter().copied().map(Rdata::from).collect()
                 }
-                Some(LabelTarget::Alias(name)) => vec![Rdata::Cname(name.clone())],
-                Some(LabelTarget::Host | LabelTarget::Own(_) | LabelTarget::Public(_)) | None => {
-                    self.data(host_ips)
-                }
+                Some(ContainerDnsTarget::Alias(name)) => vec![Rdata::Cname(name.clone())],
+                Some(
+                    ContainerDnsTarget::Host
+                    | ContainerDnsTarget::Own(_)
+                    | ContainerDnsTarget::Public(_),
+                )
+                | None => self.data(host_ips),
             };
             let has_requested_type =
                 |data: &Rdata| record.rtype.is_none_or(|it| it == data.rtype());
@@ -208,7 +221,7 @@ impl ContainerRecords {
                 proxied: published.proxied,
                 provider_specific: None,
                 publishers: published.publishers.clone(),
-                precedence: Precedence::Labelled,
+                precedence: PublishPrecedence::Labelled,
             }
         });
         let is_named = |name: &Name| published.records.iter().any(|it| it.name == *name);
@@ -222,7 +235,7 @@ impl ContainerRecords {
             proxied: published.proxied,
             provider_specific: None,
             publishers: published.publishers.clone(),
-            precedence: Precedence::Labelled,
+            precedence: PublishPrecedence::Labelled,
         });
         named.chain(others).collect()
     }
@@ -233,8 +246,13 @@ impl ContainerRecords {
         host_ips: &[IpAddr],
     ) -> impl Iterator<Item = DesiredRecord> {
         let published = self.published.as_deref();
-        let written = self.written().map(|name| (name, Precedence::Explicit));
-        let names = written.chain(self.derived().map(|name| (name, Precedence::Derived)));
+        let written = self
+            .written()
+            .map(|name| (name, PublishPrecedence::Explicit));
+        let names = written.chain(
+            self.derived()
+                .map(|name| (name, PublishPrecedence::Derived)),
+        );
         names
             .filter(|_| !self.is_publish_disabled)
             .map(move |(name, precedence)| DesiredRecord {
@@ -253,11 +271,14 @@ impl ContainerRecords {
     /// Returns the addresses that the names point to. Empty for an alias.
     fn addresses<'a>(&'a self, host_ips: &'a [IpAddr]) -> &'a [IpAddr] {
         match self.target.as_deref() {
-            Some(LabelTarget::Alias(_)) => &[],
-            Some(LabelTarget::Addresses(addresses)) => addresses,
-            Some(LabelTarget::Host | LabelTarget::Own(_) | LabelTarget::Public(_)) | None => {
-                host_ips
-            }
+            Some(ContainerDnsTarget::Alias(_)) => &[],
+            Some(ContainerDnsTarget::Addresses(addresses)) => addresses,
+            Some(
+                ContainerDnsTarget::Host
+                | ContainerDnsTarget::Own(_)
+                | ContainerDnsTarget::Public(_),
+            )
+            | None => host_ips,
         }
     }
 
@@ -309,7 +330,7 @@ impl ContainerRecords {
 mod tests {
     use std::sync::Arc;
 
-    use portolan_table::LayerId;
+    use portolan_table::TableLayerId;
 
     use super::*;
     use crate::endpoint::EngineEndpoint;
@@ -330,14 +351,14 @@ mod tests {
 
     #[test]
     fn own_target_and_ttl_win() {
-        let target = LabelTarget::Addresses(vec!["192.0.2.9".parse().unwrap()]);
+        let target = ContainerDnsTarget::Addresses(vec!["192.0.2.9".parse().unwrap()]);
         let mut label_request = request(&["a.example"], Some(target));
         label_request.ttl = Some(5);
         assert_eq!(
             lines(&label_request, &config()),
             ["a.example. 5 A(192.0.2.9)"]
         );
-        let alias = LabelTarget::Alias("proxy.example".parse().unwrap());
+        let alias = ContainerDnsTarget::Alias("proxy.example".parse().unwrap());
         let label_request = request(&["a.example"], Some(alias));
         assert_eq!(
             lines(&label_request, &config()),
@@ -349,7 +370,7 @@ mod tests {
     fn reverse_records_lead_to_the_first_plain_name() {
         let mut config = config();
         config.settings.reverse = true;
-        let target = LabelTarget::Addresses(vec!["192.0.2.9".parse().unwrap()]);
+        let target = ContainerDnsTarget::Addresses(vec!["192.0.2.9".parse().unwrap()]);
         let label_request = request(&["*.example", "b.example", "c.example"], Some(target));
         assert_eq!(
             lines(&label_request, &config).last().map(String::as_str),
@@ -374,8 +395,8 @@ mod tests {
     fn without_a_name_or_an_address_there_are_no_rows() {
         let mut config = config();
         config.settings.reverse = true;
-        let alias = LabelTarget::Alias("proxy.example".parse().unwrap());
-        let nowhere = LabelTarget::Addresses(Vec::new());
+        let alias = ContainerDnsTarget::Alias("proxy.example".parse().unwrap());
+        let nowhere = ContainerDnsTarget::Addresses(Vec::new());
         let here = &host_ips()[..];
         for (names, target, host_ips, has_rows, is_served) in [
             (&["a.example"][..], None, here, true, true),
@@ -393,24 +414,24 @@ mod tests {
 
     fn config() -> DockerConfig {
         let endpoint = EngineEndpoint::Unix("/run/docker.sock".into());
-        DockerConfig::new(LayerId(1), Arc::from("m"), endpoint, host_ips())
+        DockerConfig::new(TableLayerId(1), Arc::from("m"), endpoint, host_ips())
     }
 
     fn host_ips() -> Vec<IpAddr> {
         vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()]
     }
 
-    fn request(names: &[&str], target: Option<LabelTarget>) -> LabelRequest {
+    fn request(names: &[&str], target: Option<ContainerDnsTarget>) -> ParsedContainerLabels {
         let names: Vec<Name> = names.iter().map(|name| name.parse().unwrap()).collect();
-        LabelRequest {
+        ParsedContainerLabels {
             explicit_count: names.len(),
             names,
             target,
-            ..LabelRequest::default()
+            ..ParsedContainerLabels::default()
         }
     }
 
-    fn lines(label_request: &LabelRequest, config: &DockerConfig) -> Vec<String> {
+    fn lines(label_request: &ParsedContainerLabels, config: &DockerConfig) -> Vec<String> {
         let line = |row: &RecordRow| format!("{} {} {:?}", row.owner, row.ttl, row.rdata);
         let rows = ContainerRecords::new(label_request).rows(config, &host_ips());
         rows.iter().map(line).collect()

@@ -9,31 +9,34 @@ use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
 use crate::config::DockerConfig;
-use crate::flagged::{FlaggedName, ScreeningVerdict};
+use crate::flagged::{FlaggedContainerName, NameScreeningVerdict};
 use crate::labels::{
-    LabelRequest, LabelTarget, {self},
+    ContainerDnsTarget, ParsedContainerLabels, {self},
 };
-use crate::model::NamingInputs;
+use crate::model::ContainerNamingInputs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum TargetLocation {
+enum DnsTargetLocation {
     Host,
     Container,
     Elsewhere,
 }
 
 /// Parses what a container or service requests, and removes the names that are not allowed.
-pub(crate) fn read(facts: NamingInputs<'_>, config: &DockerConfig) -> LabelRequest {
+pub(crate) fn read(
+    facts: ContainerNamingInputs<'_>,
+    config: &DockerConfig,
+) -> ParsedContainerLabels {
     let mut request = labels::read(facts, config.label_options());
     let zones = &config.settings.allowed_zones;
     let destination = destination(request.target.as_ref(), config);
     let mut flagged = Vec::new();
-    let mut keeps = |name: &Name, verdict: Option<ScreeningVerdict>| {
-        flagged.extend(verdict.map(|verdict| FlaggedName {
+    let mut keeps = |name: &Name, verdict: Option<NameScreeningVerdict>| {
+        flagged.extend(verdict.map(|verdict| FlaggedContainerName {
             verdict,
             name: name.clone(),
         }));
-        verdict.and_then(ScreeningVerdict::refusal).is_none()
+        verdict.and_then(NameScreeningVerdict::refusal).is_none()
     };
     let written = std::mem::take(&mut request.explicit_count);
     for (index, name) in std::mem::take(&mut request.names).into_iter().enumerate() {
@@ -45,7 +48,8 @@ pub(crate) fn read(facts: NamingInputs<'_>, config: &DockerConfig) -> LabelReque
     // These names are not served here, and a publisher changes only its own zones.
     if let Some(published) = &mut request.published {
         published.records.retain(|record| {
-            let verdict = is_outside(&record.name, zones).then_some(ScreeningVerdict::OutsideZones);
+            let verdict =
+                is_outside(&record.name, zones).then_some(NameScreeningVerdict::OutsideZones);
             keeps(&record.name, verdict)
         });
     }
@@ -57,25 +61,26 @@ pub(crate) fn read(facts: NamingInputs<'_>, config: &DockerConfig) -> LabelReque
 
 fn screen_name(
     name: &Name,
-    destination: TargetLocation,
+    destination: DnsTargetLocation,
     zones: &[Name],
-) -> Option<ScreeningVerdict> {
+) -> Option<NameScreeningVerdict> {
     if is_outside(name, zones) {
-        return Some(ScreeningVerdict::OutsideZones);
+        return Some(NameScreeningVerdict::OutsideZones);
     }
     let sensitive = SensitiveNameKind::classify(name)?;
     match (sensitive, destination) {
         // Allowing the zone of the LAN is not a decision about proxy settings.
         (SensitiveNameKind::Wpad, _) => {
-            (!zones.contains(name)).then_some(ScreeningVerdict::Served(sensitive))
+            (!zones.contains(name)).then_some(NameScreeningVerdict::Served(sensitive))
         }
         _ if !zones.is_empty() => None,
         // Names such as `app.localhost` are common on development machines.
-        (SensitiveNameKind::BelowLocalhost, TargetLocation::Host | TargetLocation::Container) => {
-            None
-        }
-        (_, TargetLocation::Host) => Some(ScreeningVerdict::Served(sensitive)),
-        _ => Some(ScreeningVerdict::Redirected(sensitive)),
+        (
+            SensitiveNameKind::BelowLocalhost,
+            DnsTargetLocation::Host | DnsTargetLocation::Container,
+        ) => None,
+        (_, DnsTargetLocation::Host) => Some(NameScreeningVerdict::Served(sensitive)),
+        _ => Some(NameScreeningVerdict::Redirected(sensitive)),
     }
 }
 
@@ -83,7 +88,7 @@ fn is_outside(name: &Name, zones: &[Name]) -> bool {
     !zones.is_empty() && !zones.iter().any(|zone| name.is_within(zone))
 }
 
-fn destination(target: Option<&LabelTarget>, config: &DockerConfig) -> TargetLocation {
+fn destination(target: Option<&ContainerDnsTarget>, config: &DockerConfig) -> DnsTargetLocation {
     let is_host = |address: &IpAddr| {
         let address = address.to_canonical();
         address.is_loopback() || config.host_ips.borrow().contains(&address)
@@ -94,21 +99,27 @@ fn destination(target: Option<&LabelTarget>, config: &DockerConfig) -> TargetLoc
         _ => true,
     };
     match target {
-        Some(LabelTarget::Own(_)) => TargetLocation::Container,
-        None if config.settings.own_networks.is_some() => TargetLocation::Container,
-        None | Some(LabelTarget::Host) => TargetLocation::Host,
-        Some(LabelTarget::Addresses(all)) if all.iter().all(is_host) => TargetLocation::Host,
-        Some(LabelTarget::Public(all)) if all.iter().all(is_host_or_wan) => TargetLocation::Host,
-        // The owner of an alias target can change its addresses at any time.
-        Some(LabelTarget::Addresses(_) | LabelTarget::Public(_) | LabelTarget::Alias(_)) => {
-            TargetLocation::Elsewhere
+        Some(ContainerDnsTarget::Own(_)) => DnsTargetLocation::Container,
+        None if config.settings.own_networks.is_some() => DnsTargetLocation::Container,
+        None | Some(ContainerDnsTarget::Host) => DnsTargetLocation::Host,
+        Some(ContainerDnsTarget::Addresses(all)) if all.iter().all(is_host) => {
+            DnsTargetLocation::Host
         }
+        Some(ContainerDnsTarget::Public(all)) if all.iter().all(is_host_or_wan) => {
+            DnsTargetLocation::Host
+        }
+        // The owner of an alias target can change its addresses at any time.
+        Some(
+            ContainerDnsTarget::Addresses(_)
+            | ContainerDnsTarget::Public(_)
+            | ContainerDnsTarget::Alias(_),
+        ) => DnsTargetLocation::Elsewhere,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_table::LayerId;
+    use portolan_table::TableLayerId;
 
     use super::*;
     use crate::EngineEndpoint;
@@ -161,7 +172,7 @@ mod tests {
     #[test]
     fn allowed_zones_limit_the_labels_of_external_dns() {
         let mut config = config("example.org");
-        config.desired = Some(portolan_table::DesiredState::default());
+        config.desired = Some(portolan_table::DesiredRecordStore::default());
         let labels = [
             ("external-dns.io/hostname-0", "a.example.org"),
             ("external-dns.io/hostname-1", "a.example.net"),
@@ -174,12 +185,12 @@ mod tests {
     fn config(zones: &str) -> DockerConfig {
         let (endpoint, host) = (EngineEndpoint::Unix("unused".into()), [192, 0, 2, 1].into());
         let zones = zones.split_whitespace();
-        let mut config = DockerConfig::new(LayerId(1), "m".into(), endpoint, vec![host]);
+        let mut config = DockerConfig::new(TableLayerId(1), "m".into(), endpoint, vec![host]);
         config.settings.allowed_zones = zones.map(|zone| zone.parse().unwrap()).collect();
         config
     }
 
-    fn request(labels: &[(&str, &str)], config: &DockerConfig) -> LabelRequest {
+    fn request(labels: &[(&str, &str)], config: &DockerConfig) -> ParsedContainerLabels {
         let labels = labels.iter().map(|&(key, text)| (key.into(), text.into()));
         let observed = ObservedContainer {
             id: "c1".into(),
@@ -195,7 +206,7 @@ mod tests {
         read(observed.facts(), config)
     }
 
-    fn served(request: &LabelRequest) -> String {
+    fn served(request: &ParsedContainerLabels) -> String {
         let names = request.names.iter().map(ToString::to_string);
         let names = names.map(|name| name.trim_end_matches('.').to_owned());
         names.collect::<Vec<_>>().join(" ")

@@ -18,21 +18,21 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt as _};
 use tokio::time::timeout;
 
-use self::inspections::{CompletedInspection, InspectionQueue};
-use self::lists::{ListScheduler, RELIST_DELAY};
+use self::inspections::{CompletedInspection, ContainerInspectQueue};
+use self::lists::{ContainerListScheduler, RELIST_DELAY};
 use self::service_lists::ServiceListScheduler;
 use crate::client::EngineClient;
 use crate::clock::{now, sleep_until, unix_time};
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
-use crate::inventory::InventoryActions;
+use crate::inventory::ContainerInventoryActions;
 use crate::list::ContainerList;
 use crate::model::ContainerEvent;
 use crate::problems::{
     INSPECTION_FAILS, PLUGIN, {self},
 };
 use crate::socket_watch::SocketWatch;
-use crate::watcher::{EngineWatcher, SessionEnd, host_ips_changed};
+use crate::watcher::{EngineDisconnectReason, EngineWatcher, host_ips_changed};
 
 /// The time after which an unresponsive engine is reported. The wait continues, because a starting
 /// engine accepts connections before it responds.
@@ -54,7 +54,7 @@ impl EngineWatcher {
     pub(crate) async fn session(
         &mut self,
         watch: &mut Option<SocketWatch>,
-    ) -> Result<Infallible, SessionEnd> {
+    ) -> Result<Infallible, EngineDisconnectReason> {
         let client = EngineClient::new(&self.config.endpoint, &self.tracker, &self.cancel)?;
         self.await_answer(&client).await?;
         self.version = self.drive(client.version()).await?;
@@ -64,8 +64,8 @@ impl EngineWatcher {
 
         self.inventory.forget_requests();
         self.awaits_inspections = false;
-        let mut lists = ListScheduler::new(self.config.settings.keeps_stopped);
-        let mut inspections = InspectionQueue::new(client.clone());
+        let mut lists = ContainerListScheduler::new(self.config.settings.keeps_stopped);
+        let mut inspections = ContainerInspectQueue::new(client.clone());
         let mut services = ServiceListScheduler::new(now());
         lists.begin(&client);
         self.inventory.begin_list(now());
@@ -79,7 +79,7 @@ impl EngineWatcher {
                 .min();
             tokio::select! {
                 biased;
-                () = self.cancel.cancelled() => return Err(SessionEnd::Stopped),
+                () = self.cancel.cancelled() => return Err(EngineDisconnectReason::Stopped),
                 () = sleep_until(wake) => {
                     if lists.due().is_some_and(|due| due <= now()) {
                         lists.begin(&client);
@@ -113,7 +113,7 @@ impl EngineWatcher {
     }
 
     /// Waits until the engine responds to a ping.
-    async fn await_answer(&mut self, client: &EngineClient) -> Result<(), SessionEnd> {
+    async fn await_answer(&mut self, client: &EngineClient) -> Result<(), EngineDisconnectReason> {
         let mut ping = Box::pin(client.ping());
         if let Ok(answer) = self.drive(timeout(UNRESPONSIVE_TIMEOUT, &mut ping)).await? {
             return Ok(answer?);
@@ -128,7 +128,7 @@ impl EngineWatcher {
         &mut self,
         client: &EngineClient,
         events: &mut (impl Stream<Item = Result<ContainerEvent, EngineError>> + Unpin),
-    ) -> Result<Option<ContainerEvent>, SessionEnd> {
+    ) -> Result<Option<ContainerEvent>, EngineDisconnectReason> {
         let subscribed = client.subscribed();
         let first = async {
             tokio::select! {
@@ -148,9 +148,9 @@ impl EngineWatcher {
     async fn on_event(
         &mut self,
         event: ContainerEvent,
-        lists: &mut ListScheduler,
-        inspections: &mut InspectionQueue,
-    ) -> Result<(), SessionEnd> {
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
         let action = event.action;
         let actions = self.inventory.handle_event(event, now());
         self.apply_actions(actions, lists, inspections).await?;
@@ -161,9 +161,9 @@ impl EngineWatcher {
     async fn on_inspected(
         &mut self,
         (ticket, outcome, error): CompletedInspection,
-        lists: &mut ListScheduler,
-        inspections: &mut InspectionQueue,
-    ) -> Result<(), SessionEnd> {
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
         if let Some(error) = error {
             self.sink.count_error();
             let config = &self.config;
@@ -198,15 +198,15 @@ impl EngineWatcher {
     async fn on_list(
         &mut self,
         list: Result<ContainerList, EngineError>,
-        lists: &mut ListScheduler,
-        inspections: &mut InspectionQueue,
-    ) -> Result<(), SessionEnd> {
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
         let list = match list {
             Ok(list) => list,
             Err(error) => {
                 lists.failures += 1;
                 if self.synced_at.is_none() || lists.failures >= MAX_LIST_FAILURES {
-                    return Err(SessionEnd::Lost(error));
+                    return Err(EngineDisconnectReason::Lost(error));
                 }
                 self.sink.count_error();
                 lists.due = now() + LIST_RETRY_DELAY;
@@ -237,10 +237,10 @@ impl EngineWatcher {
     /// actions.
     async fn complete_sync(
         &mut self,
-        mut actions: InventoryActions,
-        lists: &mut ListScheduler,
-        inspections: &mut InspectionQueue,
-    ) -> Result<(), SessionEnd> {
+        mut actions: ContainerInventoryActions,
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
         if !self.was_synced && !self.awaits_services {
             self.send_first(&mut actions).await?;
         }
@@ -271,10 +271,10 @@ impl EngineWatcher {
     /// Carries out the inventory's actions. The table is updated before anything is logged.
     async fn apply_actions(
         &mut self,
-        mut actions: InventoryActions,
-        lists: &mut ListScheduler,
-        inspections: &mut InspectionQueue,
-    ) -> Result<(), SessionEnd> {
+        mut actions: ContainerInventoryActions,
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
         self.sink.send_desired(&mut actions.desired);
         self.send(actions.changes).await?;
         inspections.add(actions.inspect);

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::{ChangeBatch, DesiredRecord, DesiredState, RecordSource, SourceChange};
+use portolan_table::{
+    DesiredRecord, DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate,
+};
 use tokio::sync::{mpsc, watch};
 
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
-use crate::fault_report::FaultReport;
-use crate::inventory::{ContainerInventory, ServingNotice};
+use crate::fault_report::ContainerProblemReporter;
+use crate::inventory::{ContainerInventory, NameChangeNotice};
 use crate::metrics::DockerMetrics;
-use crate::model::{EventAction, WorkloadKind};
+use crate::model::{ContainerEventAction, WorkloadKind};
 use crate::names::PackedNames;
 
 /// Maximum number of names in a log line.
@@ -20,19 +22,19 @@ const MAX_LOGGED_NAMES: usize = 10;
 /// The destination of everything that one Docker engine's watcher produces: record table changes,
 /// records to publish externally, log lines and metrics.
 #[derive(Debug)]
-pub(crate) struct OutputSink {
+pub(crate) struct DockerRecordSink {
     /// The engine's endpoint, for metrics and logs.
     endpoint: String,
-    changes: mpsc::Sender<ChangeBatch>,
-    desired: Option<DesiredState>,
+    changes: mpsc::Sender<RecordChangeBatch>,
+    desired: Option<DesiredRecordStore>,
     metrics: DockerMetrics,
     state: Arc<watch::Sender<InitialSyncState>>,
     /// Whether the engine is connected.
     connected: watch::Sender<bool>,
     host_users: watch::Sender<usize>,
     /// This engine's current contribution to the gauges that all Docker engines share.
-    share: GaugeContribution,
-    faults: FaultReport,
+    share: EngineGaugeContribution,
+    faults: ContainerProblemReporter,
 }
 
 /// The progress of the first sync with an engine.
@@ -48,7 +50,7 @@ pub enum InitialSyncState {
 
 /// One engine's contribution to gauges that are shared with other engines, also across a reload.
 #[derive(Clone, Copy, Debug, Default)]
-struct GaugeContribution {
+struct EngineGaugeContribution {
     /// 1 if connected, otherwise 0.
     connected: i64,
     containers: i64,
@@ -61,12 +63,12 @@ struct GaugeContribution {
 
 /// The error that the record table's channel is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TableClosed;
+pub(crate) struct RecordTableClosed;
 
-impl OutputSink {
+impl DockerRecordSink {
     pub(crate) fn new(
         config: &DockerConfig,
-        changes: mpsc::Sender<ChangeBatch>,
+        changes: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
         state: watch::Sender<InitialSyncState>,
         connected: watch::Sender<bool>,
@@ -81,11 +83,11 @@ impl OutputSink {
             metrics,
             state,
             connected,
-            share: GaugeContribution::default(),
-            faults: FaultReport::default(),
+            share: EngineGaugeContribution::default(),
+            faults: ContainerProblemReporter::default(),
         };
         // Create the series right away, so that they are exported from the start.
-        sink.apply_contribution(GaugeContribution::default());
+        sink.apply_contribution(EngineGaugeContribution::default());
         sink
     }
 
@@ -104,17 +106,20 @@ impl OutputSink {
     /// # Errors
     ///
     /// Fails if the table's channel is closed.
-    pub(crate) async fn send(&self, changes: Vec<SourceChange>) -> Result<(), TableClosed> {
+    pub(crate) async fn send(
+        &self,
+        changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), RecordTableClosed> {
         if changes.is_empty() {
             return Ok(());
         }
         self.changes
-            .send(ChangeBatch {
+            .send(RecordChangeBatch {
                 changes,
                 published: None,
             })
             .await
-            .map_err(|_| TableClosed)
+            .map_err(|_| RecordTableClosed)
     }
 
     /// Sends the last changes of the first sync, and marks the sync as complete once they and all
@@ -123,24 +128,30 @@ impl OutputSink {
     /// # Errors
     ///
     /// Fails if the table's channel is closed.
-    pub(crate) async fn send_first(&self, changes: Vec<SourceChange>) -> Result<(), TableClosed> {
+    pub(crate) async fn send_first(
+        &self,
+        changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), RecordTableClosed> {
         let state = Arc::clone(&self.state);
         let published = Box::new(move || {
             state.send_replace(InitialSyncState::Synced);
         });
-        let batch = ChangeBatch {
+        let batch = RecordChangeBatch {
             changes,
             published: Some(published),
         };
-        self.changes.send(batch).await.map_err(|_| TableClosed)
+        self.changes
+            .send(batch)
+            .await
+            .map_err(|_| RecordTableClosed)
     }
 
     /// Logs which containers' names are newly or no longer served. If `is_initial` is set, started
     /// containers are logged at debug level, because a summary follows.
-    pub(crate) fn log_notices(&self, notices: Vec<ServingNotice>, is_initial: bool) {
+    pub(crate) fn log_notices(&self, notices: Vec<NameChangeNotice>, is_initial: bool) {
         for notice in notices {
             match notice {
-                ServingNotice::Started { name, hostnames } if is_initial => tracing::debug!(
+                NameChangeNotice::Started { name, hostnames } if is_initial => tracing::debug!(
                     plugin = "docker-cluster",
                     endpoint = self.endpoint.as_str(),
                     "container {} found with hostnames: [{}]",
@@ -152,28 +163,28 @@ impl OutputSink {
         }
     }
 
-    fn log_notice(&self, kind: WorkloadKind, notice: ServingNotice) {
+    fn log_notice(&self, kind: WorkloadKind, notice: NameChangeNotice) {
         let endpoint = self.endpoint.as_str();
         match notice {
-            ServingNotice::Started { name, hostnames } => tracing::info!(
+            NameChangeNotice::Started { name, hostnames } => tracing::info!(
                 plugin = "docker-cluster",
                 endpoint,
                 "{kind} {} started with hostnames: [{}]",
                 escape_for_log(&name),
                 format_names(&hostnames)
             ),
-            ServingNotice::Stopped { name, hostnames } => tracing::info!(
+            NameChangeNotice::Stopped { name, hostnames } => tracing::info!(
                 plugin = "docker-cluster",
                 endpoint,
                 "{kind} {} stopped, removed hostnames: [{}]",
                 escape_for_log(&name),
                 format_names(&hostnames)
             ),
-            ServingNotice::Service(notice) => self.log_notice(WorkloadKind::Service, *notice),
+            NameChangeNotice::Service(notice) => self.log_notice(WorkloadKind::Service, *notice),
         }
     }
 
-    pub(crate) fn count_event(&self, action: EventAction) {
+    pub(crate) fn count_event(&self, action: ContainerEventAction) {
         self.metrics.legacy_events.inc();
         self.metrics
             .events
@@ -204,7 +215,7 @@ impl OutputSink {
             was_connected != is_connected
         });
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        let share = GaugeContribution {
+        let share = EngineGaugeContribution {
             connected: i64::from(is_connected),
             containers: number(inventory.container_count()),
             names: number(inventory.name_count()),
@@ -227,7 +238,7 @@ impl OutputSink {
     }
 
     /// Adds the difference between the new and the current contribution to the gauges.
-    fn apply_contribution(&self, share: GaugeContribution) {
+    fn apply_contribution(&self, share: EngineGaugeContribution) {
         let endpoint = [self.endpoint.as_str()];
         let old = self.share;
         let connected = self.metrics.connected.with_label_values(&endpoint);
@@ -246,9 +257,9 @@ impl OutputSink {
     }
 }
 
-impl Drop for OutputSink {
+impl Drop for DockerRecordSink {
     fn drop(&mut self) {
-        self.apply_contribution(GaugeContribution::default());
+        self.apply_contribution(EngineGaugeContribution::default());
     }
 }
 

@@ -55,7 +55,7 @@ struct SwarmObjectJson {
     #[serde(default, rename = "NodeID")]
     node: String,
     /// The networks of a task.
-    networks_attachments: Option<Vec<TaskAttachmentJson>>,
+    networks_attachments: Option<Vec<TaskNetworkAttachmentJson>>,
 }
 
 /// The `Spec` field of a Swarm object: its user-defined settings.
@@ -97,7 +97,7 @@ struct PublishedPortJson {
 /// A Swarm task's attachment to a network.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct TaskAttachmentJson {
+struct TaskNetworkAttachmentJson {
     network: SwarmObjectJson,
     /// The task's addresses in CIDR notation.
     addresses: Option<Vec<String>>,
@@ -169,7 +169,7 @@ impl SwarmService {
     fn add_task(&mut self, task: SwarmObjectJson, node: Option<IpAddr>) {
         let mut networks =
             ContainerNetworks::default().with_project(project(&self.observed.labels));
-        for TaskAttachmentJson { network, addresses } in
+        for TaskNetworkAttachmentJson { network, addresses } in
             task.networks_attachments.unwrap_or_default()
         {
             self.is_bound_to_nodes |= network.spec.name == "host";

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_table::ChangeBatch;
+use portolan_table::RecordChangeBatch;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -10,7 +10,7 @@ use tokio_util::task::TaskTracker;
 use crate::config::DockerConfig;
 use crate::explain::DockerExplainer;
 use crate::metrics::DockerMetrics;
-use crate::sink::{InitialSyncState, OutputSink};
+use crate::sink::{DockerRecordSink, InitialSyncState};
 use crate::watcher::EngineWatcher;
 
 /// The task that keeps DNS records in sync with the containers of one Docker engine.
@@ -36,7 +36,7 @@ impl DockerTask {
     /// batch has run.
     pub fn spawn(
         config: DockerConfig,
-        changes: mpsc::Sender<ChangeBatch>,
+        changes: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
         tracker: &TaskTracker,
         cancel: CancellationToken,
@@ -44,7 +44,7 @@ impl DockerTask {
         let (state, ready) = watch::channel(InitialSyncState::Starting);
         let (is_connected, connected) = watch::channel(false);
         let config = Arc::new(config);
-        let sink = OutputSink::new(&config, changes, metrics, state, is_connected);
+        let sink = DockerRecordSink::new(&config, changes, metrics, state, is_connected);
         let (explainer, requests) = DockerExplainer::new(&config, tracker, &cancel);
         let watcher = EngineWatcher::new(config, sink, requests, tracker.clone(), cancel);
         tracker.spawn(watcher.run());

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use portolan_client::{CertificateError, IdentityPaths};
+use portolan_client::{CertificateError, CertificateKeyPaths};
 use tokio_rustls::rustls::ClientConfig;
 
 /// Builds a TLS configuration from the certificates in `directory`.
@@ -15,7 +15,7 @@ pub(crate) fn client_config(directory: &Path) -> Result<ClientConfig, Certificat
     let authorities = portolan_client::authorities(&directory.join("ca.pem"))?;
     let (certificate, key) = (directory.join("cert.pem"), directory.join("key.pem"));
     // The client certificate is optional, but having only one of its two files is an error.
-    let identity = (certificate.exists() || key.exists()).then_some(IdentityPaths {
+    let identity = (certificate.exists() || key.exists()).then_some(CertificateKeyPaths {
         certificate: &certificate,
         key: &key,
     });

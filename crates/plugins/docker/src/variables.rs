@@ -19,7 +19,7 @@ pub(crate) struct NginxProxyVariables {
 
 /// The error that `VIRTUAL_HOST_MULTIPORTS` is not a valid YAML map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct InvalidHostMap;
+pub(crate) struct InvalidVirtualHostMap;
 
 /// A serde visitor that picks the nginx-proxy variables out of a container's environment.
 struct EnvironmentVisitor;
@@ -50,7 +50,7 @@ impl NginxProxyVariables {
     /// # Errors
     ///
     /// Fails if `VIRTUAL_HOST_MULTIPORTS` is invalid. nginx-proxy then has no route either.
-    pub(crate) fn hosts(&self) -> Result<Vec<String>, InvalidHostMap> {
+    pub(crate) fn hosts(&self) -> Result<Vec<String>, InvalidVirtualHostMap> {
         match (&self.multiports, &self.virtual_host) {
             (Some(map), _) => keys(map),
             (None, Some(list)) => Ok(list.split(',').map(str::to_owned).collect()),
@@ -125,14 +125,14 @@ impl<'de> Deserialize<'de> for EnvironmentEntry {
 }
 
 /// Returns the top-level keys of a YAML or JSON map.
-fn keys(text: &str) -> Result<Vec<String>, InvalidHostMap> {
+fn keys(text: &str) -> Result<Vec<String>, InvalidVirtualHostMap> {
     let (mut keys, mut depth, mut is_key) = (Vec::new(), 0_usize, true);
     for event in Parser::new_from_str(text) {
-        let (event, _) = event.map_err(|_| InvalidHostMap)?;
+        let (event, _) = event.map_err(|_| InvalidVirtualHostMap)?;
         match event {
             Event::MappingStart(..) | Event::SequenceStart(..) => {
                 if depth == 0 && !matches!(event, Event::MappingStart(..)) || depth == 1 && is_key {
-                    return Err(InvalidHostMap);
+                    return Err(InvalidVirtualHostMap);
                 }
                 depth += 1;
             }
@@ -141,7 +141,7 @@ fn keys(text: &str) -> Result<Vec<String>, InvalidHostMap> {
                 is_key |= depth == 1;
             }
             Event::Scalar(key, ..) => match depth {
-                0 => return Err(InvalidHostMap),
+                0 => return Err(InvalidVirtualHostMap),
                 1 => {
                     if is_key {
                         keys.push(key.into_owned());
@@ -155,7 +155,7 @@ fn keys(text: &str) -> Result<Vec<String>, InvalidHostMap> {
         }
     }
     match keys.is_empty() && !text.contains('{') {
-        true => Err(InvalidHostMap),
+        true => Err(InvalidVirtualHostMap),
         false => Ok(keys),
     }
 }
@@ -185,11 +185,11 @@ mod tests {
             ),
             (r#"{"a.lan": {"/": {"port": 90}}, "b.lan": null}"#, Ok(2)),
             ("{}", Ok(0)),
-            ("", Err(InvalidHostMap)),
-            ("a.lan", Err(InvalidHostMap)),
-            ("- a.lan", Err(InvalidHostMap)),
-            ("a.lan: {", Err(InvalidHostMap)),
-            ("a.lan: b: c", Err(InvalidHostMap)),
+            ("", Err(InvalidVirtualHostMap)),
+            ("a.lan", Err(InvalidVirtualHostMap)),
+            ("- a.lan", Err(InvalidVirtualHostMap)),
+            ("a.lan: {", Err(InvalidVirtualHostMap)),
+            ("a.lan: b: c", Err(InvalidVirtualHostMap)),
         ] {
             let variables = NginxProxyVariables {
                 virtual_host: Some("d.lan".to_owned()),

@@ -16,7 +16,7 @@ pub(crate) struct ApiVersion {
 
 /// The API version prefix of request paths, and whether it is known to work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct VersionPrefix {
+pub(crate) struct ApiVersionPrefix {
     /// The version, or `None` if only unversioned paths are allowed.
     version: Option<ApiVersion>,
     /// Whether a request with this prefix has succeeded.
@@ -42,7 +42,7 @@ impl ApiVersion {
     }
 }
 
-impl VersionPrefix {
+impl ApiVersionPrefix {
     /// Chooses the API version prefix for an engine. `theirs` is the newest version that the engine
     /// supports, or `None` if it reports none.
     pub(crate) fn for_engine(theirs: Option<&str>) -> Self {
@@ -84,7 +84,7 @@ impl VersionPrefix {
     }
 }
 
-impl fmt::Display for VersionPrefix {
+impl fmt::Display for ApiVersionPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.version {
             Some(ApiVersion { major, minor }) => write!(f, "/v{major}.{minor}"),
@@ -108,7 +108,7 @@ mod tests {
             (None, "/v1.53"),
         ] {
             assert_eq!(
-                VersionPrefix::for_engine(theirs).to_string(),
+                ApiVersionPrefix::for_engine(theirs).to_string(),
                 expected,
                 "{theirs:?}"
             );
@@ -130,7 +130,7 @@ mod tests {
             (500, "out of order", None),
         ] {
             let refusal = refusal(status, message);
-            let fallback = VersionPrefix::for_engine(None).fallback(&refusal);
+            let fallback = ApiVersionPrefix::for_engine(None).fallback(&refusal);
             let fallback = fallback.map(|prefix| prefix.to_string());
             assert_eq!(fallback.as_deref(), expected, "{status} {message}");
         }
@@ -140,10 +140,14 @@ mod tests {
     fn prefix_that_has_worked_is_kept() {
         let refusal = refusal(404, "no such container");
         assert_eq!(
-            VersionPrefix::for_engine(None).proven().fallback(&refusal),
+            ApiVersionPrefix::for_engine(None)
+                .proven()
+                .fallback(&refusal),
             None
         );
-        let bare = VersionPrefix::for_engine(None).fallback(&refusal).unwrap();
+        let bare = ApiVersionPrefix::for_engine(None)
+            .fallback(&refusal)
+            .unwrap();
         assert_eq!(bare.fallback(&refusal), None);
     }
 

@@ -13,21 +13,21 @@ use std::time::{Duration, Instant};
 
 use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
-use portolan_table::SourceChange;
+use portolan_table::SourceRecordsUpdate;
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::checks::ContainerChecks;
+use crate::checks::ContainerHealthChecks;
 use crate::clock::{now, sleep_until};
 use crate::config::DockerConfig;
 use crate::error::EngineError;
-use crate::explain::ExplainReceiver;
-use crate::inventory::{ContainerInventory, InventoryActions};
-use crate::outage::OutageReporter;
+use crate::explain::ExplainRequestReceiver;
+use crate::inventory::{ContainerInventory, ContainerInventoryActions};
+use crate::outage::EngineOutageReporter;
 use crate::problems::{INSPECTION_FAILS, SWARM_FAILS};
-use crate::sink::{OutputSink, TableClosed};
+use crate::sink::{DockerRecordSink, RecordTableClosed};
 use crate::socket_watch::SocketWatch;
 
 const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);
@@ -50,15 +50,15 @@ pub(crate) struct EngineWatcher {
     pub(crate) host_ips: watch::Receiver<Vec<IpAddr>>,
     pub(crate) public: watch::Receiver<PublicAddresses>,
     /// The health checks of containers.
-    pub(crate) checks: ContainerChecks,
+    pub(crate) checks: ContainerHealthChecks,
     pub(crate) inventory: ContainerInventory,
-    pub(crate) sink: OutputSink,
+    pub(crate) sink: DockerRecordSink,
     /// Reports that the engine is unreachable.
-    pub(crate) outage: OutageReporter,
+    pub(crate) outage: EngineOutageReporter,
     /// Reports the requests that fail on a connection that otherwise works.
     pub(crate) reporter: ProblemReporter,
     /// Incoming requests from `DockerExplainer` for data from the container inventory.
-    pub(crate) explain_requests: ExplainReceiver,
+    pub(crate) explain_requests: ExplainRequestReceiver,
     /// Tracks connection tasks, so that shutdown can wait for them.
     pub(crate) tracker: TaskTracker,
     pub(crate) cancel: CancellationToken,
@@ -80,7 +80,7 @@ pub(crate) struct EngineWatcher {
 
 /// The reason why a connection to the engine ended.
 #[derive(Debug)]
-pub(crate) enum SessionEnd {
+pub(crate) enum EngineDisconnectReason {
     /// The server is shutting down, or the table's channel is closed.
     Stopped,
     /// The connection failed with this error.
@@ -90,8 +90,8 @@ pub(crate) enum SessionEnd {
 impl EngineWatcher {
     pub(crate) fn new(
         config: Arc<DockerConfig>,
-        sink: OutputSink,
-        explain_requests: ExplainReceiver,
+        sink: DockerRecordSink,
+        explain_requests: ExplainRequestReceiver,
         tracker: TaskTracker,
         cancel: CancellationToken,
     ) -> Self {
@@ -100,11 +100,11 @@ impl EngineWatcher {
             awaits_services: config.settings.swarm,
             host_ips: config.host_ips.clone(),
             public: config.public.clone(),
-            checks: ContainerChecks::new(&config),
+            checks: ContainerHealthChecks::new(&config),
             inventory: ContainerInventory::new(Arc::clone(&config)),
             config,
             sink,
-            outage: OutageReporter::default(),
+            outage: EngineOutageReporter::default(),
             reporter: ProblemReporter::new(),
             tracker,
             cancel,
@@ -124,10 +124,11 @@ impl EngineWatcher {
             if let Some(watch) = &mut watch {
                 SocketWatch::mark_seen(watch);
             }
-            let result: Result<Infallible, SessionEnd> = Box::pin(self.session(&mut watch)).await;
+            let result: Result<Infallible, EngineDisconnectReason> =
+                Box::pin(self.session(&mut watch)).await;
             let error = match result {
-                Err(SessionEnd::Lost(error)) => error,
-                Err(SessionEnd::Stopped) => return,
+                Err(EngineDisconnectReason::Lost(error)) => error,
+                Err(EngineDisconnectReason::Stopped) => return,
                 Ok(never) => match never {},
             };
             self.on_connection_lost(&error);
@@ -164,7 +165,10 @@ impl EngineWatcher {
     }
 
     /// Waits until the next attempt to connect to the engine is due.
-    async fn wait_to_retry(&mut self, watch: Option<&mut SocketWatch>) -> Result<(), SessionEnd> {
+    async fn wait_to_retry(
+        &mut self,
+        watch: Option<&mut SocketWatch>,
+    ) -> Result<(), EngineDisconnectReason> {
         // Quick retries are pointless without a socket file.
         let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
         let is_quick = socket_exists && self.quick_until.is_some_and(|until| now() < until);
@@ -192,12 +196,15 @@ impl EngineWatcher {
 
     /// Awaits `future` while still handling timers, health checks, host address changes and explain
     /// requests.
-    pub(crate) async fn drive<F: Future>(&mut self, future: F) -> Result<F::Output, SessionEnd> {
+    pub(crate) async fn drive<F: Future>(
+        &mut self,
+        future: F,
+    ) -> Result<F::Output, EngineDisconnectReason> {
         let mut future = pin!(future);
         loop {
             tokio::select! {
                 biased;
-                () = self.cancel.cancelled() => return Err(SessionEnd::Stopped),
+                () = self.cancel.cancelled() => return Err(EngineDisconnectReason::Stopped),
                 () = sleep_until(self.inventory.poll_timeout()) => {
                     let mut actions = self.inventory.handle_timeout(now());
                     self.sink.send_desired(&mut actions.desired);
@@ -219,7 +226,10 @@ impl EngineWatcher {
         }
     }
 
-    pub(crate) async fn send(&mut self, mut changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
+    pub(crate) async fn send(
+        &mut self,
+        mut changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), EngineDisconnectReason> {
         self.checks.apply(&mut changes, &self.inventory);
         self.send_checked(changes).await
     }
@@ -227,35 +237,38 @@ impl EngineWatcher {
     /// Sends the desired records and table changes that complete the first sync.
     pub(crate) async fn send_first(
         &mut self,
-        actions: &mut InventoryActions,
-    ) -> Result<(), SessionEnd> {
+        actions: &mut ContainerInventoryActions,
+    ) -> Result<(), EngineDisconnectReason> {
         self.sink.send_desired(&mut actions.desired);
         let mut changes = std::mem::take(&mut actions.changes);
         self.checks.apply(&mut changes, &self.inventory);
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Err(SessionEnd::Stopped),
+            () = self.cancel.cancelled() => Err(EngineDisconnectReason::Stopped),
             sent = self.sink.send_first(changes) => Ok(sent?),
         }
     }
 
     /// Sends `changes` to the record table. They must already reflect the results of health checks.
-    pub(crate) async fn send_checked(&self, changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
+    pub(crate) async fn send_checked(
+        &self,
+        changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), EngineDisconnectReason> {
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Err(SessionEnd::Stopped),
+            () = self.cancel.cancelled() => Err(EngineDisconnectReason::Stopped),
             sent = self.sink.send(changes) => Ok(sent?),
         }
     }
 }
 
-impl From<TableClosed> for SessionEnd {
-    fn from(_: TableClosed) -> Self {
+impl From<RecordTableClosed> for EngineDisconnectReason {
+    fn from(_: RecordTableClosed) -> Self {
         Self::Stopped
     }
 }
 
-impl From<EngineError> for SessionEnd {
+impl From<EngineError> for EngineDisconnectReason {
     fn from(error: EngineError) -> Self {
         Self::Lost(error)
     }

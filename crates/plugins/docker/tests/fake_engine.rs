@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use portolan_docker::{
-    DerivedNames, DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint,
-    InitialSyncState,
+    DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint, InitialSyncState,
+    NamePatternConfig,
 };
-use portolan_table::{ChangeBatch, LayerId, RecordRow, RecordSource};
+use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, TableLayerId};
 use portolan_testkit::docker::{EngineControl, EngineRequest, FakeContainer, FakeDocker};
-use portolan_text::{NamePattern, PatternSegment, Placeholder};
+use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 use prometheus::Registry;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
@@ -486,8 +486,8 @@ async fn only_harmless_requests_are_made() {
 async fn names_that_come_with_the_list_cost_no_request() {
     for patterns in [
         None,
-        Some(Placeholder::Service),
-        Some(Placeholder::Container),
+        Some(NamePatternPlaceholder::Service),
+        Some(NamePatternPlaceholder::Container),
     ] {
         let has_patterns = patterns.is_some();
         let fixture = DockerFixture::start(
@@ -523,7 +523,7 @@ async fn refused_inspections_do_not_affect_names_that_need_none() {
     let fixture = DockerFixture::start(
         |config| {
             config.settings.nginx_proxy = true;
-            config.derived = Some(derived(Placeholder::Service));
+            config.derived = Some(derived(NamePatternPlaceholder::Service));
         },
         |control| {
             control.restrict_paths(|path| !path.contains("/containers/c"));
@@ -710,7 +710,7 @@ async fn names_follow_the_container_whose_network_is_shared() {
 }
 
 /// Rows by layer and source, as the table would have them.
-type RowsBySource = BTreeMap<(LayerId, RecordSource), Vec<RecordRow>>;
+type RowsBySource = BTreeMap<(TableLayerId, RecordSource), Vec<RecordRow>>;
 
 /// A Docker source connected to a fake engine and a simulated table.
 struct DockerFixture {
@@ -760,7 +760,7 @@ impl DockerFixture {
         enable_logs();
         let endpoint = EngineEndpoint::Unix(docker.path().to_owned());
         let addresses = vec!["192.0.2.1".parse().unwrap()];
-        let mut config = DockerConfig::new(LayerId(1), Arc::from("m"), endpoint, addresses);
+        let mut config = DockerConfig::new(TableLayerId(1), Arc::from("m"), endpoint, addresses);
         adjust(&mut config);
         let registry = Registry::new();
         let families = DockerMetrics::register(&registry).unwrap();
@@ -874,7 +874,7 @@ impl Drop for DockerFixture {
 
 /// Applies batches as the table does.
 async fn collect(
-    mut batches: mpsc::Receiver<ChangeBatch>,
+    mut batches: mpsc::Receiver<RecordChangeBatch>,
     table: watch::Sender<(usize, RowsBySource)>,
 ) {
     while let Some(batch) = batches.recv().await {
@@ -919,13 +919,13 @@ fn service(id: &str) -> FakeContainer {
 }
 
 /// Returns the single pattern `{placeholder}.lan`.
-fn derived(placeholder: Placeholder) -> DerivedNames {
+fn derived(placeholder: NamePatternPlaceholder) -> NamePatternConfig {
     let parts = vec![
-        PatternSegment::Value(placeholder),
-        PatternSegment::Text(".lan".to_owned()),
+        NamePatternSegment::Value(placeholder),
+        NamePatternSegment::Text(".lan".to_owned()),
     ];
-    DerivedNames {
-        layer: LayerId(2),
+    NamePatternConfig {
+        layer: TableLayerId(2),
         patterns: vec![NamePattern(parts)],
         node: "host-a".into(),
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_table::{ChangeBatch, LayerId, RecordSource};
+use portolan_table::{RecordChangeBatch, RecordSource, TableLayerId};
 use prometheus::Registry;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
@@ -23,7 +23,7 @@ pub(crate) struct FilesFixture<F> {
 /// A running file source task, with the receiver of its batches.
 pub(crate) struct RunningTask {
     pub(crate) handle: FileTaskHandle,
-    pub(crate) batches: mpsc::Receiver<ChangeBatch>,
+    pub(crate) batches: mpsc::Receiver<RecordChangeBatch>,
     pub(crate) tracker: TaskTracker,
     pub(crate) cancel: CancellationToken,
     root: String,
@@ -65,7 +65,11 @@ impl<F> FilesFixture<F> {
     pub(crate) fn spawn(
         &self,
         below: &str,
-        start: impl FnOnce(mpsc::Sender<ChangeBatch>, &TaskTracker, CancellationToken) -> FileTaskHandle,
+        start: impl FnOnce(
+            mpsc::Sender<RecordChangeBatch>,
+            &TaskTracker,
+            CancellationToken,
+        ) -> FileTaskHandle,
     ) -> RunningTask {
         let (changes, batches) = mpsc::channel(4);
         let tracker = TaskTracker::new();
@@ -81,11 +85,11 @@ impl<F> FilesFixture<F> {
 }
 
 impl RunningTask {
-    pub(crate) async fn batch(&mut self) -> Option<ChangeBatch> {
+    pub(crate) async fn batch(&mut self) -> Option<RecordChangeBatch> {
         self.batch_within(BATCH_TIMEOUT).await
     }
 
-    pub(crate) async fn batch_within(&mut self, limit: Duration) -> Option<ChangeBatch> {
+    pub(crate) async fn batch_within(&mut self, limit: Duration) -> Option<RecordChangeBatch> {
         let batch = tokio::time::timeout(limit, self.batches.recv());
         batch.await.ok().flatten()
     }
@@ -118,9 +122,9 @@ impl RunningTask {
         }
     }
 
-    fn summarize(&self, batch: ChangeBatch) -> BatchSummary {
+    fn summarize(&self, batch: RecordChangeBatch) -> BatchSummary {
         let changes = batch.changes.into_iter().map(|change| {
-            assert_eq!(change.layer, LayerId(1));
+            assert_eq!(change.layer, TableLayerId(1));
             let (RecordSource::HostsFile(path) | RecordSource::TraefikFile(path)) = change.source
             else {
                 return (String::new(), String::new());

@@ -19,18 +19,18 @@ use tokio_util::task::TaskTracker;
 use crate::blocking::blocking;
 use crate::mounts::is_stale_mount;
 use crate::paths::PathListing;
-use crate::read::{FileReadError, FileVersion, ReadRequest, ReadResult, read};
-use crate::state::{FileTracker, PathError, PathErrorKind, ReadOutcome};
+use crate::read::{FileReadError, FileReadRequest, FileReadResult, FileVersion, read};
+use crate::state::{FileReadStatus, FileTracker, PathError, PathErrorKind};
 use crate::stopped::FileTaskError;
-use crate::target::MonitorConfig;
-use crate::watch::{PathWatcher, WriterProbe};
+use crate::target::FileMonitorConfig;
+use crate::watch::{OpenWriterDetector, PathWatcher};
 use crate::watch_paths::WatchPaths;
 use crate::{paths, problems};
 
 /// A monitor that detects and reads the changed files of one directive.
 #[derive(Debug)]
 pub(crate) struct FileMonitor {
-    target: Arc<MonitorConfig>,
+    target: Arc<FileMonitorConfig>,
     files: FileTracker,
     watcher: PathWatcher,
     /// The paths to watch, as determined by the last scan.
@@ -46,7 +46,7 @@ pub(crate) struct FileMonitor {
 
 /// The result of one scan of a directive's files. `P` is the parsed content of a file.
 #[derive(Debug)]
-pub(crate) struct ScanResult<P> {
+pub(crate) struct FileScanResult<P> {
     /// The files that were read, sorted by path.
     pub(crate) loads: Vec<LoadedFile<P>>,
     /// The files that were removed and whose records should be withdrawn.
@@ -66,7 +66,7 @@ pub(crate) struct LoadedFile<P> {
 }
 
 impl FileMonitor {
-    pub(crate) fn new(target: MonitorConfig) -> Self {
+    pub(crate) fn new(target: FileMonitorConfig) -> Self {
         Self {
             files: FileTracker::new(&target.paths),
             watcher: PathWatcher::new(target.notify && target.reload.is_some()),
@@ -83,7 +83,7 @@ impl FileMonitor {
     pub(crate) async fn scan<P: Send + 'static>(
         &mut self,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
-    ) -> Result<ScanResult<P>, FileTaskError> {
+    ) -> Result<FileScanResult<P>, FileTaskError> {
         let before = self.unreadable_paths();
         let listings = self.list_paths().await?;
         self.directories.clear();
@@ -94,7 +94,7 @@ impl FileMonitor {
         }
         let plan = self.files.observe(listings, clock());
         let loads = self.load(plan.reads, parse).await?;
-        Ok(ScanResult {
+        Ok(FileScanResult {
             loads,
             withdrawn: plan.withdrawn,
             failures: self.unreadable_paths().difference(&before).count() as u64,
@@ -173,7 +173,7 @@ impl FileMonitor {
         self.files.add(path);
     }
 
-    pub(crate) fn target(&self) -> Arc<MonitorConfig> {
+    pub(crate) fn target(&self) -> Arc<FileMonitorConfig> {
         Arc::clone(&self.target)
     }
 
@@ -220,7 +220,7 @@ impl FileMonitor {
     /// Reads and parses the requested files, and records the outcomes.
     async fn load<P: Send + 'static>(
         &mut self,
-        requests: Vec<ReadRequest>,
+        requests: Vec<FileReadRequest>,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
     ) -> Result<Vec<LoadedFile<P>>, FileTaskError> {
         if requests.is_empty() {
@@ -229,7 +229,7 @@ impl FileMonitor {
         let (max_size, accepts_partial) = (self.target.max_size, self.target.accepts_partial);
         let writers = self.watcher.writers();
         let attempts: Vec<_> = blocking(move || {
-            let attempt = |request: ReadRequest| {
+            let attempt = |request: FileReadRequest| {
                 let (outcome, parsed) =
                     read_and_parse(&request, max_size, accepts_partial, &writers, &parse);
                 (request, outcome, parsed)
@@ -240,7 +240,7 @@ impl FileMonitor {
         let now = clock();
         let mut loads = Vec::new();
         for (request, outcome, parsed) in attempts {
-            if let ReadOutcome::Read(seen) = outcome {
+            if let FileReadStatus::Read(seen) = outcome {
                 let path = Arc::clone(&request.path);
                 loads.push(LoadedFile { path, seen, parsed });
             }
@@ -263,7 +263,7 @@ impl FileMonitor {
 
 /// Returns whether an optional file is missing from an optional directory that contains files
 /// which are not configured. Blocks.
-fn has_unread_siblings(target: &MonitorConfig) -> bool {
+fn has_unread_siblings(target: &FileMonitorConfig) -> bool {
     let is_optional = |path: &&str| target.optional.contains(path);
     let optional = target.paths.iter().map(String::as_str).filter(is_optional);
     let missing = optional.map(Path::new).filter(|path| !path.exists());
@@ -301,29 +301,30 @@ pub(crate) fn spawn(
 
 /// Reads a file, and parses it if its content has changed. Blocks.
 fn read_and_parse<P>(
-    request: &ReadRequest,
+    request: &FileReadRequest,
     max_size: u64,
     accepts_partial: bool,
-    writers: &WriterProbe,
+    writers: &OpenWriterDetector,
     parse: &impl Fn(&str, &[u8]) -> P,
-) -> (ReadOutcome, Option<P>) {
+) -> (FileReadStatus, Option<P>) {
     let is_writing = || writers.is_writing(Path::new(&*request.path), clock());
     if is_writing() {
-        return (ReadOutcome::OpenForWriting, None);
+        return (FileReadStatus::OpenForWriting, None);
     }
     match read(request, max_size, accepts_partial) {
-        Ok(_) if is_writing() => (ReadOutcome::OpenForWriting, None),
-        Ok(ReadResult::Unsettled) => (ReadOutcome::Unsettled, None),
-        Ok(ReadResult::Unchanged(seen)) => (ReadOutcome::Read(seen), None),
-        Ok(ReadResult::Changed { seen, text }) => {
-            (ReadOutcome::Read(seen), Some(parse(&request.path, &text)))
-        }
+        Ok(_) if is_writing() => (FileReadStatus::OpenForWriting, None),
+        Ok(FileReadResult::Unsettled) => (FileReadStatus::Unsettled, None),
+        Ok(FileReadResult::Unchanged(seen)) => (FileReadStatus::Read(seen), None),
+        Ok(FileReadResult::Changed { seen, text }) => (
+            FileReadStatus::Read(seen),
+            Some(parse(&request.path, &text)),
+        ),
         // The file existed a moment ago. The next scan determines what happened to it.
         Err(FileReadError::Io(error)) if error.kind() == ErrorKind::NotFound => {
-            (ReadOutcome::Unsettled, None)
+            (FileReadStatus::Unsettled, None)
         }
-        Err(FileReadError::Io(error)) => (ReadOutcome::Failed(error.into()), None),
-        Err(FileReadError::TooLarge(_)) => (ReadOutcome::Failed(PathErrorKind::TooLarge), None),
+        Err(FileReadError::Io(error)) => (FileReadStatus::Failed(error.into()), None),
+        Err(FileReadError::TooLarge(_)) => (FileReadStatus::Failed(PathErrorKind::TooLarge), None),
     }
 }
 

@@ -7,7 +7,7 @@ mod parse;
 mod report;
 mod task;
 
-pub use directive::Hosts;
+pub use directive::HostsFileConfig;
 pub use lines::{HostsLineMatch, lines_with};
 pub use metrics::HostsMetrics;
 pub use parse::{MAX_NAMES_PER_LINE, MAX_NAMES_PER_POINTER};

@@ -22,7 +22,7 @@ use rustix::fs::inotify::{
 use rustix::io::Errno;
 use tokio::sync::Notify;
 
-use self::table::{SubscriberTable, WatchKey};
+use self::table::{InotifySubscriberTable, InotifyWatchKey};
 use crate::watch_paths::WatchPaths;
 
 /// The events that indicate a change. Reading a file causes none of them.
@@ -48,7 +48,7 @@ static INSTANCE: Mutex<Option<Arc<InotifyInstance>>> = Mutex::new(None);
 pub(crate) struct InotifySubscription {
     instance: Arc<InotifyInstance>,
     id: u64,
-    keys: Vec<WatchKey>,
+    keys: Vec<InotifyWatchKey>,
     /// The watch descriptor of each watched path.
     watches: BTreeMap<PathBuf, i32>,
 }
@@ -56,7 +56,7 @@ pub(crate) struct InotifySubscription {
 #[derive(Debug)]
 struct InotifyInstance {
     descriptor: OwnedFd,
-    table: Mutex<SubscriberTable>,
+    table: Mutex<InotifySubscriberTable>,
 }
 
 impl InotifySubscription {
@@ -153,7 +153,7 @@ impl InotifyInstance {
     }
 
     #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-    fn read_events(&self, table: &mut SubscriberTable) {
+    fn read_events(&self, table: &mut InotifySubscriberTable) {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut reader = Reader::new(&self.descriptor, &mut buffer);
         let (now, mut count) = (Instant::now(), 0);
@@ -167,14 +167,14 @@ impl InotifyInstance {
         }
     }
 
-    fn remove_unused(&self, table: &mut SubscriberTable) {
+    fn remove_unused(&self, table: &mut InotifySubscriberTable) {
         for watch in table.take_unused() {
             // This fails if the kernel has removed the watch together with its file.
             let _ = inotify::remove_watch(&self.descriptor, watch);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, SubscriberTable> {
+    fn lock(&self) -> MutexGuard<'_, InotifySubscriberTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

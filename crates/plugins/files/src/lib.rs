@@ -2,7 +2,7 @@
 //!
 //! A [hosts file](hosts) or a [Traefik file](traefik) becomes rows of the record table: a task
 //! loads the files of one directive, monitors them, and sends the changes as
-//! [`ChangeBatch`](portolan_table::ChangeBatch)es. The task knows nothing about lookups or
+//! [`RecordChangeBatch`](portolan_table::RecordChangeBatch)es. The task knows nothing about lookups or
 //! clients. A [zone file](zones) becomes a zone instead, from which queries are answered directly.
 //!
 //! The code that the formats share is split into decisions and I/O:
@@ -39,8 +39,8 @@ mod watch_paths;
 mod write_watch;
 pub mod zones;
 
-pub use hosts::{Hosts, HostsMetrics, HostsTask};
+pub use hosts::{HostsFileConfig, HostsMetrics, HostsTask};
 pub use mounts::is_stale_mount;
 pub use problems::{STALE_MOUNT, stale_mount};
 pub use sink::FileTaskHandle;
-pub use write_watch::WriteWatch;
+pub use write_watch::FileWriteWatch;

@@ -37,19 +37,19 @@ pub(crate) enum PathListing {
 /// The rules that select files from a directory or from the matches of a pattern. A path that names
 /// a file directly is always selected.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FileSelection {
+pub(crate) struct FileSelectionRules {
     /// The allowed extensions. An empty list allows any.
     pub(crate) extensions: &'static [&'static str],
     /// The file names to skip.
     pub(crate) excluded: &'static [&'static str],
     /// The maximum number of files. The first ones by name are selected.
     pub(crate) max_files: usize,
-    pub(crate) directories: DirectoryMode,
+    pub(crate) directories: DirectoryScanMode,
 }
 
 /// The treatment of a configured path that is a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DirectoryMode {
+pub(crate) enum DirectoryScanMode {
     /// Read the files directly in the directory.
     Files,
     /// Read the files in the directory and its subdirectories.
@@ -58,10 +58,10 @@ pub(crate) enum DirectoryMode {
     Refused,
 }
 
-/// The entries collected from a directory or a glob pattern, before the `FileSelection` rules are
+/// The entries collected from a directory or a glob pattern, before the `FileSelectionRules` rules are
 /// applied.
 #[derive(Debug)]
-struct ListingBuilder {
+struct PathListingBuilder {
     /// The paths that may be selected.
     candidates: Vec<PathBuf>,
     /// The subdirectories that were searched.
@@ -96,12 +96,12 @@ pub(crate) struct FileStamp {
 }
 
 /// Lists the files that `path` refers to.
-pub(crate) fn list(path: &str, selection: &FileSelection) -> PathListing {
+pub(crate) fn list(path: &str, selection: &FileSelectionRules) -> PathListing {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => list_directory(path, selection),
         // `hosts /dev/null { ... }` is the usual way to serve only inline lines.
-        Ok(_) if path == NULL_DEVICE && selection.directories == DirectoryMode::Files => {
-            ListingBuilder::new().listing(selection)
+        Ok(_) if path == NULL_DEVICE && selection.directories == DirectoryScanMode::Files => {
+            PathListingBuilder::new().listing(selection)
         }
         Ok(metadata) => PathListing::Files {
             found: vec![ListedFile {
@@ -167,7 +167,7 @@ fn hidden(path: &Path) -> impl Iterator<Item = bool> {
     })
 }
 
-impl FileSelection {
+impl FileSelectionRules {
     /// Returns whether a file with this name is selected.
     fn admits(&self, name: &OsStr) -> bool {
         let Some(name) = name.to_str().filter(|name| !is_left_over(name)) else {
@@ -183,7 +183,7 @@ impl FileSelection {
     }
 }
 
-impl ListingBuilder {
+impl PathListingBuilder {
     fn new() -> Self {
         Self {
             candidates: Vec::new(),
@@ -196,7 +196,7 @@ impl ListingBuilder {
 
     /// Adds the non-hidden entries of a directory, and queues its subdirectories if the selection
     /// is recursive. Symlinks to directories are not followed, so that none is visited twice.
-    fn add(&mut self, directory: &Path, selection: &FileSelection) -> io::Result<()> {
+    fn add(&mut self, directory: &Path, selection: &FileSelectionRules) -> io::Result<()> {
         for entry in fs::read_dir(directory)? {
             let Ok(entry) = entry else {
                 self.complete = false;
@@ -206,7 +206,7 @@ impl ListingBuilder {
                 continue;
             }
             let path = entry.path();
-            if selection.directories != DirectoryMode::Tree
+            if selection.directories != DirectoryScanMode::Tree
                 || !entry.file_type().is_ok_and(|kind| kind.is_dir())
             {
                 self.candidates.push(path);
@@ -220,7 +220,7 @@ impl ListingBuilder {
     }
 
     /// Filters the collected paths by `selection`, and calls `stat` on the remaining files.
-    fn listing(mut self, selection: &FileSelection) -> PathListing {
+    fn listing(mut self, selection: &FileSelectionRules) -> PathListing {
         let candidates = &mut self.candidates;
         candidates.retain(|path| path.file_name().is_some_and(|name| selection.admits(name)));
         candidates.sort_unstable();
@@ -272,11 +272,11 @@ impl FileStamp {
 }
 
 /// Lists the files of a directory.
-fn list_directory(path: &str, selection: &FileSelection) -> PathListing {
-    if selection.directories == DirectoryMode::Refused {
+fn list_directory(path: &str, selection: &FileSelectionRules) -> PathListing {
+    if selection.directories == DirectoryScanMode::Refused {
         return PathListing::Unreadable(io::Error::new(ErrorKind::IsADirectory, NOT_A_FILE));
     }
-    let mut members = ListingBuilder::new();
+    let mut members = PathListingBuilder::new();
     match members.add(Path::new(path), selection) {
         Ok(()) => {}
         Err(error) if is_absent(&error) => return PathListing::Missing,
@@ -299,7 +299,7 @@ fn list_directory(path: &str, selection: &FileSelection) -> PathListing {
 
 /// Lists the files that match a pattern. Hidden files match only if the pattern spells out their
 /// dot.
-fn list_matches(path: &str, selection: &FileSelection) -> PathListing {
+fn list_matches(path: &str, selection: &FileSelectionRules) -> PathListing {
     if let Err(error) = fs::metadata(pattern_base(path)) {
         return if is_absent(&error) {
             PathListing::Missing
@@ -313,7 +313,7 @@ fn list_matches(path: &str, selection: &FileSelection) -> PathListing {
             return PathListing::Unreadable(io::Error::new(ErrorKind::InvalidInput, error));
         }
     };
-    let mut members = ListingBuilder::new();
+    let mut members = PathListingBuilder::new();
     for found in matches {
         match found {
             Ok(path) => members.candidates.push(path),
@@ -353,13 +353,13 @@ const NOT_A_FILE: &str = "the path is a directory, not a file: Docker creates a 
                           directory when the file to mount does not exist";
 
 #[cfg(test)]
-impl FileSelection {
+impl FileSelectionRules {
     /// A file selection that accepts any file name.
     pub(crate) const ANY: Self = Self {
         extensions: &[],
         excluded: &[],
         max_files: 16,
-        directories: DirectoryMode::Files,
+        directories: DirectoryScanMode::Files,
     };
 }
 
@@ -428,9 +428,9 @@ mod tests {
         }
         symlink(dir.path(), dir.path().join("a/round")).unwrap();
         let path = dir.path().to_str().unwrap();
-        let tree = FileSelection {
-            directories: DirectoryMode::Tree,
-            ..FileSelection::ANY
+        let tree = FileSelectionRules {
+            directories: DirectoryScanMode::Tree,
+            ..FileSelectionRules::ANY
         };
         assert_eq!(selected(path, tree), ["1", "2", "3"]);
         assert_eq!(names(path), ["1"]);
@@ -439,9 +439,9 @@ mod tests {
     #[test]
     fn a_directory_instead_of_a_file_is_refused() {
         let dir = TempDir::new().unwrap();
-        let selection = FileSelection {
-            directories: DirectoryMode::Refused,
-            ..FileSelection::ANY
+        let selection = FileSelectionRules {
+            directories: DirectoryScanMode::Refused,
+            ..FileSelectionRules::ANY
         };
         let PathListing::Unreadable(error) = list(dir.path().to_str().unwrap(), &selection) else {
             panic!("it is a directory");
@@ -463,15 +463,15 @@ mod tests {
         ] {
             fs::write(dir.path().join(name), "").unwrap();
         }
-        let selection = FileSelection {
+        let selection = FileSelectionRules {
             extensions: &["yml", "toml"],
             excluded: &["b.yml"],
             max_files: 9,
-            directories: DirectoryMode::Files,
+            directories: DirectoryScanMode::Files,
         };
         let path = dir.path().to_str().unwrap();
         assert_eq!(selected(path, selection), ["D.YML", "a.toml", "c.yml"]);
-        let few = FileSelection {
+        let few = FileSelectionRules {
             max_files: 2,
             ..selection
         };
@@ -494,7 +494,7 @@ mod tests {
         for tail in ["none", "none/hosts", "file/hosts", "none/*.hosts"] {
             let path = format!("{}/{tail}", dir.path().display());
             assert!(
-                matches!(list(&path, &FileSelection::ANY), PathListing::Missing),
+                matches!(list(&path, &FileSelectionRules::ANY), PathListing::Missing),
                 "{tail}"
             );
         }
@@ -502,7 +502,7 @@ mod tests {
 
     #[test]
     fn a_special_file_is_listed_with_an_error() {
-        let PathListing::Files { found, .. } = list("/dev/zero", &FileSelection::ANY) else {
+        let PathListing::Files { found, .. } = list("/dev/zero", &FileSelectionRules::ANY) else {
             panic!("a device is there");
         };
         assert!(found.first().unwrap().stamp.is_err());
@@ -522,10 +522,10 @@ mod tests {
     }
 
     fn names(path: &str) -> Vec<String> {
-        selected(path, FileSelection::ANY)
+        selected(path, FileSelectionRules::ANY)
     }
 
-    fn selected(path: &str, selection: FileSelection) -> Vec<String> {
+    fn selected(path: &str, selection: FileSelectionRules) -> Vec<String> {
         let PathListing::Files {
             found,
             complete,

@@ -13,7 +13,7 @@ use tracing::{info, warn};
 use crate::paths::is_pattern;
 use crate::state::{PathError, PathErrorKind};
 use crate::stopped::FileTaskError;
-use crate::target::MonitorConfig;
+use crate::target::FileMonitorConfig;
 use crate::watch::WatchError;
 
 pub(crate) const ZONE_MISSING: ProblemKind = ProblemKind::critical("zone_missing");
@@ -46,7 +46,7 @@ pub(crate) const SLOW_RELOAD: Duration = Duration::from_secs(30);
 /// Replaces the path problems of `reporter` with those for `path_errors`.
 pub(crate) fn report_paths(
     reporter: &ProblemReporter,
-    target: &MonitorConfig,
+    target: &FileMonitorConfig,
     path_errors: &[PathError],
     has_unread_siblings: bool,
 ) {
@@ -74,7 +74,7 @@ pub(crate) fn report_paths(
 }
 
 /// Returns the problem that `path` is read, but its changes are not detected.
-pub(crate) fn too_many_includes(target: &MonitorConfig, path: &str, limit: usize) -> Problem {
+pub(crate) fn too_many_includes(target: &FileMonitorConfig, path: &str, limit: usize) -> Problem {
     let paths = subject(target);
     let title = format!("The zones of {paths} include more than {limit} files.");
     Problem::new(TOO_MANY_INCLUDES, paths, title)
@@ -86,7 +86,7 @@ pub(crate) fn too_many_includes(target: &MonitorConfig, path: &str, limit: usize
 }
 
 /// Logs the problem that was raised for a path error.
-pub(crate) fn log_path(target: &MonitorConfig, path_error: &PathError, problem: &Problem) {
+pub(crate) fn log_path(target: &FileMonitorConfig, path_error: &PathError, problem: &Problem) {
     let (plugin, kind, path) = (target.plugin, target.kind, &path_error.path);
     let (problem, hint) = (problem.kind.code, &*problem.remedy);
     let error = match &path_error.kind {
@@ -105,7 +105,7 @@ pub(crate) fn log_path(target: &MonitorConfig, path_error: &PathError, problem: 
 }
 
 /// Returns a sentence that says what is wrong with a path.
-pub(crate) fn cause(target: &MonitorConfig, path_error: &PathError) -> String {
+pub(crate) fn cause(target: &FileMonitorConfig, path_error: &PathError) -> String {
     let (path, limit) = (&path_error.path, target.selection.max_files);
     match &path_error.kind {
         PathErrorKind::Missing if is_pattern(path) => {
@@ -121,7 +121,7 @@ pub(crate) fn cause(target: &MonitorConfig, path_error: &PathError) -> String {
 }
 
 /// Returns the sentences that say how to fix a path error.
-pub(crate) fn remedy(target: &MonitorConfig, path_error: &PathError) -> String {
+pub(crate) fn remedy(target: &FileMonitorConfig, path_error: &PathError) -> String {
     let path = std::path::absolute(&*path_error.path).unwrap_or_else(|_| (*path_error.path).into());
     let path = path.display();
     let remedy = match &path_error.kind {
@@ -158,7 +158,7 @@ pub(crate) fn remedy(target: &MonitorConfig, path_error: &PathError) -> String {
 }
 
 /// Adds to a remedy that a restart is needed, if the files are read only once.
-pub(crate) fn with_restart(target: &MonitorConfig, mut remedy: String) -> String {
+pub(crate) fn with_restart(target: &FileMonitorConfig, mut remedy: String) -> String {
     if target.reload.is_none() {
         remedy.push_str(
             " Then restart the server, because 'reload 0s' keeps it from reading changes.",
@@ -185,7 +185,7 @@ pub fn stale_mount(path: &str) -> Problem {
 /// Raises the problem that the operating system does not report changes.
 pub(crate) fn raise_watch_fails(
     reporter: &ProblemReporter,
-    target: &MonitorConfig,
+    target: &FileMonitorConfig,
     error: &WatchError,
 ) {
     let (plugin, paths) = (target.plugin, subject(target));
@@ -212,7 +212,7 @@ pub(crate) fn raise_watch_fails(
 /// Runs `load`, and raises a problem if it takes longer than `slow_after`. The problem is cleared
 /// when it finishes.
 pub(crate) async fn while_loading<T>(
-    target: &MonitorConfig,
+    target: &FileMonitorConfig,
     slow_after: Duration,
     load: impl Future<Output = T>,
 ) -> T {
@@ -241,7 +241,7 @@ pub(crate) async fn while_loading<T>(
 /// Runs a file task, and raises a problem if its first names take long to become `ready` in the
 /// record table. If the task fails, raises a problem that lasts until this future is dropped.
 pub(crate) async fn supervise(
-    target: Arc<MonitorConfig>,
+    target: Arc<FileMonitorConfig>,
     mut ready: watch::Receiver<bool>,
     task: impl Future<Output = FileTaskError>,
 ) {
@@ -252,7 +252,7 @@ pub(crate) async fn supervise(
 }
 
 /// Reports that a task has failed, until the future is dropped.
-pub(crate) async fn report_stopped(target: Arc<MonitorConfig>, error: FileTaskError) {
+pub(crate) async fn report_stopped(target: Arc<FileMonitorConfig>, error: FileTaskError) {
     // Without the record table, the process is ending.
     if matches!(error, FileTaskError::NoTable) {
         return;
@@ -272,7 +272,7 @@ pub(crate) async fn report_stopped(target: Arc<MonitorConfig>, error: FileTaskEr
 }
 
 fn path_problem(
-    target: &MonitorConfig,
+    target: &FileMonitorConfig,
     path_error: &PathError,
     has_unread_siblings: bool,
 ) -> Option<Problem> {
@@ -309,7 +309,7 @@ fn path_problem(
 
 /// Returns the text that identifies all paths of a directive in a problem report, based on the
 /// first path.
-fn subject(target: &MonitorConfig) -> String {
+fn subject(target: &FileMonitorConfig) -> String {
     match &target.paths[..] {
         [] => format!("the inline entries of {}", target.plugin),
         [only] => only.clone(),
@@ -334,7 +334,7 @@ mod tests {
             kind: path_error,
             has_old_content,
         };
-        let target = hosts::target(&hosts::Hosts::default());
+        let target = hosts::target(&hosts::HostsFileConfig::default());
         path_problem(&target, &path_error, has_siblings).map(|problem| problem.kind)
     }
 

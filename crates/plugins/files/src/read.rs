@@ -9,7 +9,7 @@ use crate::paths::FileStamp;
 
 /// A request to read one file, with the state needed to detect unchanged or half-written content.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ReadRequest {
+pub(crate) struct FileReadRequest {
     pub(crate) path: Arc<str>,
     /// The digest of the currently loaded content, if any.
     pub(crate) digest: Option<u64>,
@@ -21,7 +21,7 @@ pub(crate) struct ReadRequest {
 
 /// The result of reading a file and comparing it with the loaded content.
 #[derive(Debug)]
-pub(crate) enum ReadResult {
+pub(crate) enum FileReadResult {
     /// The file seems to be half written, and should be read again soon.
     Unsettled,
     /// The content equals the loaded one.
@@ -61,10 +61,10 @@ pub(crate) enum FileReadError {
 /// Reads a file of at most `max_size` bytes. With `accepts_partial`, a file that ends with a
 /// complete line is accepted even if more may follow. Blocks.
 pub(crate) fn read(
-    request: &ReadRequest,
+    request: &FileReadRequest,
     max_size: u64,
     accepts_partial: bool,
-) -> Result<ReadResult, FileReadError> {
+) -> Result<FileReadResult, FileReadError> {
     let file = portolan_text::file::open(&*request.path)?;
     let stamp = FileStamp::from_metadata(&file.metadata()?)?;
     if stamp.size > max_size {
@@ -81,7 +81,7 @@ pub(crate) fn read(
         (text.len() as u64) < stamp.size || FileStamp::from_metadata(&file.metadata()?)? != stamp;
     let text = portolan_text::decode(text);
     if is_half_written(&text, is_short || !accepts_partial, request) {
-        return Ok(ReadResult::Unsettled);
+        return Ok(FileReadResult::Unsettled);
     }
     let seen = FileVersion {
         stamp,
@@ -90,14 +90,14 @@ pub(crate) fn read(
         recent: is_recent(stamp.modified),
     };
     if request.digest == Some(seen.digest) {
-        return Ok(ReadResult::Unchanged(seen));
+        return Ok(FileReadResult::Unchanged(seen));
     }
-    Ok(ReadResult::Changed { seen, text })
+    Ok(FileReadResult::Changed { seen, text })
 }
 
 /// Returns whether a file seems to be incomplete. Writers flush whole buffers, so partial content
 /// usually ends in the middle of a line.
-fn is_half_written(text: &[u8], has_more: bool, request: &ReadRequest) -> bool {
+fn is_half_written(text: &[u8], has_more: bool, request: &FileReadRequest) -> bool {
     match text.last() {
         Some(&last) => !request.settled && (last != b'\n' || has_more),
         None => !request.may_be_empty,
@@ -139,15 +139,15 @@ mod tests {
         let request = request(&dir, b"192.0.2.1 a.exam");
         assert!(matches!(
             read(&request, MAX_SIZE, true).unwrap(),
-            ReadResult::Unsettled
+            FileReadResult::Unsettled
         ));
-        let settled = ReadRequest {
+        let settled = FileReadRequest {
             settled: true,
             ..request
         };
         assert!(matches!(
             read(&settled, MAX_SIZE, true).unwrap(),
-            ReadResult::Changed { .. }
+            FileReadResult::Changed { .. }
         ));
     }
 
@@ -155,7 +155,7 @@ mod tests {
     fn a_file_that_ends_with_a_line_is_accepted_at_once() {
         let dir = TempDir::new().unwrap();
         let request = request(&dir, b"192.0.2.1 a.example.org\n");
-        let ReadResult::Changed { seen, text } = read(&request, MAX_SIZE, true).unwrap() else {
+        let FileReadResult::Changed { seen, text } = read(&request, MAX_SIZE, true).unwrap() else {
             panic!("there is new content");
         };
         assert_eq!(text, b"192.0.2.1 a.example.org\n");
@@ -175,7 +175,7 @@ mod tests {
             (b"\xef\xbb\xbf192.0.2.1 a\n", b"192.0.2.1 a\n"),
             (b"192.0.2.1 a\r192.0.2.2 b\r", b"192.0.2.1 a\n192.0.2.2 b\n"),
         ] {
-            let ReadResult::Changed { text, .. } =
+            let FileReadResult::Changed { text, .. } =
                 read(&request(&dir, saved), MAX_SIZE, true).unwrap()
             else {
                 panic!("it is whole");
@@ -188,16 +188,16 @@ mod tests {
     fn the_same_content_is_no_change() {
         let dir = TempDir::new().unwrap();
         let request = request(&dir, b"192.0.2.1 a.example.org\n");
-        let ReadResult::Changed { seen, .. } = read(&request, MAX_SIZE, true).unwrap() else {
+        let FileReadResult::Changed { seen, .. } = read(&request, MAX_SIZE, true).unwrap() else {
             panic!("there is new content");
         };
-        let again = ReadRequest {
+        let again = FileReadRequest {
             digest: Some(seen.digest),
             ..request
         };
         assert!(matches!(
             read(&again, MAX_SIZE, true).unwrap(),
-            ReadResult::Unchanged(_)
+            FileReadResult::Unchanged(_)
         ));
     }
 
@@ -208,12 +208,12 @@ mod tests {
         request.settled = true;
         assert!(matches!(
             read(&request, MAX_SIZE, true).unwrap(),
-            ReadResult::Unsettled
+            FileReadResult::Unsettled
         ));
         request.may_be_empty = true;
         assert!(matches!(
             read(&request, MAX_SIZE, true).unwrap(),
-            ReadResult::Changed { .. }
+            FileReadResult::Changed { .. }
         ));
     }
 
@@ -239,17 +239,17 @@ mod tests {
             .open(&*request.path)
             .unwrap();
         file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
-        let ReadResult::Changed { seen, .. } = read(&request, MAX_SIZE, true).unwrap() else {
+        let FileReadResult::Changed { seen, .. } = read(&request, MAX_SIZE, true).unwrap() else {
             panic!("there is new content");
         };
         assert!(!seen.recent);
     }
 
     /// Writes a file and returns a request to read it, as if it had just changed.
-    fn request(dir: &TempDir, text: &[u8]) -> ReadRequest {
+    fn request(dir: &TempDir, text: &[u8]) -> FileReadRequest {
         let path = dir.path().join("hosts");
         fs::write(&path, text).unwrap();
-        ReadRequest {
+        FileReadRequest {
             path: path.to_str().unwrap().into(),
             digest: None,
             settled: false,

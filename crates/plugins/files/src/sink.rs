@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_table::{ChangeBatch, SourceChange};
+use portolan_table::{RecordChangeBatch, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
 
 use crate::stopped::FileTaskError;
@@ -23,9 +23,9 @@ pub struct FileTaskHandle {
 /// The channels through which a file task sends record changes to the record table and signals its
 /// readiness.
 #[derive(Debug)]
-pub(crate) struct BatchSink {
+pub(crate) struct FileRecordSink {
     /// The channel to the record table.
-    changes: mpsc::Sender<ChangeBatch>,
+    changes: mpsc::Sender<RecordChangeBatch>,
     /// Signalled when the first batch is served. `None` once that batch has been sent.
     ready: Option<watch::Sender<bool>>,
     /// Signalled when the records of all files are served. `None` once the batch of changes that
@@ -35,9 +35,9 @@ pub(crate) struct BatchSink {
     broken: watch::Sender<BTreeSet<Arc<str>>>,
 }
 
-impl BatchSink {
+impl FileRecordSink {
     /// Creates a sink and the handle that observes it.
-    pub(crate) fn new(changes: mpsc::Sender<ChangeBatch>) -> (Self, FileTaskHandle) {
+    pub(crate) fn new(changes: mpsc::Sender<RecordChangeBatch>) -> (Self, FileTaskHandle) {
         let (ready_tx, ready) = watch::channel(false);
         let (complete_tx, complete) = watch::channel(false);
         let sink = Self {
@@ -75,7 +75,7 @@ impl BatchSink {
     /// is broken.
     pub(crate) async fn publish(
         &mut self,
-        changes: Vec<SourceChange>,
+        changes: Vec<SourceRecordsUpdate>,
         has_all: bool,
     ) -> Result<(), FileTaskError> {
         let complete = self
@@ -86,7 +86,7 @@ impl BatchSink {
         if changes.is_empty() && published.is_none() {
             return Ok(());
         }
-        let batch = ChangeBatch { changes, published };
+        let batch = RecordChangeBatch { changes, published };
         let sent = self.changes.send(batch).await;
         sent.map_err(|_| FileTaskError::NoTable)
     }

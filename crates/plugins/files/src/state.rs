@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::paths::{FileStamp, PathListing};
-use crate::read::{FileVersion, ReadRequest};
+use crate::read::{FileReadRequest, FileVersion};
 
 /// The tracked state of all files of one directive.
 #[derive(Debug)]
@@ -47,8 +47,8 @@ pub(crate) struct FileTracker {
 
 /// The files to read, and those whose records to withdraw, after a scan of the configured paths.
 #[derive(Debug, Default)]
-pub(crate) struct ScanPlan {
-    pub(crate) reads: Vec<ReadRequest>,
+pub(crate) struct FileReloadPlan {
+    pub(crate) reads: Vec<FileReadRequest>,
     pub(crate) withdrawn: Vec<Arc<str>>,
 }
 
@@ -78,7 +78,7 @@ pub(crate) enum PathErrorKind {
 
 /// The outcome of a request to read a file, as reported to the `FileTracker`.
 #[derive(Debug)]
-pub(crate) enum ReadOutcome {
+pub(crate) enum FileReadStatus {
     /// The content seems to be half written.
     Unsettled,
     /// A program has written to the file and has not closed it yet.
@@ -143,8 +143,8 @@ impl FileTracker {
 
     /// Processes one listing per configured path, in order, and returns the files to read and to
     /// withdraw.
-    pub(crate) fn observe(&mut self, listings: Vec<PathListing>, now: Instant) -> ScanPlan {
-        let mut plan = ScanPlan::default();
+    pub(crate) fn observe(&mut self, listings: Vec<PathListing>, now: Instant) -> FileReloadPlan {
+        let mut plan = FileReloadPlan::default();
         let mut listed = BTreeSet::new();
         let mut unreadable = BTreeSet::new();
         let mut lossless = vec![false; self.roots.len()];
@@ -224,22 +224,27 @@ impl FileTracker {
     }
 
     /// Records the outcome of a read request.
-    pub(crate) fn complete(&mut self, request: &ReadRequest, outcome: ReadOutcome, now: Instant) {
+    pub(crate) fn complete(
+        &mut self,
+        request: &FileReadRequest,
+        outcome: FileReadStatus,
+        now: Instant,
+    ) {
         let Some(entry) = self.entries.get_mut(&request.path) else {
             return;
         };
-        entry.is_open = matches!(outcome, ReadOutcome::OpenForWriting);
+        entry.is_open = matches!(outcome, FileReadStatus::OpenForWriting);
         match outcome {
-            ReadOutcome::Unsettled | ReadOutcome::OpenForWriting => {
+            FileReadStatus::Unsettled | FileReadStatus::OpenForWriting => {
                 entry.due = Some(now + RETRY_AFTER);
             }
-            ReadOutcome::Read(seen) => {
+            FileReadStatus::Read(seen) => {
                 entry.due = seen.recent.then(|| now + VERIFY_AFTER);
                 entry.loaded = Some(seen);
                 entry.forgotten = false;
                 entry.error = None;
             }
-            ReadOutcome::Failed(error) => entry.error = Some(error),
+            FileReadStatus::Failed(error) => entry.error = Some(error),
         }
     }
 
@@ -292,7 +297,7 @@ impl FileTracker {
         path: Arc<str>,
         stamp: io::Result<FileStamp>,
         now: Instant,
-        plan: &mut ScanPlan,
+        plan: &mut FileReloadPlan,
     ) {
         let started = self.started;
         let entry = self.entries.entry(Arc::clone(&path)).or_default();
@@ -325,7 +330,7 @@ impl FileTracker {
         listed: &BTreeSet<Arc<str>>,
         may_exist: impl Fn(usize, &str) -> bool,
         now: Instant,
-        plan: &mut ScanPlan,
+        plan: &mut FileReloadPlan,
     ) {
         self.entries.retain(|path, entry| {
             if listed.contains(path) {
@@ -383,13 +388,13 @@ impl TrackedFile {
     }
 
     /// Builds the request to read the file, and clears its timers.
-    fn read_request(&mut self, path: Arc<str>, now: Instant) -> ReadRequest {
+    fn read_request(&mut self, path: Arc<str>, now: Instant) -> FileReadRequest {
         self.due = None;
         let settled = self
             .size_changed
             .is_none_or(|since| now.saturating_duration_since(since) >= SETTLED_AFTER);
         let had_content = self.loaded.is_some_and(|seen| seen.has_content);
-        ReadRequest {
+        FileReadRequest {
             path,
             digest: self
                 .loaded

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::paths::FileSelection;
+use crate::paths::FileSelectionRules;
 
 /// The paths that a `FileMonitor` watches, and the limits and messages for their format.
 #[derive(Clone, Debug)]
-pub(crate) struct MonitorConfig {
+pub(crate) struct FileMonitorConfig {
     /// The name of the directive, for logs.
     pub(crate) plugin: &'static str,
     /// The description of the files in logs, such as "hosts file".
@@ -20,7 +20,7 @@ pub(crate) struct MonitorConfig {
     /// has files there.
     pub(crate) optional: &'static [&'static str],
     /// The rules that select files from directories and patterns.
-    pub(crate) selection: FileSelection,
+    pub(crate) selection: FileSelectionRules,
     /// The maximum file size, in bytes.
     pub(crate) max_size: u64,
     /// The remedy for a file that exceeds `max_size`.

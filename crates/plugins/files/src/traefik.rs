@@ -16,7 +16,7 @@ mod routers;
 mod task;
 
 pub use directive::TraefikExternals;
-pub use inputs::{EnvVariables, TraefikInputs, process_variables};
+pub use inputs::{EnvVariables, TraefikTaskInputs, process_variables};
 pub use metrics::TraefikMetrics;
 pub use router::router_with;
 pub use task::TraefikTask;

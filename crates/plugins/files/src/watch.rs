@@ -32,7 +32,7 @@ pub(crate) struct PathWatcher {
 
 /// A handle for checking whether a program is in the middle of writing a watched file.
 #[derive(Clone, Debug)]
-pub(crate) struct WriterProbe(Option<Arc<InotifySubscription>>);
+pub(crate) struct OpenWriterDetector(Option<Arc<InotifySubscription>>);
 
 /// The reason why change notifications are wholly or partly unavailable.
 #[derive(Debug, thiserror::Error)]
@@ -118,12 +118,12 @@ impl PathWatcher {
 
     /// Returns a handle for checking whether a program is writing one of the currently watched
     /// files.
-    pub(crate) fn writers(&self) -> WriterProbe {
-        WriterProbe(self.subscription.clone())
+    pub(crate) fn writers(&self) -> OpenWriterDetector {
+        OpenWriterDetector(self.subscription.clone())
     }
 }
 
-impl WriterProbe {
+impl OpenWriterDetector {
     /// Returns whether a program began to write a file less than [`WRITER_TIMEOUT`] before `now`,
     /// and has not closed it. Blocks.
     pub(crate) fn is_writing(&self, path: &Path, now: std::time::Instant) -> bool {
@@ -192,7 +192,7 @@ mod tests {
 
     use super::*;
     use crate::paths;
-    use crate::paths::FileSelection;
+    use crate::paths::FileSelectionRules;
 
     #[tokio::test]
     async fn a_change_wakes_and_reading_does_not() {
@@ -283,7 +283,7 @@ mod tests {
     fn watch_paths(path: &Path) -> WatchPaths {
         let path = path.to_str().unwrap();
         let mut watch_paths = WatchPaths::default();
-        watch_paths.add_configured(path, &paths::list(path, &FileSelection::ANY));
+        watch_paths.add_configured(path, &paths::list(path, &FileSelectionRules::ANY));
         watch_paths
     }
 }

@@ -180,7 +180,7 @@ mod tests {
 
     use super::*;
     use crate::paths;
-    use crate::paths::FileSelection;
+    use crate::paths::FileSelectionRules;
 
     #[test]
     fn a_file_is_watched_with_its_directory() {
@@ -240,7 +240,7 @@ mod tests {
         let root = dir.path().canonicalize().unwrap();
         let path = format!("{}/{tail}", root.display());
         let mut points = WatchPaths::default();
-        points.add_configured(&path, &paths::list(&path, &FileSelection::ANY));
+        points.add_configured(&path, &paths::list(&path, &FileSelectionRules::ANY));
         points
             .paths()
             .filter_map(|watched| watched.strip_prefix(&root).ok())

@@ -11,12 +11,12 @@ use crate::watch_paths::WatchPaths;
 
 /// An inotify watch that detects whether a program is in the middle of writing one file in place.
 #[derive(Debug)]
-pub struct WriteWatch {
+pub struct FileWriteWatch {
     path: Arc<Path>,
     watcher: PathWatcher,
 }
 
-impl WriteWatch {
+impl FileWriteWatch {
     /// Starts to watch a file. If inotify is unavailable, no writer is ever detected.
     pub async fn new(path: &Path) -> Self {
         let mut watch = Self {
@@ -70,7 +70,7 @@ mod tests {
     async fn a_file_is_not_read_until_its_writer_closes_it() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("weights");
-        let mut watch = WriteWatch::new(&path).await;
+        let mut watch = FileWriteWatch::new(&path).await;
         let mut file = File::create(&path).unwrap();
         file.write_all(b"first\n").unwrap();
         assert_eq!(watch.unless_written(async {}).await, None);

@@ -11,8 +11,8 @@ mod report;
 mod task;
 mod version;
 
-pub use config::{ZoneFileConfig, ZoneForFileName, ZoneNaming};
-pub use examine::{ZoneFileFinding, examine};
+pub use config::{ZoneFileConfig, ZoneFileMapping, ZoneForFileName};
+pub use examine::{ZoneFileDiagnostic, examine};
 pub use task::ZoneFileTask;
 
 /// The maximum number of zone files read from one directory. The first ones by name are used.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyper::header::HeaderValue;
 use portolan_client::{
-    CertificateError, HostPort, IdentityPaths, ServerEndpoint, client_config_with,
+    CertificateError, CertificateKeyPaths, HostPort, ServerEndpoint, client_config_with,
     parse_authorities, system_authorities,
 };
 
@@ -16,7 +16,7 @@ use crate::kubeconfig::{
 /// The source of an API server's address and credentials. Its files are read again for each
 /// request, because tokens and certificates are rotated; the context name stays fixed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterAccess {
+pub struct ApiCredentialSource {
     /// The path of the kubeconfig, or `None` for the in-cluster service account.
     kubeconfig: Option<PathBuf>,
     /// The name of the kubeconfig context.
@@ -26,7 +26,7 @@ pub struct ClusterAccess {
 /// An error in locating an API server or loading its credentials.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct ClusterAccessError(String);
+pub struct ApiCredentialError(String);
 
 /// The address and credentials for one request to the API server.
 pub(crate) struct ApiEndpoint {
@@ -40,7 +40,7 @@ pub(crate) struct ApiEndpoint {
 /// The directory in which a pod finds the files of its service account.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-impl ClusterAccess {
+impl ApiCredentialSource {
     /// Opens the context `name` of a kubeconfig or, without one, the pod's service account. Sends
     /// no request.
     ///
@@ -48,7 +48,7 @@ impl ClusterAccess {
     ///
     /// Fails if there is no kubeconfig and the process is not in a pod, or if a file is unreadable
     /// or invalid.
-    pub fn open(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Self, ClusterAccessError> {
+    pub fn open(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Self, ApiCredentialError> {
         let context = context(kubeconfig, name)?;
         let cluster = context.name.as_str().into();
         endpoint(context)?;
@@ -59,18 +59,18 @@ impl ClusterAccess {
     }
 
     /// Reads the files again and returns the current address and credentials.
-    pub(crate) fn endpoint(&self) -> Result<ApiEndpoint, ClusterAccessError> {
+    pub(crate) fn endpoint(&self) -> Result<ApiEndpoint, ApiCredentialError> {
         endpoint(context(self.kubeconfig.as_deref(), Some(&self.cluster))?)
     }
 }
 
-impl From<CertificateError> for ClusterAccessError {
+impl From<CertificateError> for ApiCredentialError {
     fn from(error: CertificateError) -> Self {
         Self(error.to_string())
     }
 }
 
-impl From<&str> for ClusterAccessError {
+impl From<&str> for ApiCredentialError {
     fn from(text: &str) -> Self {
         Self(text.to_owned())
     }
@@ -80,9 +80,9 @@ impl From<&str> for ClusterAccessError {
 fn context(
     kubeconfig: Option<&Path>,
     name: Option<&str>,
-) -> Result<KubeconfigContext, ClusterAccessError> {
+) -> Result<KubeconfigContext, ApiCredentialError> {
     if let Some(path) = kubeconfig {
-        return kubeconfig::read(path, name).map_err(ClusterAccessError);
+        return kubeconfig::read(path, name).map_err(ApiCredentialError);
     }
     let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
     let host = variable("KUBERNETES_SERVICE_HOST").ok_or(
@@ -94,7 +94,7 @@ fn context(
         .unwrap_or(443);
     let file = |name| {
         kubeconfig::file(Path::new(SERVICE_ACCOUNT).join(name)).map_err(|it| {
-            ClusterAccessError(format!("{it}: set automountServiceAccountToken: true"))
+            ApiCredentialError(format!("{it}: set automountServiceAccountToken: true"))
         })
     };
     Ok(KubeconfigContext {
@@ -107,7 +107,7 @@ fn context(
 }
 
 /// Builds the address, TLS configuration and credentials for the server of a context.
-fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ClusterAccessError> {
+fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ApiCredentialError> {
     let no_url = "'server' in the kubeconfig is not a URL: use one such as https://192.0.2.1:6443";
     let (scheme, rest) = context
         .server
@@ -134,7 +134,7 @@ fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ClusterAccessErro
         None => system_authorities()?.ok_or("the kubeconfig needs a 'certificate-authority'")?,
     };
     let key = context.identity.as_ref().map(|(chain, key)| {
-        IdentityPaths {
+        CertificateKeyPaths {
             certificate: &chain.path,
             key: &key.path,
         }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER, USER_AGENT};
-use portolan_client::{BodyLines, HttpClient, HttpError, read_body};
+use portolan_client::{BodyLineReader, HttpClient, HttpError, read_body};
 use portolan_text::percent_encoded;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::access::ClusterAccess;
+use crate::access::ApiCredentialSource;
 use crate::json;
 use crate::kind::ResourceKind;
 use crate::object::{KubeObject, ObjectSet};
@@ -20,7 +20,7 @@ use crate::retry::ApiRequestError;
 
 /// An HTTP client for list and watch requests to one Kubernetes API server.
 pub(crate) struct ApiServerClient {
-    pub(crate) access: ClusterAccess,
+    pub(crate) access: ApiCredentialSource,
     /// The keys of the labels and annotations to keep when objects are parsed. A key that ends in
     /// `/` is a prefix.
     pub(crate) keys: Vec<String>,
@@ -32,7 +32,7 @@ pub(crate) struct ApiServerClient {
 
 /// The result of listing all objects of an API path.
 #[derive(Default)]
-pub(crate) struct ListResponse {
+pub(crate) struct ObjectListResponse {
     pub(crate) objects: ObjectSet,
     /// The resource version from which a watch continues.
     pub(crate) revision: String,
@@ -65,7 +65,7 @@ impl ApiServerClient {
         kind: ResourceKind,
         path: &str,
         known: &ObjectSet,
-    ) -> Result<ListResponse, ApiRequestError> {
+    ) -> Result<ObjectListResponse, ApiRequestError> {
         let (mut limit, mut has_expired) = (Some(PAGE_SIZE), false);
         loop {
             let query = limit.map(|it| format!("?limit={it}")).unwrap_or_default();
@@ -89,13 +89,16 @@ impl ApiServerClient {
         path: &str,
         revision: &str,
         seconds: u64,
-    ) -> Result<BodyLines, ApiRequestError> {
+    ) -> Result<BodyLineReader, ApiRequestError> {
         let since = format!(
             "resourceVersion={}&timeoutSeconds={seconds}",
             escaped(revision)
         );
         let target = format!("{path}?watch=true&allowWatchBookmarks=true&{since}");
-        Ok(BodyLines::new(Box::pin(self.get(&target)).await?, MAX_LINE))
+        Ok(BodyLineReader::new(
+            Box::pin(self.get(&target)).await?,
+            MAX_LINE,
+        ))
     }
 
     /// Reads all pages of a list, starting with the request target `first`.
@@ -104,8 +107,8 @@ impl ApiServerClient {
         kind: ResourceKind,
         first: &str,
         known: &ObjectSet,
-    ) -> Result<ListResponse, ApiRequestError> {
-        let (mut list, mut target) = (ListResponse::default(), first.to_owned());
+    ) -> Result<ObjectListResponse, ApiRequestError> {
+        let (mut list, mut target) = (ObjectListResponse::default(), first.to_owned());
         for _ in 0..MAX_PAGES {
             let body = read_body(Box::pin(self.get(&target)).await?, MAX_PAGE);
             let text = timeout(REQUEST_TIMEOUT, body)

@@ -7,12 +7,12 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::access::ClusterAccess;
+use crate::access::ApiCredentialSource;
 use crate::api::ApiServerClient;
 use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
-use crate::watcher::{KindWatcher, WatchSnapshot, WatcherContext};
+use crate::watcher::{ResourceKindWatcher, WatchSnapshot, WatcherContext};
 
 /// The registry of a process's Kubernetes clients, through which directives share them.
 pub struct KubernetesClients {
@@ -58,7 +58,7 @@ impl KubernetesClients {
     /// Fails if the names of the metrics are already registered.
     pub fn client(
         &self,
-        access: ClusterAccess,
+        access: ApiCredentialSource,
         config: &K8sGateway,
         tasks: &TaskTracker,
         stop: &CancellationToken,
@@ -110,7 +110,7 @@ impl KubernetesClient {
             let watch = Arc::new(WatchHandle {
                 kind,
                 namespace: namespace.to_owned(),
-                listing: KindWatcher::spawn(&self.shared, kind, namespace, is_required),
+                listing: ResourceKindWatcher::spawn(&self.shared, kind, namespace, is_required),
             });
             watches.push(Arc::downgrade(&watch));
             watch

@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::read_ttl;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 use portolan_target::AddressTarget;
-use portolan_text::{LabelSelector, SelectorError};
+use portolan_text::{LabelSelector, LabelSelectorError};
 
 use crate::kind::ResourceKind;
 
@@ -28,33 +30,33 @@ const DEFAULT_PREFIXES: [&str; 2] = [
 ];
 
 /// The syntax of the directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("k8s_gateway [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::words("resources KINDS..."),
-        PropertyForm::word("ttl SECONDS"),
-        PropertyForm::word("negative_ttl SECONDS"),
-        PropertyForm::word("apex NAME"),
-        PropertyForm::word("secondary NAME"),
-        PropertyForm::words("kubeconfig PATH [CONTEXT]"),
-        PropertyForm::words("namespaces NAMES..."),
-        PropertyForm::words("ingressClasses NAMES..."),
-        PropertyForm::words("gatewayClasses NAMES..."),
-        PropertyForm::words("gateways [NAMESPACE/]NAME..."),
-        PropertyForm::words("gateway_namespaces NAMES..."),
-        PropertyForm::word("gateway_labels SELECTOR"),
-        PropertyForm::words("serviceLabelSelectors SELECTORS..."),
-        PropertyForm::words("service_types TYPES..."),
-        PropertyForm::word("labels SELECTOR"),
-        PropertyForm::word("annotations SELECTOR"),
-        PropertyForm::words("annotation_prefix PREFIXES..."),
-        PropertyForm::word("nodeAddressType InternalIP|ExternalIP"),
-        PropertyForm::words("target TARGETS..."),
-        PropertyForm::word("address_hold DURATION"),
-        PropertyForm::word("linger DURATION"),
-        PropertyForm::flag("publish_only"),
-        PropertyForm::zones("fallthrough [ZONES...]"),
+        PropertySyntax::words("resources KINDS..."),
+        PropertySyntax::word("ttl SECONDS"),
+        PropertySyntax::word("negative_ttl SECONDS"),
+        PropertySyntax::word("apex NAME"),
+        PropertySyntax::word("secondary NAME"),
+        PropertySyntax::words("kubeconfig PATH [CONTEXT]"),
+        PropertySyntax::words("namespaces NAMES..."),
+        PropertySyntax::words("ingressClasses NAMES..."),
+        PropertySyntax::words("gatewayClasses NAMES..."),
+        PropertySyntax::words("gateways [NAMESPACE/]NAME..."),
+        PropertySyntax::words("gateway_namespaces NAMES..."),
+        PropertySyntax::word("gateway_labels SELECTOR"),
+        PropertySyntax::words("serviceLabelSelectors SELECTORS..."),
+        PropertySyntax::words("service_types TYPES..."),
+        PropertySyntax::word("labels SELECTOR"),
+        PropertySyntax::word("annotations SELECTOR"),
+        PropertySyntax::words("annotation_prefix PREFIXES..."),
+        PropertySyntax::word("nodeAddressType InternalIP|ExternalIP"),
+        PropertySyntax::words("target TARGETS..."),
+        PropertySyntax::word("address_hold DURATION"),
+        PropertySyntax::word("linger DURATION"),
+        PropertySyntax::flag("publish_only"),
+        PropertySyntax::zones("fallthrough [ZONES...]"),
     ]);
 
 /// The settings of a `k8s_gateway` directive, which serves names from Kubernetes. An empty list of
@@ -208,7 +210,7 @@ impl K8sGateway {
 
 /// Parses the occurrences of `k8s_gateway`, each of which is a separate source.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<K8sGateway>> {
     let mut all = Vec::new();
@@ -235,7 +237,7 @@ pub fn setup(
 
 fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     gateway: &mut K8sGateway,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -296,7 +298,7 @@ fn read_property(
 
 fn read_kinds(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     kinds: &mut Vec<ResourceKind>,
 ) -> Result<(), ConfigError> {
     for token in words.expect_rest()? {
@@ -356,7 +358,7 @@ fn read_names(
 
 /// Parses a word as a label selector.
 fn selector(token: &Token, words: &ArgumentCursor<'_>) -> Result<LabelSelector, ConfigError> {
-    token.text.parse().map_err(|error: SelectorError| {
+    token.text.parse().map_err(|error: LabelSelectorError| {
         words.error_at(token, format!("{error}; quote a selector that has spaces"))
     })
 }

@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::directive::K8sGateway;
-use crate::inventory::{InventoryEntry, ObjectInventory};
+use crate::inventory::{ObjectInventory, TrackedKubeObject};
 use crate::kind::ResourceKind;
-use crate::outcome::ObjectOmission;
+use crate::outcome::SkippedNamesReport;
 use crate::records::ZoneRecords;
 
 /// The shared state of a running `k8s_gateway` source, used for readiness checks and diagnostics.
@@ -124,8 +124,8 @@ impl KubernetesHandle {
     }
 
     /// Returns the objects that mention `name` but provide no answer for it, each with the reason.
-    pub fn omissions_for(&self, name: &Name) -> Vec<(RecordSource, ObjectOmission)> {
-        let explain = |entry: &InventoryEntry| {
+    pub fn omissions_for(&self, name: &Name) -> Vec<(RecordSource, SkippedNamesReport)> {
+        let explain = |entry: &TrackedKubeObject| {
             entry
                 .omission_for(name, &self.config)
                 .map(|it| (self.source(entry), it))
@@ -142,7 +142,7 @@ impl KubernetesHandle {
     /// with it, each with the time remaining.
     pub fn address_holds(&self, values: &[String]) -> Vec<(RecordSource, Duration)> {
         let now = Instant::now();
-        let remaining_hold = |entry: &InventoryEntry| {
+        let remaining_hold = |entry: &TrackedKubeObject| {
             let left = entry.holds(values)?.saturating_duration_since(now);
             Some((self.source(entry), left))
         };
@@ -154,7 +154,7 @@ impl KubernetesHandle {
     }
 
     /// Returns the identifier of an object as a source in the record table.
-    pub(crate) fn source(&self, entry: &InventoryEntry) -> RecordSource {
+    pub(crate) fn source(&self, entry: &TrackedKubeObject) -> RecordSource {
         RecordSource::Kubernetes {
             cluster: Arc::clone(&self.cluster),
             object: entry.key().to_string().into(),

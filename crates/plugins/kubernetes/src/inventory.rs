@@ -14,11 +14,11 @@ use portolan_table::DesiredRecord;
 use portolan_target::PublicAddresses;
 use tokio::time::Instant;
 
-pub(crate) use self::entry::InventoryEntry;
+pub(crate) use self::entry::TrackedKubeObject;
 use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::object::ObjectSet;
-use crate::outcome::OmissionReason;
+use crate::outcome::SkippedNameReason;
 use crate::reader;
 use crate::records::{
     ZoneRecords, {self},
@@ -28,7 +28,7 @@ use crate::records::{
 pub(crate) struct ObjectInventory {
     config: Arc<K8sGateway>,
     /// The objects, sorted by key.
-    entries: Vec<InventoryEntry>,
+    entries: Vec<TrackedKubeObject>,
     /// The bit set of the kinds that have been listed.
     known: u16,
     /// The public addresses with which the objects were last evaluated.
@@ -45,8 +45,8 @@ pub(crate) struct KindStats {
     pub(crate) objects: i64,
     /// The total number of names of these objects.
     pub(crate) names: i64,
-    /// The number of objects with omissions, for each reason in [`OmissionReason::COUNTED`].
-    pub(crate) left_out: [i64; OmissionReason::COUNTED.len()],
+    /// The number of objects with omissions, for each reason in [`SkippedNameReason::COUNTED`].
+    pub(crate) left_out: [i64; SkippedNameReason::COUNTED.len()],
 }
 
 impl ObjectInventory {
@@ -98,7 +98,7 @@ impl ObjectInventory {
                 }
                 entry.set(read);
             }
-            entry.is_dirty |= is_grace_over && entry.has(OmissionReason::NoAddress);
+            entry.is_dirty |= is_grace_over && entry.has(SkippedNameReason::NoAddress);
             has_changes |= entry.is_dirty;
         }
         if has_changes {
@@ -110,7 +110,7 @@ impl ObjectInventory {
     /// startup grace period. Returns the merged zone records if they may have changed.
     pub(crate) fn drain_changes(
         &mut self,
-        each: &mut dyn FnMut(&mut InventoryEntry, bool),
+        each: &mut dyn FnMut(&mut TrackedKubeObject, bool),
     ) -> Option<ZoneRecords> {
         let mut has_records = false;
         self.entries.retain_mut(|entry| {
@@ -130,7 +130,7 @@ impl ObjectInventory {
         })
     }
 
-    pub(crate) fn entries(&self) -> &[InventoryEntry] {
+    pub(crate) fn entries(&self) -> &[TrackedKubeObject] {
         &self.entries
     }
 
@@ -138,7 +138,7 @@ impl ObjectInventory {
     pub(crate) fn due(&self) -> Option<Instant> {
         self.entries
             .iter()
-            .filter_map(InventoryEntry::due)
+            .filter_map(TrackedKubeObject::due)
             .chain(self.grace)
             .min()
     }
@@ -170,7 +170,7 @@ impl ObjectInventory {
             let count = entry.name_count();
             *objects += i64::from(count > 0);
             *names += i64::try_from(count).unwrap_or_default();
-            for (count, reason) in left_out.iter_mut().zip(OmissionReason::COUNTED) {
+            for (count, reason) in left_out.iter_mut().zip(SkippedNameReason::COUNTED) {
                 *count += i64::from(entry.has(reason));
             }
         }
@@ -184,14 +184,14 @@ impl ObjectInventory {
             while let Some(object) =
                 listed.next_if(|it| !entry.is_same_version(it) && it.key < *entry.key())
             {
-                new.push(InventoryEntry::new(object));
+                new.push(TrackedKubeObject::new(object));
             }
             match listed.next_if(|it| entry.is_same_version(it) || it.key == *entry.key()) {
                 Some(object) => entry.replace(object, &self.config, now),
                 None => entry.delete(&self.config, now),
             }
         }
-        new.extend(listed.map(InventoryEntry::new));
+        new.extend(listed.map(TrackedKubeObject::new));
         if !new.is_empty() {
             self.entries.append(&mut new);
             // Two sorted runs, which this sort merges in one pass.
@@ -207,7 +207,7 @@ impl ObjectInventory {
         } else {
             self.config.kinds()
         };
-        let rank = |entry: &InventoryEntry, desired: &DesiredRecord| {
+        let rank = |entry: &TrackedKubeObject, desired: &DesiredRecord| {
             let is_inactive =
                 desired.data.is_empty() || self.config.publish_only && entry.outcome.is_withheld;
             let kind_rank = kinds.iter().position(|kind| *kind == entry.key().kind);

@@ -22,11 +22,11 @@ struct JsonParseState<'a> {
 }
 
 /// A serde visitor that deserializes one JSON value and drops its unused fields.
-struct PruningVisitor<'r, 'a>(&'r mut JsonParseState<'a>, JsonContext);
+struct JsonPruningVisitor<'r, 'a>(&'r mut JsonParseState<'a>, JsonValuePosition);
 
 /// The position of a value in the JSON document, which determines the fields that are kept.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum JsonContext {
+enum JsonValuePosition {
     /// The root of the document.
     Top,
     /// The `items` array of a list.
@@ -58,11 +58,11 @@ pub(crate) fn read(
         item,
         element_budget: MAX_ALL_ELEMENTS,
     };
-    PruningVisitor(&mut reader, JsonContext::Top)
+    JsonPruningVisitor(&mut reader, JsonValuePosition::Top)
         .deserialize(&mut serde_json::Deserializer::from_slice(text))
 }
 
-impl<'de> DeserializeSeed<'de> for PruningVisitor<'_, '_> {
+impl<'de> DeserializeSeed<'de> for JsonPruningVisitor<'_, '_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -70,7 +70,7 @@ impl<'de> DeserializeSeed<'de> for PruningVisitor<'_, '_> {
     }
 }
 
-impl<'de> Visitor<'de> for PruningVisitor<'_, '_> {
+impl<'de> Visitor<'de> for JsonPruningVisitor<'_, '_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -104,9 +104,9 @@ impl<'de> Visitor<'de> for PruningVisitor<'_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Value, A::Error> {
         let (Self(reader, context), mut kept) = (self, Vec::new());
         while let Some(value) =
-            array.next_element_seed(PruningVisitor(reader, JsonContext::Field))?
+            array.next_element_seed(JsonPruningVisitor(reader, JsonValuePosition::Field))?
         {
-            if context == JsonContext::Items {
+            if context == JsonValuePosition::Items {
                 (reader.item)(&value);
                 reader.element_budget = MAX_ALL_ELEMENTS;
             } else if kept.len() < MAX_ELEMENTS && reader.element_budget > 0 {
@@ -121,22 +121,22 @@ impl<'de> Visitor<'de> for PruningVisitor<'_, '_> {
         let (Self(reader, context), mut kept) = (self, Map::new());
         while let Some(key) = map.next_key::<String>()? {
             let inner = match (context, key.as_str()) {
-                (JsonContext::Pairs, _) => {
-                    object::is_kept_key(&key, reader.keys).then_some(JsonContext::Field)
+                (JsonValuePosition::Pairs, _) => {
+                    object::is_kept_key(&key, reader.keys).then_some(JsonValuePosition::Field)
                 }
-                (JsonContext::AllPairs, _) => Some(JsonContext::Field),
+                (JsonValuePosition::AllPairs, _) => Some(JsonValuePosition::Field),
                 // The selector of a listener may name any label of a Namespace.
                 (_, "labels") if reader.kind == ResourceKind::Namespace => {
-                    Some(JsonContext::AllPairs)
+                    Some(JsonValuePosition::AllPairs)
                 }
-                (_, "matchLabels") => Some(JsonContext::AllPairs),
-                (JsonContext::Top, "items") => Some(JsonContext::Items),
-                (_, "labels" | "annotations") => Some(JsonContext::Pairs),
-                (_, key) => FIELDS.contains(&key).then_some(JsonContext::Field),
+                (_, "matchLabels") => Some(JsonValuePosition::AllPairs),
+                (JsonValuePosition::Top, "items") => Some(JsonValuePosition::Items),
+                (_, "labels" | "annotations") => Some(JsonValuePosition::Pairs),
+                (_, key) => FIELDS.contains(&key).then_some(JsonValuePosition::Field),
             };
             match inner {
                 Some(inner) => {
-                    drop(kept.insert(key, map.next_value_seed(PruningVisitor(reader, inner))?));
+                    drop(kept.insert(key, map.next_value_seed(JsonPruningVisitor(reader, inner))?));
                 }
                 None => drop(map.next_value::<IgnoredAny>()?),
             }

@@ -31,12 +31,12 @@ mod stage;
 mod task;
 mod watcher;
 
-pub use access::{ClusterAccess, ClusterAccessError};
+pub use access::{ApiCredentialError, ApiCredentialSource};
 pub use client::{KubernetesClient, KubernetesClients};
 pub use directive::{K8sGateway, PLUGIN};
 pub use handle::{KubernetesHandle, KubernetesSourceError};
 pub use kind::ResourceKind;
-pub use outcome::{ObjectOmission, OmissionReason};
+pub use outcome::{SkippedNameReason, SkippedNamesReport};
 pub use records::ZoneRecords;
-pub use stage::GatewayStage;
-pub use task::{KubernetesSink, follow};
+pub use stage::K8sGatewayQueryStage;
+pub use task::{KubernetesRecordSink, follow};

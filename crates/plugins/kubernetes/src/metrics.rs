@@ -8,7 +8,7 @@ use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::inventory::KindStats;
 use crate::kind::ResourceKind;
-use crate::outcome::OmissionReason;
+use crate::outcome::SkippedNameReason;
 
 /// The metrics that all Kubernetes sources of a process share.
 pub(crate) struct KubernetesMetrics {
@@ -145,7 +145,7 @@ impl KubernetesMetrics {
             self.names
                 .with_label_values(&labels)
                 .add(now.names - before.names);
-            for (index, reason) in OmissionReason::COUNTED.iter().enumerate() {
+            for (index, reason) in SkippedNameReason::COUNTED.iter().enumerate() {
                 self.left_out
                     .with_label_values(&[cluster, kind.name(), reason.label()])
                     .add(now.left_out[index] - before.left_out[index]);

@@ -63,7 +63,7 @@ pub(crate) enum ObjectSpec {
     /// The internal and the external addresses of a Node.
     Node(StringList, StringList),
     /// The endpoints of an EndpointSlice.
-    Slice(Box<[SliceEndpoint]>),
+    Slice(Box<[EndpointSliceEntry]>),
 }
 
 /// The retained fields of a Service's `spec`.
@@ -84,14 +84,14 @@ pub(crate) struct ServiceSpec {
 pub(crate) struct RouteParent {
     pub(crate) key: ObjectKey,
     /// The listeners that the route refers to.
-    pub(crate) section: ListenerSelector,
+    pub(crate) section: GatewayListenerSelector,
     /// The `Accepted` conditions in the route's status that are about this parent.
-    pub(crate) verdicts: Box<[(ListenerSelector, bool)]>,
+    pub(crate) verdicts: Box<[(GatewayListenerSelector, bool)]>,
 }
 
 /// The `sectionName` and `port` of a parent reference, which select listeners.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct ListenerSelector {
+pub(crate) struct GatewayListenerSelector {
     /// The name of the listener; empty for any.
     pub(crate) name: Box<str>,
     /// The port of the listener; `None` for any.
@@ -135,7 +135,7 @@ pub(crate) struct DnsEndpointRecord {
 
 /// An endpoint of an EndpointSlice, usually a pod of a Service.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct SliceEndpoint {
+pub(crate) struct EndpointSliceEntry {
     pub(crate) addresses: StringList,
     /// The DNS label that is prepended to the Service's names to name this endpoint.
     pub(crate) hostname: Box<str>,
@@ -195,7 +195,7 @@ impl RouteParent {
     }
 }
 
-impl ListenerSelector {
+impl GatewayListenerSelector {
     /// Returns whether the reference includes a listener.
     pub(crate) fn selects(&self, listener: &GatewayListener) -> bool {
         (self.name.is_empty() || self.name == listener.name)

@@ -11,7 +11,7 @@ use crate::records::ZoneRecord;
 /// The DNS names and records that one Kubernetes object produces, and the reasons for any that are
 /// skipped.
 #[derive(Default, PartialEq, Eq)]
-pub(crate) struct ObjectRecords {
+pub(crate) struct ObjectDnsRecords {
     /// The names with their addresses or aliases, sorted. A name without data is waiting for its
     /// addresses.
     pub(crate) names: Vec<DesiredRecord>,
@@ -19,7 +19,7 @@ pub(crate) struct ObjectRecords {
     /// table.
     pub(crate) records: Vec<ZoneRecord>,
     /// The names and values that were skipped, with the reasons.
-    pub(crate) omissions: Vec<ObjectOmission>,
+    pub(crate) omissions: Vec<SkippedNamesReport>,
     /// Whether the object has opted out of publishing.
     pub(crate) is_withheld: bool,
     /// The publishers that the object is restricted to. An empty list means all.
@@ -30,9 +30,9 @@ pub(crate) struct ObjectRecords {
 
 /// An explanation of why some names or values of a Kubernetes object are skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObjectOmission {
+pub struct SkippedNamesReport {
     /// The category of the cause.
-    pub reason: OmissionReason,
+    pub reason: SkippedNameReason,
     /// The cause, as a clause about the object.
     pub why: Cow<'static, str>,
     /// A sentence that suggests a fix.
@@ -43,7 +43,7 @@ pub struct ObjectOmission {
 
 /// The reason why a name or value of a Kubernetes object is skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OmissionReason {
+pub enum SkippedNameReason {
     /// The object has no address or target.
     NoAddress,
     /// A parent has not accepted the route.
@@ -62,7 +62,7 @@ pub enum OmissionReason {
     OnlyPublished,
 }
 
-impl ObjectRecords {
+impl ObjectDnsRecords {
     /// Removes from the lists of skipped names those that the object provides after all. Entries
     /// for invalid values are kept.
     pub(crate) fn drop_needless_omissions(&mut self) {
@@ -77,10 +77,10 @@ impl ObjectRecords {
     }
 }
 
-impl ObjectOmission {
+impl SkippedNamesReport {
     /// Creates an explanation for skipped names or values, with an empty list of affected names.
     pub(crate) fn new(
-        reason: OmissionReason,
+        reason: SkippedNameReason,
         why: impl Into<Cow<'static, str>>,
         remedy: &'static str,
     ) -> Self {
@@ -93,7 +93,7 @@ impl ObjectOmission {
     }
 }
 
-impl OmissionReason {
+impl SkippedNameReason {
     /// The reasons that are counted in metrics, which are those that the user did not intend.
     pub(crate) const COUNTED: [Self; 6] = [
         Self::NoAddress,

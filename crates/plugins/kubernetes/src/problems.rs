@@ -5,7 +5,7 @@ use portolan_problems::{Problem, ProblemKind};
 use crate::directive::PLUGIN;
 use crate::kind::ResourceKind as Resource;
 use crate::object::{MAX_OBJECTS, ObjectKey};
-use crate::outcome::ObjectOmission;
+use crate::outcome::SkippedNamesReport;
 
 pub(crate) const UNREACHABLE: ProblemKind = ProblemKind::critical("kubernetes_away");
 pub(crate) const FORBIDDEN: ProblemKind = ProblemKind::critical("kubernetes_forbidden");
@@ -68,7 +68,11 @@ pub(crate) fn address_lost(cluster: &str, object: &ObjectKey, until: &str) -> Pr
         .with_remedy("Check the load balancer or the controller that writes the object's status.")
 }
 
-pub(crate) fn bad_object(cluster: &str, object: &ObjectKey, omission: &ObjectOmission) -> Problem {
+pub(crate) fn bad_object(
+    cluster: &str,
+    object: &ObjectKey,
+    omission: &SkippedNamesReport,
+) -> Problem {
     let title = format!("Part of {object} is ignored.");
     problem(BAD_OBJECTS, subject(cluster, object), title)
         .with_detail(format!("In {object}, {}.", omission.why))

@@ -12,16 +12,16 @@ mod targets;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
-use portolan_table::{DesiredRecord, MAX_VALUES, Precedence};
+use portolan_table::{DesiredRecord, MAX_VALUES, PublishPrecedence};
 use portolan_target::PublicAddresses;
 
-use self::targets::ResolvedTargets;
+use self::targets::ResolvedDnsTargets;
 use crate::directive::K8sGateway;
 use crate::object::{KeyValuePairs, KubeObject, ObjectSet, ObjectSpec};
-use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
+use crate::outcome::{ObjectDnsRecords, SkippedNameReason, SkippedNamesReport};
 
 /// The state for deriving the names and records of one Kubernetes object.
-struct ObjectReader<'a> {
+struct ObjectRecordBuilder<'a> {
     object: &'a KubeObject,
     /// All objects that this one may refer to.
     objects: &'a ObjectSet,
@@ -33,7 +33,7 @@ struct ObjectReader<'a> {
     /// The name of the DNSEndpoint record being read, to which errors are attributed.
     endpoint: Option<Name>,
     /// The names and records derived from the object so far.
-    outcome: ObjectRecords,
+    outcome: ObjectDnsRecords,
 }
 
 /// The maximum number of names per object.
@@ -54,9 +54,9 @@ pub(crate) fn read(
     objects: &ObjectSet,
     config: &K8sGateway,
     public: PublicAddresses,
-) -> ObjectRecords {
+) -> ObjectDnsRecords {
     if !config.kinds().contains(&object.key.kind) {
-        return ObjectRecords::default();
+        return ObjectDnsRecords::default();
     }
     let template = DesiredRecord {
         name: Name::root(),
@@ -66,19 +66,19 @@ pub(crate) fn read(
         provider_specific: None,
         publishers: Vec::new(),
         precedence: if config.publish_only {
-            Precedence::Labelled
+            PublishPrecedence::Labelled
         } else {
-            Precedence::Explicit
+            PublishPrecedence::Explicit
         },
     };
-    let mut reader = ObjectReader {
+    let mut reader = ObjectRecordBuilder {
         object,
         objects,
         config,
         public,
         template,
         endpoint: None,
-        outcome: ObjectRecords::default(),
+        outcome: ObjectDnsRecords::default(),
     };
     reader.options();
     reader.by_kind();
@@ -89,7 +89,7 @@ pub(crate) fn read(
     reader.finish()
 }
 
-impl ObjectReader<'_> {
+impl ObjectRecordBuilder<'_> {
     /// Reads the annotations that apply to all names of the object.
     fn options(&mut self) {
         let annotations = &self.object.annotations;
@@ -113,7 +113,7 @@ impl ObjectReader<'_> {
             match text.parse().ok().or_else(time) {
                 Some(seconds) => self.set_ttl(seconds),
                 None => self.reject_value(
-                    OmissionReason::BadTarget,
+                    SkippedNameReason::BadTarget,
                     text,
                     "is not a TTL such as 300 or 10m",
                 ),
@@ -127,7 +127,11 @@ impl ObjectReader<'_> {
         let text = pairs.external(self.config, "cloudflare-proxied")?;
         let proxied = text.to_ascii_lowercase().parse().ok();
         if proxied.is_none() {
-            self.reject_value(OmissionReason::BadTarget, text, "is neither true nor false");
+            self.reject_value(
+                SkippedNameReason::BadTarget,
+                text,
+                "is neither true nor false",
+            );
         }
         proxied
     }
@@ -139,7 +143,7 @@ impl ObjectReader<'_> {
             Ok(0) => {}
             Ok(seconds) => self.template.ttl = Some(seconds.cast_unsigned()),
             Err(_) => self.reject_value(
-                OmissionReason::BadTarget,
+                SkippedNameReason::BadTarget,
                 &seconds.to_string(),
                 "is too long for a TTL",
             ),
@@ -168,7 +172,7 @@ impl ObjectReader<'_> {
     }
 
     /// Adds those of `names` that are within the zones, with their targets.
-    fn add(&mut self, names: &[Name], targets: &ResolvedTargets) {
+    fn add(&mut self, names: &[Name], targets: &ResolvedDnsTargets) {
         if targets.data.is_empty() && !targets.are_awaited {
             return self.omit(names, targets::no_address(self.object));
         }
@@ -212,7 +216,7 @@ impl ObjectReader<'_> {
 
     /// Records that those of `names` that are within the directive's zones are skipped, with
     /// `omission` as the explanation.
-    fn omit(&mut self, names: &[Name], mut omission: ObjectOmission) {
+    fn omit(&mut self, names: &[Name], mut omission: SkippedNamesReport) {
         omission.names = names
             .iter()
             .filter(|name| self.config.covers(name))
@@ -225,9 +229,9 @@ impl ObjectReader<'_> {
     }
 
     /// Records that the invalid value `text` is skipped.
-    fn reject_value(&mut self, reason: OmissionReason, text: &str, message: &str) {
+    fn reject_value(&mut self, reason: SkippedNameReason, text: &str, message: &str) {
         let text: String = text.chars().take(MAX_QUOTED).collect();
-        self.add_omission(ObjectOmission::new(
+        self.add_omission(SkippedNamesReport::new(
             reason,
             format!("{text:?} {message}"),
             "Correct that value in the object.",
@@ -237,8 +241,8 @@ impl ObjectReader<'_> {
     /// Records that the object exceeds the limit on names.
     fn too_many(&mut self) {
         let why = format!("names beyond the first {MAX_NAMES} are ignored");
-        self.add_omission(ObjectOmission::new(
-            OmissionReason::BadName,
+        self.add_omission(SkippedNamesReport::new(
+            SkippedNameReason::BadName,
             why,
             "Split the object.",
         ));
@@ -246,7 +250,7 @@ impl ObjectReader<'_> {
 
     /// Records why names or values are skipped, merging `omission` with an earlier one that differs
     /// only in its names.
-    fn add_omission(&mut self, mut omission: ObjectOmission) {
+    fn add_omission(&mut self, mut omission: SkippedNamesReport) {
         if omission.names.is_empty() {
             omission.names.extend(self.endpoint.clone());
         }
@@ -277,12 +281,12 @@ impl ObjectReader<'_> {
         self.outcome.is_withheld = found.is_withheld;
         self.omit(
             &names,
-            ObjectOmission::new(OmissionReason::NotSelected, why, select::REMEDY),
+            SkippedNamesReport::new(SkippedNameReason::NotSelected, why, select::REMEDY),
         );
     }
 
     /// Normalizes and returns the names and records derived from the object.
-    fn finish(self) -> ObjectRecords {
+    fn finish(self) -> ObjectDnsRecords {
         let mut outcome = self.outcome;
         outcome.publishers = self.template.publishers;
         for desired in &mut outcome.names {

@@ -4,38 +4,38 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::{DecodedReply, Ede, Name, Qname, Rcode, Rtype, Section};
-use portolan_server::{DnsRequest, Stage, StageResult, StartupProgress};
-use portolan_table::{LayerId, LayerLookup, RecordTable};
+use portolan_proto::{DecodedReply, ExtendedDnsError, Name, Qname, Rcode, Rtype, Section};
+use portolan_server::{DnsRequest, QueryStage, QueryStageResult, SourceStartupProgress};
+use portolan_table::{LayerLookupResult, RecordTable, TableLayerId};
 
 use crate::directive::PLUGIN;
 use crate::handle::KubernetesHandle;
 
 /// A query processing stage that wraps a server block's zone lookup to apply the `k8s_gateway`
 /// rules for unknown names.
-pub struct GatewayStage {
+pub struct K8sGatewayQueryStage {
     /// The sources of the `k8s_gateway` directives.
     sources: Vec<Arc<KubernetesHandle>>,
     /// The name servers of the directives' zones.
     servers: Vec<Name>,
     /// The loading progress of the block's sources.
-    startup: StartupProgress,
+    startup: SourceStartupProgress,
     table: Arc<RecordTable>,
     /// The record table layers that the server block searches.
-    layers: Vec<LayerId>,
+    layers: Vec<TableLayerId>,
     /// The wrapped stage that answers queries from zones, or `None` if the server block has no
     /// zones.
-    zones: Option<Arc<dyn Stage>>,
+    zones: Option<Arc<dyn QueryStage>>,
 }
 
-impl GatewayStage {
+impl K8sGatewayQueryStage {
     /// Creates the stage for a block that searches `layers` of the table. `sources` are those of
     /// its `k8s_gateway` directives that answer queries.
     pub fn new(
         sources: Vec<Arc<KubernetesHandle>>,
-        startup: StartupProgress,
+        startup: SourceStartupProgress,
         table: Arc<RecordTable>,
-        layers: Vec<LayerId>,
+        layers: Vec<TableLayerId>,
     ) -> Self {
         let mut servers = Vec::new();
         for directive in sources.iter().map(|source| source.config()) {
@@ -55,7 +55,7 @@ impl GatewayStage {
 
     /// Wraps `zones`, the stage that answers from zones, or returns it unchanged if no
     /// `k8s_gateway` of the server block answers queries.
-    pub fn wrap(self, zones: Option<Arc<dyn Stage>>) -> Vec<Arc<dyn Stage>> {
+    pub fn wrap(self, zones: Option<Arc<dyn QueryStage>>) -> Vec<Arc<dyn QueryStage>> {
         match self.sources.is_empty() {
             true => zones.into_iter().collect(),
             false => vec![Arc::new(Self { zones, ..self })],
@@ -64,15 +64,15 @@ impl GatewayStage {
 
     /// Returns whether `result` is a negative answer or passes the query on, and the name is in
     /// none of the server block's record table layers.
-    fn is_unknown_name(&self, qname: &Qname, qtype: Rtype, result: &StageResult) -> bool {
+    fn is_unknown_name(&self, qname: &Qname, qtype: Rtype, result: &QueryStageResult) -> bool {
         // While the block waits for its sources, it holds such queries back itself.
         let is_denied = match result {
-            StageResult::Next | StageResult::Denied(_) => !self.startup.is_waiting(),
-            StageResult::Reply(reply, _) if reply.rcode == Rcode::NXDOMAIN => {
+            QueryStageResult::Next | QueryStageResult::Denied(_) => !self.startup.is_waiting(),
+            QueryStageResult::Reply(reply, _) if reply.rcode == Rcode::NXDOMAIN => {
                 !self.startup.is_waiting()
             }
             // A zone's apex exists before its addresses are known.
-            StageResult::Reply(reply, _) => {
+            QueryStageResult::Reply(reply, _) => {
                 matches!(qtype, Rtype::A | Rtype::AAAA)
                     && reply.records.iter().any(|it| {
                         it.section == Section::Authority
@@ -86,12 +86,15 @@ impl GatewayStage {
         is_denied
             && self.layers.iter().all(|layer| {
                 let found = snapshot.lookup(*layer, qname.as_wire(), qtype);
-                matches!(found, LayerLookup::Unknown | LayerLookup::EmptyNonTerminal)
+                matches!(
+                    found,
+                    LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal
+                )
             })
     }
 }
 
-impl Stage for GatewayStage {
+impl QueryStage for K8sGatewayQueryStage {
     fn plugin(&self) -> &'static str {
         self.zones.as_ref().map_or(PLUGIN, |zones| zones.plugin())
     }
@@ -104,14 +107,14 @@ impl Stage for GatewayStage {
         self.zones.iter().any(|zones| zones.denies_compactly(qname))
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let (qname, qtype) = (&request.query.qname, request.query.qtype);
         // Read this before the zones, which already contain the names by the time it turns false.
         let is_awaited = self.sources.iter().any(|source| source.awaits(qname));
         match self
             .zones
             .as_ref()
-            .map_or(StageResult::Next, |zones| zones.answer(request))
+            .map_or(QueryStageResult::Next, |zones| zones.answer(request))
         {
             result if is_awaited && self.is_unknown_name(qname, qtype, &result) => {
                 let reply = DecodedReply {
@@ -119,23 +122,25 @@ impl Stage for GatewayStage {
                     ..DecodedReply::default()
                 };
                 let why = "Kubernetes has not listed its objects yet";
-                StageResult::Reply(reply, Some((Ede::NOT_READY, why.to_owned())))
+                QueryStageResult::Reply(reply, Some((ExtendedDnsError::NOT_READY, why.to_owned())))
             }
-            StageResult::Denied(reply)
+            QueryStageResult::Denied(reply)
                 if self
                     .servers
                     .iter()
                     .any(|it| it.as_wire() == qname.as_wire()) =>
             {
-                StageResult::Reply(reply, None)
+                QueryStageResult::Reply(reply, None)
             }
             result => result,
         }
     }
 }
 
-impl fmt::Debug for GatewayStage {
+impl fmt::Debug for K8sGatewayQueryStage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("GatewayStage").field(&self.zones).finish()
+        f.debug_tuple("K8sGatewayQueryStage")
+            .field(&self.zones)
+            .finish()
     }
 }

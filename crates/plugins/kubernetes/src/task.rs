@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use portolan_table::{ChangeBatch, DesiredState, LayerId, SourceChange};
+use portolan_table::{DesiredRecordStore, RecordChangeBatch, SourceRecordsUpdate, TableLayerId};
 use portolan_target::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
@@ -24,21 +24,21 @@ use crate::object::ObjectSet;
 use crate::watcher::WatcherState;
 
 /// The destinations of the records of a Kubernetes source.
-pub struct KubernetesSink {
+pub struct KubernetesRecordSink {
     /// The source's layer of the record table.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The channel to the builder of the record table.
-    pub table: mpsc::Sender<ChangeBatch>,
+    pub table: mpsc::Sender<RecordChangeBatch>,
     /// The store of records to publish to external DNS servers, or `None` if there are no
     /// publishers.
-    pub desired: Option<DesiredState>,
+    pub desired: Option<DesiredRecordStore>,
 }
 
 /// The task that keeps the records of one `k8s_gateway` directive in sync with the cluster.
 struct KubernetesTask {
     handle: Arc<KubernetesHandle>,
     client: Arc<KubernetesClient>,
-    sink: KubernetesSink,
+    sink: KubernetesRecordSink,
     /// The bit set of the watched kinds.
     needs: u16,
     /// The watches, sorted by kind and namespace.
@@ -52,7 +52,7 @@ struct KubernetesTask {
 
 /// The progress of the initial listing of all watched kinds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum SyncProgress {
+enum InitialListProgress {
     /// The API server has not yet answered the list request for some resource kind, or forbids all
     /// kinds.
     Waiting,
@@ -82,7 +82,7 @@ pub fn follow(
     mut config: K8sGateway,
     client: Arc<KubernetesClient>,
     public: watch::Receiver<PublicAddresses>,
-    sink: KubernetesSink,
+    sink: KubernetesRecordSink,
     stop: CancellationToken,
 ) -> Arc<KubernetesHandle> {
     // With sorted namespaces, concatenating the objects of the watches keeps them sorted by key.
@@ -124,7 +124,7 @@ impl KubernetesTask {
             let address = *public.borrow_and_update();
             let progress = self.update(address, now);
             self.report_kinds();
-            if progress > SyncProgress::Waiting
+            if progress > InitialListProgress::Waiting
                 || self.has_settled
                 || now >= began + QUERY_HOLD_TIMEOUT
             {
@@ -149,10 +149,13 @@ impl KubernetesTask {
 
     /// Passes the watchers' current objects to the object inventory, and repeats that if they
     /// require other resource kinds to be watched.
-    fn update(&mut self, public: PublicAddresses, now: Instant) -> SyncProgress {
+    fn update(&mut self, public: PublicAddresses, now: Instant) -> InitialListProgress {
         loop {
-            let (mut objects, mut progress, mut errors) =
-                (ObjectSet::default(), SyncProgress::Complete, Vec::new());
+            let (mut objects, mut progress, mut errors) = (
+                ObjectSet::default(),
+                InitialListProgress::Complete,
+                Vec::new(),
+            );
             let knows_any = self.watches.iter().any(|it| it.listing.borrow().is_known);
             let (mut listed, mut awaited) = (0, 0);
             for watch in &self.watches {
@@ -166,12 +169,12 @@ impl KubernetesTask {
                             && listing.state == WatcherState::Forbidden =>
                     {
                         listed |= watch.kind.bit();
-                        SyncProgress::Complete
+                        InitialListProgress::Complete
                     }
-                    WatcherState::Forbidden if knows_any => SyncProgress::Settled,
+                    WatcherState::Forbidden if knows_any => InitialListProgress::Settled,
                     _ => {
                         awaited |= watch.kind.bit();
-                        SyncProgress::Waiting
+                        InitialListProgress::Waiting
                     }
                 });
                 match &listing.state {
@@ -243,7 +246,7 @@ impl KubernetesTask {
                 changed_desired.push((source.clone(), entry.desired_records(config, has_grace)));
             }
             if !config.publish_only {
-                changes.push(SourceChange {
+                changes.push(SourceRecordsUpdate {
                     layer: sink.layer,
                     source,
                     rows: entry.rows(),
@@ -271,7 +274,7 @@ impl KubernetesTask {
             handle.records.send_replace(Arc::new(records));
         }
         let (published, is_published) = oneshot::channel::<()>();
-        let batch = ChangeBatch {
+        let batch = RecordChangeBatch {
             changes,
             published: Some(Box::new(move || drop(published))),
         };
@@ -283,11 +286,11 @@ impl KubernetesTask {
     }
 
     /// Updates the readiness signals from `progress` and the time `age` since the start.
-    fn announce(&mut self, progress: SyncProgress, age: Duration) {
-        let (handle, is_settled) = (&self.handle, progress > SyncProgress::Waiting);
+    fn announce(&mut self, progress: InitialListProgress, age: Duration) {
+        let (handle, is_settled) = (&self.handle, progress > InitialListProgress::Waiting);
         let raise =
             |flag: &watch::Sender<bool>| flag.send_if_modified(|is| !std::mem::replace(is, true));
-        if progress == SyncProgress::Complete {
+        if progress == InitialListProgress::Complete {
             raise(&handle.is_complete);
         }
         if age >= ROOT_HOLD_TIMEOUT {

@@ -28,7 +28,7 @@ pub(crate) struct WatchSnapshot {
 }
 
 /// A list-and-watch loop for one kind of Kubernetes object in one namespace or in all.
-pub(crate) struct KindWatcher {
+pub(crate) struct ResourceKindWatcher {
     shared: Arc<WatcherContext>,
     kind: ResourceKind,
     /// The namespace, or an empty string for all.
@@ -51,7 +51,7 @@ const WATCH_SECONDS: Range<u64> = 240..480;
 /// The time beyond the server-side timeout after which a silent watch is considered dead.
 const WATCH_TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
 
-impl KindWatcher {
+impl ResourceKindWatcher {
     /// Starts a watcher, which runs until all receivers of its snapshot are dropped or the client
     /// is stopped.
     pub(crate) fn spawn(

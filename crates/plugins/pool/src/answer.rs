@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_target::{AllDownPolicy, PoolDefinition, PublicAddresses, SHORT_TTL};
+use portolan_target::{AllTargetsDownPolicy, PoolDefinition, PublicAddresses, SHORT_TTL};
 use tokio::time::Instant;
 
-use crate::status::{TargetState, TargetStatus};
+use crate::status::{PoolTargetStatus, TargetHealthState};
 
 /// The addresses and TTL that a pool currently serves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,11 +26,11 @@ impl PoolAnswer {
     pub(crate) fn next(
         &self,
         pool: &PoolDefinition,
-        targets: &[TargetStatus],
+        targets: &[PoolTargetStatus],
         public: &PublicAddresses,
         now: Instant,
     ) -> Self {
-        let usable = [TargetState::Up, TargetState::Unknown];
+        let usable = [TargetHealthState::Up, TargetHealthState::Unknown];
         // Fewer than `min_up` healthy targets are still better than targets that are down.
         let up =
             first_tier(targets, &usable, pool.min_up).or_else(|| first_tier(targets, &usable, 1));
@@ -62,20 +62,20 @@ impl PoolAnswer {
     fn all_down_addresses(
         &self,
         pool: &PoolDefinition,
-        targets: &[TargetStatus],
+        targets: &[PoolTargetStatus],
         public: &PublicAddresses,
     ) -> Vec<IpAddr> {
         let mut last = self.addresses.clone();
         last.retain(|address| {
             targets
                 .iter()
-                .any(|it| it.address == *address && it.state != TargetState::Off)
+                .any(|it| it.address == *address && it.state != TargetHealthState::Off)
         });
         match &pool.all_down {
-            AllDownPolicy::Fallback(others) => public.resolve(others),
-            AllDownPolicy::Last if !last.is_empty() => last,
-            AllDownPolicy::All | AllDownPolicy::Last => {
-                first_tier(targets, &[TargetState::Down], 1).unwrap_or_default()
+            AllTargetsDownPolicy::Fallback(others) => public.resolve(others),
+            AllTargetsDownPolicy::Last if !last.is_empty() => last,
+            AllTargetsDownPolicy::All | AllTargetsDownPolicy::Last => {
+                first_tier(targets, &[TargetHealthState::Down], 1).unwrap_or_default()
             }
         }
     }
@@ -84,8 +84,8 @@ impl PoolAnswer {
 /// Returns the addresses of the targets whose state is in `states`, from the first failover tier
 /// that has at least `min_count` of them in one address family.
 fn first_tier(
-    targets: &[TargetStatus],
-    states: &[TargetState],
+    targets: &[PoolTargetStatus],
+    states: &[TargetHealthState],
     min_count: u8,
 ) -> Option<Vec<IpAddr>> {
     targets
@@ -100,7 +100,7 @@ fn first_tier(
 
 #[cfg(test)]
 mod tests {
-    use portolan_target::{AddressTarget, VoteTally};
+    use portolan_target::{AddressTarget, HealthVoteTally};
 
     use super::*;
 
@@ -140,10 +140,10 @@ mod tests {
     fn the_all_down_policy_holds_for_hours() {
         let other = AddressTarget::Fixed([192, 0, 2, 9].into());
         for (all_down, served) in [
-            (AllDownPolicy::All, "0123"),
-            (AllDownPolicy::Last, "4"),
-            (AllDownPolicy::Fallback(Vec::new()), ""),
-            (AllDownPolicy::Fallback(vec![other]), "9"),
+            (AllTargetsDownPolicy::All, "0123"),
+            (AllTargetsDownPolicy::Last, "4"),
+            (AllTargetsDownPolicy::Fallback(Vec::new()), ""),
+            (AllTargetsDownPolicy::Fallback(vec![other]), "9"),
         ] {
             let pool = PoolDefinition {
                 all_down,
@@ -182,16 +182,16 @@ mod tests {
             let targets = states
                 .chars()
                 .enumerate()
-                .map(|(index, state)| TargetStatus {
+                .map(|(index, state)| PoolTargetStatus {
                     address: ADDRESSES[index].parse().unwrap(),
                     tier: u8::from(index > 3),
                     state: match state {
-                        '?' => TargetState::Unknown,
-                        '-' => TargetState::Down,
-                        'o' => TargetState::Off,
-                        _ => TargetState::Up,
+                        '?' => TargetHealthState::Unknown,
+                        '-' => TargetHealthState::Down,
+                        'o' => TargetHealthState::Off,
+                        _ => TargetHealthState::Up,
                     },
-                    votes: VoteTally::default(),
+                    votes: HealthVoteTally::default(),
                     is_in_doubt: state == '~',
                 });
             answer = answer.next(

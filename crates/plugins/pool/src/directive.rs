@@ -6,53 +6,55 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::{read_number, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 use portolan_target::{
-    AddressSource, AddressTarget, AllDownPolicy, HealthCheck, MAX_POOL_TARGETS, PoolDefinition,
-    PoolTarget,
+    AddressTarget, AllTargetsDownPolicy, HealthCheck, MAX_POOL_TARGETS, PoolDefinition, PoolTarget,
+    TargetAddressSource,
 };
 
 /// The syntax of the directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("pool NAME...")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("names")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("pool NAME...")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("names")])
     .properties(&[
-        PropertyForm::tables("target ADDRESS|HOST... [weight N] [off]", TARGET_PARTS),
-        PropertyForm::tables("backup ADDRESS|HOST... [weight N] [off]", TARGET_PARTS),
-        PropertyForm::tables(
+        PropertySyntax::tables("target ADDRESS|HOST... [weight N] [off]", TARGET_PARTS),
+        PropertySyntax::tables("backup ADDRESS|HOST... [weight N] [off]", TARGET_PARTS),
+        PropertySyntax::tables(
             "check tcp|http|https|dns PORT[/PATH] [OPTION...]",
             &[
-                ArgumentForm::word("kind"),
-                ArgumentForm::word("port"),
-                ArgumentForm::words("question"),
-                ArgumentForm::named("status"),
-                ArgumentForm::named("host"),
-                ArgumentForm::named("body"),
-                ArgumentForm::flag("insecure"),
+                ArgumentSyntax::word("kind"),
+                ArgumentSyntax::word("port"),
+                ArgumentSyntax::words("question"),
+                ArgumentSyntax::named("status"),
+                ArgumentSyntax::named("host"),
+                ArgumentSyntax::named("body"),
+                ArgumentSyntax::flag("insecure"),
             ],
         ),
-        PropertyForm::word("interval DURATION"),
-        PropertyForm::word("timeout DURATION"),
-        PropertyForm::word("rise N"),
-        PropertyForm::word("fall N"),
-        PropertyForm::word("ttl SECONDS"),
-        PropertyForm::word("answer all|N"),
-        PropertyForm::word("min_up N"),
-        PropertyForm::words("all_down all|last|nodata|ADDRESS..."),
-        PropertyForm::word("agree PERCENT|local"),
+        PropertySyntax::word("interval DURATION"),
+        PropertySyntax::word("timeout DURATION"),
+        PropertySyntax::word("rise N"),
+        PropertySyntax::word("fall N"),
+        PropertySyntax::word("ttl SECONDS"),
+        PropertySyntax::word("answer all|N"),
+        PropertySyntax::word("min_up N"),
+        PropertySyntax::words("all_down all|last|nodata|ADDRESS..."),
+        PropertySyntax::word("agree PERCENT|local"),
     ]);
 
 /// The syntax of a `target` or `backup` line.
-const TARGET_PARTS: &[ArgumentForm] = &[
-    ArgumentForm::words("addresses"),
-    ArgumentForm::named("weight"),
-    ArgumentForm::flag("off"),
+const TARGET_PARTS: &[ArgumentSyntax] = &[
+    ArgumentSyntax::words("addresses"),
+    ArgumentSyntax::named("weight"),
+    ArgumentSyntax::flag("off"),
 ];
 
 const MAX_CHECKS: usize = 8;
@@ -70,7 +72,7 @@ struct PoolDraft {
 
 /// Parses the `pool` directives of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<Arc<PoolDefinition>>> {
     let mut positions = BTreeMap::new();
@@ -162,17 +164,21 @@ impl PoolDraft {
             "min_up" => pool.min_up = read_number(words, MAX_POOL_TARGETS)?,
             "agree" if consume_keyword(words, "local") => pool.agree = None,
             "agree" => pool.agree = Some(read_number(words, 100)?),
-            "all_down" if consume_keyword(words, "all") => pool.all_down = AllDownPolicy::All,
-            "all_down" if consume_keyword(words, "last") => pool.all_down = AllDownPolicy::Last,
+            "all_down" if consume_keyword(words, "all") => {
+                pool.all_down = AllTargetsDownPolicy::All;
+            }
+            "all_down" if consume_keyword(words, "last") => {
+                pool.all_down = AllTargetsDownPolicy::Last;
+            }
             "all_down" if consume_keyword(words, "nodata") => {
-                pool.all_down = AllDownPolicy::Fallback(Vec::new());
+                pool.all_down = AllTargetsDownPolicy::Fallback(Vec::new());
             }
             "all_down" => {
                 let targets = words
                     .expect_rest()?
                     .iter()
                     .map(|token| parse_fallback(words, token));
-                pool.all_down = AllDownPolicy::Fallback(targets.collect::<Result<_, _>>()?);
+                pool.all_down = AllTargetsDownPolicy::Fallback(targets.collect::<Result<_, _>>()?);
             }
             _ => return Err(words.unknown_property()),
         }
@@ -319,10 +325,12 @@ fn parse_pool_name(text: &str, zones: &[Name]) -> Result<Name, String> {
 fn parse_address_source(
     words: &ArgumentCursor<'_>,
     token: &Token,
-) -> Result<AddressSource, ConfigError> {
+) -> Result<TargetAddressSource, ConfigError> {
     let source = token.text.parse().and_then(|source| match source {
-        AddressSource::Address(target) => require_unicast(target).map(AddressSource::Address),
-        host @ AddressSource::Host(_) => Ok(host),
+        TargetAddressSource::Address(target) => {
+            require_unicast(target).map(TargetAddressSource::Address)
+        }
+        host @ TargetAddressSource::Host(_) => Ok(host),
     });
     source.map_err(|remedy| words.error_at(token, format!("'{}': {remedy}", token.text)))
 }

@@ -11,12 +11,12 @@ use crate::running::ActivePool;
 use crate::status::PoolStatus;
 
 /// The running pools of one server block.
-pub struct PoolGroup {
+pub struct ServerBlockPools {
     pub(crate) pools: Mutex<Vec<ActivePool>>,
     pub(crate) hosts: watch::Sender<HostLookups>,
 }
 
-impl PoolGroup {
+impl ServerBlockPools {
     /// Returns the status of the pool whose first name is `name`.
     pub fn status(&self, name: &str) -> Option<PoolStatus> {
         self.lock()

@@ -13,10 +13,10 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::status::HostStatus;
+use crate::status::HostLookupStatus;
 
 /// The latest lookup result for each host name that is a target in a server block's pools.
-pub(crate) type HostLookups = BTreeMap<Arc<str>, HostStatus>;
+pub(crate) type HostLookups = BTreeMap<Arc<str>, HostLookupStatus>;
 
 /// The maximum number of lookups in progress in the process. Each occupies a thread.
 pub(crate) const MAX_LOOKUPS: usize = 32;
@@ -116,7 +116,7 @@ fn usable(result: io::Result<Vec<IpAddr>>) -> Result<Vec<IpAddr>, String> {
 }
 
 /// Applies the result of a lookup, and returns whether anything changed.
-fn update(host: &mut HostStatus, result: Result<Vec<IpAddr>, String>) -> bool {
+fn update(host: &mut HostLookupStatus, result: Result<Vec<IpAddr>, String>) -> bool {
     let before = host.clone();
     match result {
         Ok(mut addresses) => {
@@ -158,7 +158,7 @@ mod tests {
         let name: Arc<str> = "web".into();
         let (sender, mut hosts) = watch::channel(HostLookups::from([(
             Arc::clone(&name),
-            HostStatus::default(),
+            HostLookupStatus::default(),
         )]));
         let count = AtomicU8::new(0);
         let lookup = || async {

@@ -24,8 +24,8 @@ mod running;
 mod selector;
 mod status;
 
-pub use group::PoolGroup;
-pub use pools::{PoolRegistry, PoolSink};
+pub use group::ServerBlockPools;
+pub use pools::{PoolRecordSink, PoolRegistry};
 pub use resolved::SharedPool;
 pub use selector::response_filter;
-pub use status::{HostStatus, PoolStatus, TargetState, TargetStatus};
+pub use status::{HostLookupStatus, PoolStatus, PoolTargetStatus, TargetHealthState};

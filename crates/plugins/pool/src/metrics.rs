@@ -6,10 +6,10 @@ use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::pools::PoolRegistry;
-use crate::status::TargetState;
+use crate::status::TargetHealthState;
 
 /// A Prometheus collector that computes the metrics of all pools on each scrape.
-struct PoolCollector {
+struct PoolMetricsCollector {
     pools: PoolRegistry,
     /// The metric families without any series, which provide the descriptors.
     empty: [IntGaugeVec; 2],
@@ -22,14 +22,14 @@ impl PoolRegistry {
     ///
     /// Fails if they are already registered.
     pub fn register(&self, registry: &Registry) -> prometheus::Result<()> {
-        registry.register(Box::new(PoolCollector {
+        registry.register(Box::new(PoolMetricsCollector {
             pools: self.clone(),
             empty: families()?,
         }))
     }
 }
 
-impl Collector for PoolCollector {
+impl Collector for PoolMetricsCollector {
     fn desc(&self) -> Vec<&Desc> {
         self.empty.iter().flat_map(Collector::desc).collect()
     }
@@ -40,9 +40,10 @@ impl Collector for PoolCollector {
         };
         let (mut families, statuses) = (Vec::new(), self.pools.statuses());
         for pool in &statuses {
-            let gauge =
-                |state: TargetState| targets.with_label_values(&[&*pool.name, state.as_str()]);
-            gauge(TargetState::Up).add(0);
+            let gauge = |state: TargetHealthState| {
+                targets.with_label_values(&[&*pool.name, state.as_str()])
+            };
+            gauge(TargetHealthState::Up).add(0);
             for (target, _) in &pool.targets {
                 gauge(target.state).inc();
             }

@@ -7,16 +7,18 @@ use std::time::Duration;
 
 use portolan_health::HealthProber;
 use portolan_problems::ProblemReporter;
-use portolan_table::{ChangeBatch, DesiredState, LayerId, RecordSource, SourceChange};
-use portolan_target::{HealthBallot, PeerVotes, PoolDefinition, PublicAddresses};
+use portolan_table::{
+    DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId,
+};
+use portolan_target::{HealthBallot, PeerHealthVotes, PoolDefinition, PublicAddresses};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::group::PoolGroup;
+use crate::group::ServerBlockPools;
 use crate::hosts::{HostLookups, MAX_LOOKUPS, spawn_lookups};
 use crate::problems;
 use crate::running::ActivePool;
-use crate::status::{HostStatus, PoolStatus};
+use crate::status::{HostLookupStatus, PoolStatus};
 
 /// The state that all address pools of the process share: health probes, the cluster members' votes
 /// on target health, and the running pools of each server block. Clones share the same state.
@@ -26,10 +28,10 @@ pub struct PoolRegistry {
     /// The public addresses of this host.
     public: watch::Receiver<PublicAddresses>,
     /// The other cluster members' votes on whether each target is up.
-    count: watch::Sender<PeerVotes>,
+    count: watch::Sender<PeerHealthVotes>,
     /// The running pools, grouped by server block. Also signalled whenever this server's votes on
     /// their targets' health may have changed.
-    served: watch::Sender<Vec<Arc<PoolGroup>>>,
+    served: watch::Sender<Vec<Arc<ServerBlockPools>>>,
     /// Reports that this server abstains from the cluster's vote on target health.
     reporter: Arc<ProblemReporter>,
     /// Limits the lookups of host names that are in progress.
@@ -37,14 +39,14 @@ pub struct PoolRegistry {
 }
 
 /// The destinations of the records of a group of pools.
-pub struct PoolSink {
+pub struct PoolRecordSink {
     /// The pools' layer of the record table.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The channel to the builder of the record table.
-    pub table: mpsc::Sender<ChangeBatch>,
+    pub table: mpsc::Sender<RecordChangeBatch>,
     /// The store of records to publish to external DNS servers, or `None` if there are no
     /// publishers.
-    pub desired: Option<DesiredState>,
+    pub desired: Option<DesiredRecordStore>,
     /// A callback that runs once the pools' first records are visible to queries.
     pub loaded: Option<Box<dyn FnOnce() + Send>>,
 }
@@ -68,7 +70,7 @@ impl PoolRegistry {
 
     /// Creates the group for a block's pools. Each pool inherits the current answer of its
     /// predecessor, so that `all_down last` survives a reload.
-    pub fn group(&self, pools: &[Arc<PoolDefinition>]) -> Arc<PoolGroup> {
+    pub fn group(&self, pools: &[Arc<PoolDefinition>]) -> Arc<ServerBlockPools> {
         let mut before: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for group in self.served.borrow().iter() {
             for it in group.lock().iter() {
@@ -90,7 +92,7 @@ impl PoolRegistry {
                 .unwrap_or_default();
             running
         });
-        Arc::new(PoolGroup {
+        Arc::new(ServerBlockPools {
             pools: Mutex::new(pools.collect()),
             hosts,
         })
@@ -98,32 +100,32 @@ impl PoolRegistry {
 
     /// Returns the latest lookup of a host name from the served groups, so that its addresses
     /// survive a reload.
-    fn last_lookup(&self, name: &Arc<str>) -> HostStatus {
+    fn last_lookup(&self, name: &Arc<str>) -> HostLookupStatus {
         let served = self.served.borrow();
         let known = served
             .iter()
             .find_map(|it| it.hosts.borrow().get(name).cloned());
-        known.unwrap_or_else(|| HostStatus {
+        known.unwrap_or_else(|| HostLookupStatus {
             name: Arc::clone(name),
-            ..HostStatus::default()
+            ..HostLookupStatus::default()
         })
     }
 
     /// Keeps the rows of a group up to date until the channel to the table is closed.
-    pub async fn run(mut self, group: Arc<PoolGroup>, mut sink: PoolSink) {
+    pub async fn run(mut self, group: Arc<ServerBlockPools>, mut sink: PoolRecordSink) {
         let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
         // The problems end with this task, however long the group is still referenced.
         let reporter = ProblemReporter::new();
         let pools: Vec<_> = group.lock().iter().map(|it| Arc::clone(&it.pool)).collect();
         let _lookups = spawn_lookups(&pools, &group.hosts, &self.lookups);
         let mut hosts = group.hosts.subscribe();
-        let first_lookups = hosts.wait_for(|all| !all.values().any(HostStatus::is_pending));
+        let first_lookups = hosts.wait_for(|all| !all.values().any(HostLookupStatus::is_pending));
         drop(timeout(FIRST_LOOKUP_WAIT, first_lookups).await);
         loop {
             let known = hosts.borrow_and_update().clone();
             let changes = self.update(&group, &known, &sink, &reporter);
             self.served.send_modify(|_| ());
-            let batch = ChangeBatch {
+            let batch = RecordChangeBatch {
                 changes,
                 published: sink.loaded.take(),
             };
@@ -147,7 +149,7 @@ impl PoolRegistry {
 
     /// Replaces the groups of pools that are shown in status output and whose health check results
     /// are shared with the cluster.
-    pub fn serve(&self, groups: Vec<Arc<PoolGroup>>) {
+    pub fn serve(&self, groups: Vec<Arc<ServerBlockPools>>) {
         self.served.send_replace(groups);
     }
 
@@ -165,7 +167,7 @@ impl PoolRegistry {
     pub async fn vote(
         self,
         ballot: watch::Sender<HealthBallot>,
-        mut count: watch::Receiver<PeerVotes>,
+        mut count: watch::Receiver<PeerHealthVotes>,
     ) {
         let mut served = self.served.subscribe();
         served.mark_changed();
@@ -186,7 +188,7 @@ impl PoolRegistry {
 
     /// Stores the other cluster members' votes on target health, and reports when this server
     /// starts or stops abstaining from the vote.
-    pub fn set_votes(&self, count: PeerVotes) {
+    pub fn set_votes(&self, count: PeerHealthVotes) {
         let abstains = count.abstains;
         match (self.count.send_replace(count).abstains, abstains) {
             (false, true) => self.reporter.raise_with(problems::abstains(), |problem| {
@@ -208,11 +210,11 @@ impl PoolRegistry {
     /// Updates each pool of a group, and returns the changes to the table.
     fn update(
         &self,
-        group: &PoolGroup,
+        group: &ServerBlockPools,
         hosts: &HostLookups,
-        sink: &PoolSink,
+        sink: &PoolRecordSink,
         reporter: &ProblemReporter,
-    ) -> Vec<SourceChange> {
+    ) -> Vec<SourceRecordsUpdate> {
         let public = *self.public.borrow();
         let (count, now) = (self.count.borrow(), Instant::now());
         let mut changes = Vec::new();
@@ -223,7 +225,7 @@ impl PoolRegistry {
                 if let Some(desired) = &sink.desired {
                     desired.set(&source, running.desired_records(&public));
                 }
-                changes.push(SourceChange {
+                changes.push(SourceRecordsUpdate {
                     layer: sink.layer,
                     source,
                     rows: running.rows(),

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_target::{MAX_HOST_ADDRESSES, MAX_POOL_TARGETS};
 
-use crate::status::{HostStatus, PoolStatus, TargetState};
+use crate::status::{HostLookupStatus, PoolStatus, TargetHealthState};
 
 pub(crate) const ALL_DOWN: ProblemKind = ProblemKind::critical("all_down");
 pub(crate) const TARGET_DOWN: ProblemKind = ProblemKind::warning("target_down");
@@ -28,7 +28,7 @@ pub(crate) fn all_down(pool: &PoolStatus) -> Problem {
     let down = || {
         pool.targets
             .iter()
-            .filter(|(it, _)| it.state == TargetState::Down)
+            .filter(|(it, _)| it.state == TargetHealthState::Down)
     };
     let causes = down().take(MAX_NAMED).map(|(target, cause)| {
         let cause = cause.as_deref().unwrap_or(OUTVOTED);
@@ -62,7 +62,7 @@ pub(crate) fn target_down(
         .with_remedy("Restore the target, or correct the check. portolan pools shows each target.")
 }
 
-pub(crate) fn target_unresolved(pool: &str, host: &HostStatus, error: &str) -> Problem {
+pub(crate) fn target_unresolved(pool: &str, host: &HostLookupStatus, error: &str) -> Problem {
     let name = &host.name;
     let title = format!("Cannot resolve the target {name} of {pool}.");
     let effect = match host.addresses.is_empty() {

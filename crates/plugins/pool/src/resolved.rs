@@ -4,9 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_target::{AddressSource, AddressTarget, MAX_POOL_TARGETS, PoolDefinition, PoolTarget};
+use portolan_target::{
+    AddressTarget, MAX_POOL_TARGETS, PoolDefinition, PoolTarget, TargetAddressSource,
+};
 
-use crate::status::HostStatus;
+use crate::status::HostLookupStatus;
 
 /// A pool with the current addresses in place of its host names. Reading it takes no lock.
 pub type SharedPool = Arc<ArcSwap<PoolDefinition>>;
@@ -20,8 +22,8 @@ pub(crate) struct ResolvedPool {
 
 /// Replaces each host name target of `pool` with its addresses, which inherit its failover tier,
 /// weight and `off` flag.
-pub(crate) fn resolve(pool: &PoolDefinition, hosts: &[HostStatus]) -> ResolvedPool {
-    let fixed = |address| AddressSource::Address(AddressTarget::Fixed(address));
+pub(crate) fn resolve(pool: &PoolDefinition, hosts: &[HostLookupStatus]) -> ResolvedPool {
+    let fixed = |address| TargetAddressSource::Address(AddressTarget::Fixed(address));
     // Docker hands the address of a stopped container to the next one that starts.
     let is_reassigned = |address: &IpAddr| {
         let mut current = hosts.iter().filter(|it| it.error.is_none());
@@ -80,7 +82,7 @@ mod tests {
 
     #[test]
     fn an_unresolvable_name_gives_up_an_address_that_another_name_has() {
-        let stopped = HostStatus {
+        let stopped = HostLookupStatus {
             error: Some("not found".to_owned()),
             ..host("a", 1..3)
         };
@@ -88,11 +90,11 @@ mod tests {
         assert_eq!(resolved.pool, tiers(&["192.0.2.1", "192.0.2.2"]));
     }
 
-    fn host(name: &str, addresses: Range<u8>) -> HostStatus {
-        HostStatus {
+    fn host(name: &str, addresses: Range<u8>) -> HostLookupStatus {
+        HostLookupStatus {
             name: name.into(),
             addresses: addresses.map(|last| [192, 0, 2, last].into()).collect(),
-            ..HostStatus::default()
+            ..HostLookupStatus::default()
         }
     }
 

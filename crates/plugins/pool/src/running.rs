@@ -6,9 +6,10 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use portolan_health::{HealthProbe, HealthProber};
 use portolan_problems::ProblemReporter;
-use portolan_table::{DesiredRecord, Precedence, RecordRow};
+use portolan_table::{DesiredRecord, PublishPrecedence, RecordRow};
 use portolan_target::{
-    AddressSource, AddressTarget, PeerVotes, PoolDefinition, PoolTarget, PublicAddresses, VoteTally,
+    AddressTarget, HealthVoteTally, PeerHealthVotes, PoolDefinition, PoolTarget, PublicAddresses,
+    TargetAddressSource,
 };
 use tokio::time::Instant;
 
@@ -16,7 +17,7 @@ use crate::answer::PoolAnswer;
 use crate::hosts::HostLookups;
 use crate::problems;
 use crate::resolved::{ResolvedPool, SharedPool, resolve};
-use crate::status::{HostStatus, PoolStatus, TargetState, TargetStatus};
+use crate::status::{HostLookupStatus, PoolStatus, PoolTargetStatus, TargetHealthState};
 
 /// The runtime state of one pool: its probed targets and its current answer.
 pub(crate) struct ActivePool {
@@ -24,7 +25,7 @@ pub(crate) struct ActivePool {
     pub(crate) pool: Arc<PoolDefinition>,
     pub(crate) resolved: SharedPool,
     /// The host name lookup results from which `resolved` was built.
-    hosts: Vec<HostStatus>,
+    hosts: Vec<HostLookupStatus>,
     /// The pool's first name, without the final dot.
     pub(crate) name: Arc<str>,
     pub(crate) answer: PoolAnswer,
@@ -39,7 +40,7 @@ pub(crate) struct ActivePool {
 
 /// One address of a pool, with its probes and its health.
 struct ProbedTarget {
-    status: TargetStatus,
+    status: PoolTargetStatus,
     /// One probe for each of the pool's checks.
     probes: Vec<Arc<HealthProbe>>,
     /// The hash that identifies the target when cluster members vote on its health, or `None` if
@@ -95,12 +96,12 @@ impl ActivePool {
     }
 
     /// Returns the lookups of the host names that are not switched off.
-    fn active_hosts(&self) -> impl Iterator<Item = &HostStatus> {
+    fn active_hosts(&self) -> impl Iterator<Item = &HostLookupStatus> {
         let active = self.pool.targets.iter().filter(|it| !it.is_off);
         active.filter_map(|it| self.lookup(it.source.host()?))
     }
 
-    fn lookup(&self, name: &str) -> Option<&HostStatus> {
+    fn lookup(&self, name: &str) -> Option<&HostLookupStatus> {
         self.hosts.iter().find(|it| *it.name == *name)
     }
 
@@ -110,7 +111,7 @@ impl ActivePool {
         &mut self,
         prober: &HealthProber,
         public: &PublicAddresses,
-        count: &PeerVotes,
+        count: &PeerHealthVotes,
         reporter: &ProblemReporter,
         now: Instant,
     ) -> bool {
@@ -193,8 +194,10 @@ impl ActivePool {
         let is_waiting = listed()
             .filter(|it| it.tier == 0)
             .any(|it| match &it.source {
-                AddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
-                AddressSource::Host(name) => self.lookup(name).is_none_or(HostStatus::is_pending),
+                TargetAddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
+                TargetAddressSource::Host(name) => {
+                    self.lookup(name).is_none_or(HostLookupStatus::is_pending)
+                }
             });
         let addresses = if is_waiting {
             &[]
@@ -208,7 +211,7 @@ impl ActivePool {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            precedence: Precedence::Explicit,
+            precedence: PublishPrecedence::Explicit,
         };
         let mut records: Vec<DesiredRecord> = self.pool.names.iter().cloned().map(record).collect();
         for address in addresses {
@@ -268,15 +271,15 @@ impl ActivePool {
                 let is_off = off.contains(&address);
                 let checks = if is_off { &[] } else { &pool.checks[..] };
                 targets.push(ProbedTarget {
-                    status: TargetStatus {
+                    status: PoolTargetStatus {
                         address,
                         tier: listed.tier,
                         state: if is_off {
-                            TargetState::Off
+                            TargetHealthState::Off
                         } else {
-                            TargetState::Up
+                            TargetHealthState::Up
                         },
-                        votes: VoteTally::default(),
+                        votes: HealthVoteTally::default(),
                         is_in_doubt: false,
                     },
                     probes: checks
@@ -308,7 +311,7 @@ impl ActivePool {
 impl ProbedTarget {
     /// Updates the target's health state from its local probes and the other cluster members' votes
     /// on whether it is up.
-    fn update(&mut self, count: &PeerVotes, agree: Option<u8>) {
+    fn update(&mut self, count: &PeerHealthVotes, agree: Option<u8>) {
         if self.probes.is_empty() {
             return;
         }
@@ -321,15 +324,15 @@ impl ProbedTarget {
         }
         let tally = |vote| match self.digest {
             Some(digest) => count.tally(digest, vote),
-            None => PeerVotes::default().tally(0, vote),
+            None => PeerHealthVotes::default().tally(0, vote),
         };
         self.status.votes = tally(self.vote);
         // An undecided member votes up, so that just after a start a partitioned member cannot
         // decide alone.
         self.status.state = match tally(self.vote.or(Some(true))).is_up(agree.unwrap_or(100)) {
-            Some(false) => TargetState::Down,
-            _ if self.vote.is_none() => TargetState::Unknown,
-            _ => TargetState::Up,
+            Some(false) => TargetHealthState::Down,
+            _ if self.vote.is_none() => TargetHealthState::Unknown,
+            _ => TargetHealthState::Up,
         };
     }
 
@@ -344,16 +347,16 @@ impl ProbedTarget {
 
     /// Raises or clears the target's problem. `before` is its previous state, or `None` if it has
     /// just been created.
-    fn report(&self, pool: &str, before: Option<TargetState>, reporter: &ProblemReporter) {
-        let TargetStatus {
+    fn report(&self, pool: &str, before: Option<TargetHealthState>, reporter: &ProblemReporter) {
+        let PoolTargetStatus {
             address,
             state,
             votes,
             ..
         } = self.status;
-        let was_down = before.map(|before| before == TargetState::Down);
+        let was_down = before.map(|before| before == TargetHealthState::Down);
         let votes = || format!("{} up, {} down", votes.up, votes.down);
-        if state == TargetState::Down {
+        if state == TargetHealthState::Down {
             let failure = self.failure();
             let problem = problems::target_down(pool, address, failure.as_ref());
             reporter.raise_with(problem, |problem| {

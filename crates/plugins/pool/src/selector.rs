@@ -20,7 +20,7 @@ use crate::resolved::SharedPool;
 /// A response filter that selects and orders the addresses of a block's pools, which it indexes by
 /// name.
 #[derive(Debug)]
-struct PoolSelector(HashMap<Name, SharedPool>);
+struct PoolResponseFilter(HashMap<Name, SharedPool>);
 
 /// Returns the response filter that selects and orders the addresses of a server block's pools, or
 /// `None` if they need none, which keeps the block on the fast path. `has_zones` is whether the
@@ -48,10 +48,10 @@ pub fn response_filter(
             }
         }
     }
-    Some(Arc::new(PoolSelector(pools)))
+    Some(Arc::new(PoolResponseFilter(pools)))
 }
 
-impl PoolSelector {
+impl PoolResponseFilter {
     /// Returns the pool for `name`, or for the closest wildcard above it.
     fn find(&self, name: &Name) -> Option<Guard<Arc<PoolDefinition>>> {
         let pool = self.0.get(name).or_else(|| {
@@ -62,7 +62,7 @@ impl PoolSelector {
     }
 }
 
-impl ResponseFilter for PoolSelector {
+impl ResponseFilter for PoolResponseFilter {
     fn finish(&self, request: &DnsRequest<'_>, response: &mut Message) {
         let query = request.query;
         if !matches!(query.qtype, Rtype::A | Rtype::AAAA) || response.rcode() != Rcode::NOERROR {

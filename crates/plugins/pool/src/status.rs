@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_target::VoteTally;
+use portolan_target::HealthVoteTally;
 
 /// A snapshot of a pool's answer and of the health of its targets.
 #[derive(Clone, Debug)]
@@ -15,15 +15,15 @@ pub struct PoolStatus {
     /// Whether no target is up, so that the `all_down` policy chose the addresses.
     pub is_all_down: bool,
     /// Each target, with a description of the check that fails on this server, if any.
-    pub targets: Vec<(TargetStatus, Option<String>)>,
+    pub targets: Vec<(PoolTargetStatus, Option<String>)>,
     /// The host names among the targets, except those that are switched off.
-    pub hosts: Vec<HostStatus>,
+    pub hosts: Vec<HostLookupStatus>,
 }
 
 /// The result of looking up a host name. It has neither addresses nor an error until the first
 /// lookup ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HostStatus {
+pub struct HostLookupStatus {
     /// The host name.
     pub name: Arc<str>,
     /// The addresses of the last successful lookup, in ascending order.
@@ -36,24 +36,24 @@ pub struct HostStatus {
 
 /// The health of one address of a pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TargetStatus {
+pub struct PoolTargetStatus {
     /// The address of the target.
     pub address: IpAddr,
     /// The failover tier, where 0 is the preferred one.
     pub tier: u8,
     /// The target's health state, as decided by this server's probes and the votes of other cluster
     /// members.
-    pub state: TargetState,
+    pub state: TargetHealthState,
     /// The count of the cluster members' valid votes on the target's health, including that of this
     /// server.
-    pub votes: VoteTally,
+    pub votes: HealthVoteTally,
     /// Whether this server's latest probes contradict the earlier ones.
     pub is_in_doubt: bool,
 }
 
 /// The health state of a pool's target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TargetState {
+pub enum TargetHealthState {
     /// The probes have not decided yet. The target is served.
     Unknown,
     /// The target passes its checks, or has none.
@@ -64,13 +64,13 @@ pub enum TargetState {
     Off,
 }
 
-impl HostStatus {
+impl HostLookupStatus {
     pub(crate) fn is_pending(&self) -> bool {
         self.addresses.is_empty() && self.error.is_none()
     }
 }
 
-impl TargetState {
+impl TargetHealthState {
     /// Returns the state's name in metrics and status output.
     pub fn as_str(self) -> &'static str {
         match self {

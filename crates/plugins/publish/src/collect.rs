@@ -9,8 +9,8 @@ use std::time::Duration;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rtype};
 use portolan_table::{
-    DesiredBySource, DesiredRecord, DesiredState, FeedSubscription, Precedence, RecordRow,
-    RecordSource as Origin, SourceFeed,
+    DesiredRecord, DesiredRecordStore, DesiredRecordsBySource, PublishPrecedence, RecordChangeFeed,
+    RecordFeedSubscription, RecordRow, RecordSource as Origin,
 };
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -20,11 +20,11 @@ use crate::report::problems::{SOURCE_GRACE, names_not_gathered};
 
 /// The task that merges the records of all sources in a server block into the set to publish to
 /// external DNS servers.
-pub struct DesiredCollector {
+pub struct DesiredRecordCollector {
     /// The block's primary source, which receives the merged records.
-    pub lead: PublishInput,
+    pub lead: PublishedRecordSource,
     /// The sources, in lookup order.
-    pub sources: Vec<PublishInput>,
+    pub sources: Vec<PublishedRecordSource>,
     /// For each source, whether it has loaded completely.
     pub complete: Vec<watch::Receiver<bool>>,
     /// The zones of the block.
@@ -38,18 +38,18 @@ pub struct DesiredCollector {
 /// The records and loading state of one source, as input to the task that merges a server block's
 /// names for publishing.
 #[derive(Clone, Default)]
-pub struct PublishInput {
+pub struct PublishedRecordSource {
     /// The subscription to the source's rows in the record table, for sources that do not produce
     /// records to publish themselves.
-    pub feed: SourceFeed,
+    pub feed: RecordChangeFeed,
     /// Whether all the source's files have been read or all its Kubernetes kinds listed. `None` for
     /// other sources.
     pub is_complete: Option<watch::Receiver<bool>>,
     /// The records that this source alone requests to publish.
-    pub own: DesiredState,
+    pub own: DesiredRecordStore,
     /// The merged records to publish for the whole server block, if this is its primary source.
     /// They survive a reload as long as the source does.
-    pub collected: DesiredState,
+    pub collected: DesiredRecordStore,
     /// Whether `collected` has been filled for the active configuration.
     pub is_collected: watch::Sender<bool>,
 }
@@ -57,7 +57,7 @@ pub struct PublishInput {
 /// The delay that batches changes into one merge.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
-impl DesiredCollector {
+impl DesiredRecordCollector {
     /// Returns a receiver that becomes `true` once the sources' records have been merged for the
     /// first time.
     pub fn is_collected(&self) -> watch::Receiver<bool> {
@@ -77,10 +77,10 @@ impl DesiredCollector {
             return;
         }
         let changed = Arc::new(Notify::new());
-        let listen = |it: &PublishInput| {
+        let listen = |it: &PublishedRecordSource| {
             (
                 it.feed.subscribe(Arc::clone(&changed)),
-                DesiredBySource::new(),
+                DesiredRecordsBySource::new(),
             )
         };
         let mut feeds: Vec<_> = self.sources.iter().map(listen).collect();
@@ -136,7 +136,7 @@ impl DesiredCollector {
 
     /// Merges the records to publish from `layers`, one per directive in lookup order. Drops those
     /// that a container label or an earlier directive overrides.
-    fn merge(&self, layers: &[DesiredBySource]) -> DesiredBySource {
+    fn merge(&self, layers: &[DesiredRecordsBySource]) -> DesiredRecordsBySource {
         let mut all = Vec::new();
         for (index, layer) in layers.iter().enumerate() {
             for (origin, records) in layer {
@@ -152,7 +152,7 @@ impl DesiredCollector {
         for rivals in all.chunk_by(|one, other| one.0.name == other.0.name) {
             for &(record, rank, origin) in rivals {
                 let mut record = record.clone();
-                if record.precedence != Precedence::Labelled {
+                if record.precedence != PublishPrecedence::Labelled {
                     let is_in =
                         |zones: &[Name]| zones.iter().any(|zone| record.name.is_within(zone));
                     let matching = self.publishers.iter().filter(|(name, zones)| {
@@ -179,7 +179,11 @@ impl DesiredCollector {
 
 /// Converts the changed rows to desired records. TTLs and reverse records are left to the
 /// publishers.
-fn update(wanted: &mut DesiredBySource, feed: &FeedSubscription, traefik_is_wan: bool) {
+fn update(
+    wanted: &mut DesiredRecordsBySource,
+    feed: &RecordFeedSubscription,
+    traefik_is_wan: bool,
+) {
     let record = |row: &RecordRow| DesiredRecord {
         name: row.owner.clone(),
         data: if row.is_placeholder() {
@@ -191,7 +195,7 @@ fn update(wanted: &mut DesiredBySource, feed: &FeedSubscription, traefik_is_wan:
         proxied: None,
         provider_specific: None,
         publishers: Vec::new(),
-        precedence: Precedence::Explicit,
+        precedence: PublishPrecedence::Explicit,
     };
     for (origin, rows) in feed.take() {
         let forward = rows.iter().filter(|row| row.rdata.rtype() != Rtype::PTR);
@@ -207,7 +211,7 @@ fn update(wanted: &mut DesiredBySource, feed: &FeedSubscription, traefik_is_wan:
 }
 
 /// Waits until the desired records of any source change. Cancel safe.
-async fn any_change(sources: &mut [watch::Receiver<DesiredBySource>]) {
+async fn any_change(sources: &mut [watch::Receiver<DesiredRecordsBySource>]) {
     let mut changes: Vec<_> = sources
         .iter_mut()
         .map(|it| Box::pin(it.changed()))

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The description of a name's state at one publisher, for the output of `portolan explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PublicationItem {
+pub struct NamePublishExplanation {
     /// The name of the publisher.
     pub publisher: String,
     /// The identifier of the state, such as `published`.
@@ -17,7 +17,7 @@ pub struct PublicationItem {
 
 /// The state of one name at one publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PublishState {
+pub enum NamePublishState {
     /// No container label requests the name from this publisher.
     Unwanted,
     /// No Kubernetes annotation requests the name from this publisher.
@@ -80,9 +80,9 @@ pub struct PublisherZoneStatus {
 /// The suggested fix for names that several servers keep overwriting or deleting.
 const CONTESTED_REMEDY: &str = "Give each server that publishes to this zone its own owner.";
 
-impl PublishState {
+impl NamePublishState {
     /// Describes the state of `name` at `publisher` in sentences.
-    pub fn describe(&self, publisher: &str, name: &str) -> PublicationItem {
+    pub fn describe(&self, publisher: &str, name: &str) -> NamePublishExplanation {
         let not = |why: &str| format!("{publisher} does not publish this name: {why}.");
         let (state, text, remedy) = match self {
             Self::Unwanted => (
@@ -139,7 +139,7 @@ impl PublishState {
                 (&**state, text, remedy(publisher, state))
             }
         };
-        PublicationItem {
+        NamePublishExplanation {
             publisher: publisher.to_owned(),
             state: state.to_owned(),
             text,

@@ -8,22 +8,24 @@ use std::time::Duration;
 use portolan_proto::Name;
 use tokio::time::Instant;
 
-use crate::plan::{ChangeOp, NameChange, NameState, SkipReason, ZonePlan};
-use crate::schedule::CycleTiming;
+use crate::plan::{
+    NameChange, NameChangeKind, NamePublishStatusKind, NameSkipReason, ZoneChangePlan,
+};
+use crate::schedule::ZoneSyncTiming;
 
 /// The outcomes of recent changes per name, kept for about two hours.
 #[derive(Debug, Default)]
-pub(crate) struct ChangeHistory {
+pub(crate) struct NameChangeHistory {
     /// The latest outcome for each name.
-    past: BTreeMap<Name, NameHistory>,
+    past: BTreeMap<Name, LatestNameChange>,
     /// The time at which each name that this publisher owns was no longer requested by any source.
     unwanted: BTreeMap<Name, Instant>,
 }
 
 /// The latest outcome of changing one name, and how often it has repeated.
 #[derive(Debug)]
-struct NameHistory {
-    event: ChangeEvent,
+struct LatestNameChange {
+    event: NameChangeOutcome,
     /// The number of consecutive occurrences of `event`.
     count: u32,
     /// The time of the latest occurrence.
@@ -34,15 +36,15 @@ struct NameHistory {
 
 /// The outcome of an attempt to change a name.
 #[derive(Debug, PartialEq, Eq)]
-enum ChangeEvent {
+enum NameChangeOutcome {
     /// Values with this hash were written. Only the hash is stored.
     Written(u64),
     /// The name was deleted.
     Deleted,
     /// The server refused this operation on values with this hash.
-    Refused(String, ChangeOp, u64),
+    Refused(String, NameChangeKind, u64),
     /// This operation on values with this hash failed with an error that may be temporary.
-    Error(String, ChangeOp, u64),
+    Error(String, NameChangeKind, u64),
 }
 
 /// The time for which a change is not attempted again after it was refused or had no lasting
@@ -56,9 +58,9 @@ const MAX_REPEATED_WRITES: u32 = 3;
 /// recreating it.
 const MAX_REPEATED_DELETIONS: u32 = 2;
 
-impl ChangeHistory {
+impl NameChangeHistory {
     /// Removes from `plan` the changes that were recently refused or had no lasting effect.
-    pub(crate) fn skip_futile_changes(&mut self, plan: &mut ZonePlan, now: Instant) {
+    pub(crate) fn skip_futile_changes(&mut self, plan: &mut ZoneChangePlan, now: Instant) {
         // Keep entries for twice the cooldown, so that an hourly retry is recognized as a repeat.
         self.past.retain(|_, past| now < past.at + 2 * COOLDOWN);
         plan.skip_changes(|change| {
@@ -72,14 +74,14 @@ impl ChangeHistory {
     /// ago. Returns when the next such deletion is due, if any.
     pub(crate) fn linger(
         &mut self,
-        plan: &mut ZonePlan,
+        plan: &mut ZoneChangePlan,
         linger: Duration,
         now: Instant,
     ) -> Option<Instant> {
         let mut unwanted = BTreeMap::new();
         let mut next = None;
         plan.changes.retain(|change| {
-            if change.op() != ChangeOp::Delete {
+            if change.op() != NameChangeKind::Delete {
                 return true;
             }
             let since = self.unwanted.get(&change.name).copied().unwrap_or(now);
@@ -97,15 +99,17 @@ impl ChangeHistory {
     /// Records that a change was applied.
     pub(crate) fn record_applied(&mut self, change: &NameChange, now: Instant) {
         let event = match change.op() {
-            ChangeOp::Delete => ChangeEvent::Deleted,
-            ChangeOp::Create | ChangeOp::Update => ChangeEvent::Written(hash_values(change)),
+            NameChangeKind::Delete => NameChangeOutcome::Deleted,
+            NameChangeKind::Create | NameChangeKind::Update => {
+                NameChangeOutcome::Written(hash_values(change))
+            }
         };
         self.record(&change.name, event, now);
     }
 
     /// Records that the server refused a change.
     pub(crate) fn record_refused(&mut self, change: &NameChange, answer: String, now: Instant) {
-        let event = ChangeEvent::Refused(answer, change.op(), hash_values(change));
+        let event = NameChangeOutcome::Refused(answer, change.op(), hash_values(change));
         self.record(&change.name, event, now);
     }
 
@@ -115,10 +119,10 @@ impl ChangeHistory {
         &mut self,
         change: &NameChange,
         answer: String,
-        timing: CycleTiming,
+        timing: ZoneSyncTiming,
         now: Instant,
     ) {
-        let event = ChangeEvent::Error(answer, change.op(), hash_values(change));
+        let event = NameChangeOutcome::Error(answer, change.op(), hash_values(change));
         let past = self.record(&change.name, event, now);
         past.wait = timing.wait(past.count - 1).min(COOLDOWN);
     }
@@ -126,7 +130,7 @@ impl ChangeHistory {
     /// Returns the time of the earliest retry of a failed change after `since`, if any.
     pub(crate) fn next_retry(&self, since: Instant) -> Option<Instant> {
         let failed = self.past.values();
-        let failed = failed.filter(|past| matches!(past.event, ChangeEvent::Error(..)));
+        let failed = failed.filter(|past| matches!(past.event, NameChangeOutcome::Error(..)));
         let retries = failed.map(|past| past.at + past.wait);
         retries.filter(|retry| *retry > since).min()
     }
@@ -136,10 +140,15 @@ impl ChangeHistory {
         self.past.remove(name);
     }
 
-    fn record(&mut self, name: &Name, event: ChangeEvent, now: Instant) -> &mut NameHistory {
+    fn record(
+        &mut self,
+        name: &Name,
+        event: NameChangeOutcome,
+        now: Instant,
+    ) -> &mut LatestNameChange {
         let before = self.past.get(name).filter(|past| past.event == event);
         let count = before.map_or(0, |past| past.count) + 1;
-        let past = NameHistory {
+        let past = LatestNameChange {
             event,
             count,
             at: now,
@@ -149,53 +158,53 @@ impl ChangeHistory {
     }
 }
 
-impl NameHistory {
+impl LatestNameChange {
     /// Returns the reason to skip `change`, or `None` if it may be applied.
-    fn skip_reason(&self, change: &NameChange) -> Option<SkipReason> {
-        let is_deletion = change.op() == ChangeOp::Delete;
+    fn skip_reason(&self, change: &NameChange) -> Option<NameSkipReason> {
+        let is_deletion = change.op() == NameChangeKind::Delete;
         let (state, why) = match &self.event {
-            ChangeEvent::Refused(answer, op, values)
+            NameChangeOutcome::Refused(answer, op, values)
                 if (*op, *values) == (change.op(), hash_values(change)) =>
             {
                 (
-                    NameState::Refused,
+                    NamePublishStatusKind::Refused,
                     format!(
                         "the server refuses its change ({answer}), which is retried once an hour"
                     ),
                 )
             }
-            ChangeEvent::Error(answer, op, values)
+            NameChangeOutcome::Error(answer, op, values)
                 if (*op, *values) == (change.op(), hash_values(change)) =>
             {
                 (
-                    NameState::Refused,
+                    NamePublishStatusKind::Refused,
                     format!("the server refuses its change ({answer})"),
                 )
             }
-            ChangeEvent::Deleted if is_deletion && self.count >= MAX_REPEATED_DELETIONS => (
-                NameState::Contested,
+            NameChangeOutcome::Deleted if is_deletion && self.count >= MAX_REPEATED_DELETIONS => (
+                NamePublishStatusKind::Contested,
                 "it reappeared after each deletion: another publisher uses the same owner"
                     .to_owned(),
             ),
-            ChangeEvent::Written(_)
+            NameChangeOutcome::Written(_)
                 if self.count >= MAX_REPEATED_WRITES
-                    && self.event == ChangeEvent::Written(hash_values(change)) =>
+                    && self.event == NameChangeOutcome::Written(hash_values(change)) =>
             {
                 (
-                    NameState::Unstable,
+                    NamePublishStatusKind::Unstable,
                     "the server accepts the change but does not keep it; the change is retried \
                      once an hour"
                         .to_owned(),
                 )
             }
-            ChangeEvent::Refused(..)
-            | ChangeEvent::Error(..)
-            | ChangeEvent::Deleted
-            | ChangeEvent::Written(_) => {
+            NameChangeOutcome::Refused(..)
+            | NameChangeOutcome::Error(..)
+            | NameChangeOutcome::Deleted
+            | NameChangeOutcome::Written(_) => {
                 return None;
             }
         };
-        Some(SkipReason { state, why })
+        Some(NameSkipReason { state, why })
     }
 }
 
@@ -216,7 +225,7 @@ mod tests {
     use crate::plan::tests::{desired, settings};
 
     /// Plans the changes for `app` when `wanted` is desired and we already own `existing`.
-    fn planned(wanted: &str, existing: &str) -> ZonePlan {
+    fn planned(wanted: &str, existing: &str) -> ZoneChangePlan {
         let name = "app.example.org".parse().unwrap();
         let mut model = ModelZone::new();
         let before = plan(&desired(&name, existing), &model.zone(), &settings());
@@ -226,11 +235,11 @@ mod tests {
 
     /// Applies the plan if the history allows it. Otherwise returns the state of the skipped name.
     fn attempt(
-        history: &mut ChangeHistory,
+        history: &mut NameChangeHistory,
         wanted: &str,
         existing: &str,
         now: Instant,
-    ) -> Option<NameState> {
+    ) -> Option<NamePublishStatusKind> {
         let mut plan = planned(wanted, existing);
         assert_eq!(plan.changes.len(), 1);
         history.skip_futile_changes(&mut plan, now);
@@ -243,13 +252,13 @@ mod tests {
     #[test]
     fn a_write_that_does_not_persist_is_tried_three_times_and_then_hourly() {
         // The server returns a different value than the one written.
-        let (mut history, mut now) = (ChangeHistory::default(), Instant::now());
+        let (mut history, mut now) = (NameChangeHistory::default(), Instant::now());
         for expected in [
             None,
             None,
             None,
-            Some(NameState::Unstable),
-            Some(NameState::Unstable),
+            Some(NamePublishStatusKind::Unstable),
+            Some(NamePublishStatusKind::Unstable),
         ] {
             assert_eq!(attempt(&mut history, "A 1 2", "A 1", now), expected);
             now += Duration::from_mins(1);
@@ -259,7 +268,7 @@ mod tests {
         history.skip_futile_changes(&mut other, now);
         assert_eq!(other.changes.len(), 1);
         now += COOLDOWN;
-        for expected in [None, Some(NameState::Unstable)] {
+        for expected in [None, Some(NamePublishStatusKind::Unstable)] {
             assert_eq!(attempt(&mut history, "A 1 2", "A 1", now), expected);
         }
     }
@@ -267,12 +276,12 @@ mod tests {
     #[test]
     fn a_name_that_reappears_is_deleted_only_twice() {
         // Another host with our owner id recreates the name each time.
-        let (mut history, now) = (ChangeHistory::default(), Instant::now());
-        for expected in [None, None, Some(NameState::Contested)] {
+        let (mut history, now) = (NameChangeHistory::default(), Instant::now());
+        for expected in [None, None, Some(NamePublishStatusKind::Contested)] {
             assert_eq!(attempt(&mut history, "", "A 1", now), expected);
         }
         // A container that keeps restarting is not mistaken for another publisher.
-        let mut history = ChangeHistory::default();
+        let mut history = NameChangeHistory::default();
         for _ in 0..5 {
             assert_eq!(attempt(&mut history, "A 1", "", now), None);
             assert_eq!(attempt(&mut history, "", "A 1", now), None);
@@ -281,8 +290,8 @@ mod tests {
 
     #[test]
     fn a_refused_change_is_retried_once_an_hour() {
-        let (mut history, now) = (ChangeHistory::default(), Instant::now());
-        let refuse = |history: &mut ChangeHistory, wanted, existing| {
+        let (mut history, now) = (NameChangeHistory::default(), Instant::now());
+        let refuse = |history: &mut NameChangeHistory, wanted, existing| {
             history.record_refused(
                 &planned(wanted, existing).changes[0],
                 "REFUSED".to_owned(),
@@ -292,7 +301,7 @@ mod tests {
         refuse(&mut history, "A 1", "");
         assert_eq!(
             attempt(&mut history, "A 1", "", now),
-            Some(NameState::Refused)
+            Some(NamePublishStatusKind::Refused)
         );
         assert_eq!(attempt(&mut history, "A 1", "", now + COOLDOWN), None);
         // Another value, or a deletion, is still attempted.
@@ -305,13 +314,13 @@ mod tests {
     #[test]
     fn a_failed_change_is_retried_with_backoff() {
         let second = Duration::from_secs(1);
-        let timing = CycleTiming {
+        let timing = ZoneSyncTiming {
             interval: second,
             debounce: second,
             backoff: 5 * second,
             max_backoff: 15 * second,
         };
-        let (mut history, mut now) = (ChangeHistory::default(), Instant::now());
+        let (mut history, mut now) = (NameChangeHistory::default(), Instant::now());
         for wait in [5, 10, 15, 15] {
             history.record_failed(
                 &planned("A 1", "").changes[0],
@@ -322,7 +331,7 @@ mod tests {
             assert_eq!(history.next_retry(now), Some(now + wait * second));
             assert_eq!(
                 attempt(&mut history, "A 1", "", now),
-                Some(NameState::Refused)
+                Some(NamePublishStatusKind::Refused)
             );
             now += wait * second;
         }
@@ -331,9 +340,9 @@ mod tests {
 
     #[test]
     fn a_name_that_is_no_longer_desired_lingers() {
-        let (mut history, start) = (ChangeHistory::default(), Instant::now());
+        let (mut history, start) = (NameChangeHistory::default(), Instant::now());
         let linger = Duration::from_mins(5);
-        let left = |history: &mut ChangeHistory, wanted, after| {
+        let left = |history: &mut NameChangeHistory, wanted, after| {
             let mut plan = planned(wanted, "A 1");
             let next = history.linger(&mut plan, linger, start + after);
             (plan.changes.len(), next.map(|next| next - start))

@@ -12,7 +12,7 @@
 //! updates whose prerequisites recheck what the plan saw. [`web`] reads and changes zones over
 //! HTTP, at Cloudflare, Gandi and webhooks. [`Publisher`] is the loop that drives them.
 //!
-//! [`setup`] parses the directive into a [`Publish`], and [`Publishers`] runs one loop for each.
+//! [`setup`] parses the directive into a [`PublisherConfig`], and [`PublisherManager`] runs one loop for each.
 //! The crate does not know where desired records come from, and answers no queries.
 
 #![forbid(unsafe_code)]
@@ -39,14 +39,18 @@ pub mod web;
 #[cfg(test)]
 mod model;
 
-pub use collect::{DesiredCollector, PublishInput};
+pub use collect::{DesiredRecordCollector, PublishedRecordSource};
 pub use error::PublishError;
-pub use explain::{PublicationItem, PublishFailure, PublishState, PublisherZoneStatus};
-pub use manager::{NameReport, PlannedPublisher, Publishers, ZoneReport, routes};
-pub use metrics::PublishFamilies;
-pub use provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
-pub use publisher::{Publisher, RunResult, TakeoverHandle};
-pub use report::{NameStatus, NameStatusList, PublishReports, ReportKey, ZoneStatus};
-pub use schedule::CycleTiming;
-pub use secret::{ApiToken, PublishKey};
-pub use settings::{ApiEndpoint, Publish, PublishProvider};
+pub use explain::{NamePublishExplanation, NamePublishState, PublishFailure, PublisherZoneStatus};
+pub use manager::{
+    PlannedPublisher, PublishedNameReport, PublishedZoneReport, PublisherManager, routes,
+};
+pub use metrics::PublishMetrics;
+pub use provider::{ApplyChangesResult, DnsProvider, FallbackNameLookups, RecordChangeOutcome};
+pub use publisher::{PublishRunResult, Publisher, RecordTakeoverHandle};
+pub use report::{
+    NamePublishStatus, NamePublishStatusList, PublishReportKey, PublishReports, ZonePublishStatus,
+};
+pub use schedule::ZoneSyncTiming;
+pub use secret::{ApiToken, PublisherTsigKey};
+pub use settings::{ApiEndpoint, PublishProviderKind, PublisherConfig};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use portolan_proto::Name;
-use portolan_table::{DesiredBySource, DesiredState, LayerId, PublisherElection};
+use portolan_table::{DesiredRecordStore, DesiredRecordsBySource, PublisherElection, TableLayerId};
 use portolan_wan::WanMonitor;
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -17,29 +17,29 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::routes::routes;
-pub use self::status::{NameReport, ZoneReport};
-use crate::collect::DesiredCollector;
-use crate::metrics::PublishFamilies;
-use crate::provider::Provider;
-use crate::publisher::{ChangeCallback, Publisher, RunResult, TakeoverHandle};
+pub use self::status::{PublishedNameReport, PublishedZoneReport};
+use crate::collect::DesiredRecordCollector;
+use crate::metrics::PublishMetrics;
+use crate::provider::DnsProvider;
+use crate::publisher::{PublishRunResult, Publisher, RecordTakeoverHandle, ZoneChangeCallback};
 use crate::report::PublishReports;
 use crate::rfc2136::Rfc2136Provider;
-use crate::settings::Publish;
+use crate::settings::PublisherConfig;
 use crate::web::HttpProvider;
 
 /// The manager of all running publishers, kept across reloads. Clones share their state.
 #[derive(Clone)]
-pub struct Publishers(Arc<PublishersState>);
+pub struct PublisherManager(Arc<PublisherManagerState>);
 
-/// The state shared by all clones of `Publishers`.
-struct PublishersState {
+/// The state shared by all clones of `PublisherManager`.
+struct PublisherManagerState {
     /// The publishers' reports on their zones and names.
     reports: PublishReports,
     /// The registry for the metrics, which are registered when the first publisher is created.
     registry: Registry,
     /// The publishing metrics, or `None` inside if registration failed.
-    families: OnceLock<Option<PublishFamilies>>,
-    on_change: Arc<ChangeCallback>,
+    families: OnceLock<Option<PublishMetrics>>,
+    on_change: Arc<ZoneChangeCallback>,
     wan: WanMonitor,
     running: Mutex<Vec<RunningPublisher>>,
     /// Cancels the active configuration's tasks that merge the records to publish.
@@ -52,35 +52,35 @@ struct PublishersState {
 /// A publisher that a configuration requests, before it is started.
 pub struct PlannedPublisher {
     /// The publisher's settings.
-    pub directive: Publish,
+    pub directive: PublisherConfig,
     /// The record table layer of the source whose names are published.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The records that the source requests to publish.
-    pub desired: DesiredState,
+    pub desired: DesiredRecordStore,
     /// The leader election among cluster members, if the block is clustered.
     pub election: Option<PublisherElection>,
     /// For each source of the block, whether it has loaded completely.
     pub complete: Vec<watch::Receiver<bool>>,
     /// The task that merges the names of the server block's sources. `None` except for the block's
     /// first publisher.
-    pub collector: Option<DesiredCollector>,
+    pub collector: Option<DesiredRecordCollector>,
 }
 
 /// A running publisher and the handles to control it.
 struct RunningPublisher {
-    directive: Publish,
+    directive: PublisherConfig,
     /// The record table layer of the source whose names are published.
-    layer: LayerId,
+    layer: TableLayerId,
     /// The records that the source requests to publish.
-    wanted: watch::Receiver<DesiredBySource>,
+    wanted: watch::Receiver<DesiredRecordsBySource>,
     /// Counts the operator's confirmations of deletions above `max_delete`.
     confirmed: watch::Sender<u64>,
-    takeovers: TakeoverHandle,
+    takeovers: RecordTakeoverHandle,
     stop: CancellationToken,
     task: JoinHandle<()>,
 }
 
-impl Publishers {
+impl PublisherManager {
     /// Creates a manager without publishers. `on_change` receives a zone and the names that a
     /// publisher has changed in it, so that cached answers can be invalidated.
     pub fn new(
@@ -90,7 +90,7 @@ impl Publishers {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Self {
-        Self(Arc::new(PublishersState {
+        Self(Arc::new(PublisherManagerState {
             reports: PublishReports::default(),
             registry: registry.clone(),
             families: OnceLock::new(),
@@ -143,7 +143,7 @@ impl Publishers {
     }
 
     /// Stops the running tasks that merge the records to publish, and starts `collectors` instead.
-    pub fn replace_collectors(&self, collectors: impl IntoIterator<Item = DesiredCollector>) {
+    pub fn replace_collectors(&self, collectors: impl IntoIterator<Item = DesiredRecordCollector>) {
         let mut stop = self
             .0
             .collectors_stop
@@ -159,10 +159,10 @@ impl Publishers {
     /// records that the publisher owns.
     pub async fn run_once(
         &self,
-        directive: &Publish,
-        desired: Option<&DesiredState>,
+        directive: &PublisherConfig,
+        desired: Option<&DesiredRecordStore>,
         take_over: BTreeSet<Name>,
-    ) -> RunResult {
+    ) -> PublishRunResult {
         match HttpProvider::new(directive, &self.0.tasks) {
             Some(web) => Box::pin(self.run_once_with(web, directive, desired, take_over)).await,
             None => {
@@ -180,30 +180,30 @@ impl Publishers {
     /// Synchronizes a publisher's zones once, using `provider`.
     async fn run_once_with(
         &self,
-        provider: impl Provider,
-        directive: &Publish,
-        desired: Option<&DesiredState>,
+        provider: impl DnsProvider,
+        directive: &PublisherConfig,
+        desired: Option<&DesiredRecordStore>,
         take_over: BTreeSet<Name>,
-    ) -> RunResult {
+    ) -> PublishRunResult {
         match self.publisher(provider, directive, &desired.cloned().unwrap_or_default()) {
             Some(mut publisher) if desired.is_some() => {
                 publisher.take_over(take_over);
                 publisher.once().await
             }
             Some(publisher) => publisher.withdraw().await,
-            None => RunResult::Failed,
+            None => PublishRunResult::Failed,
         }
     }
 
     /// Creates a publisher without starting it. Returns `None` if its metrics cannot be registered.
-    fn publisher<P: Provider>(
+    fn publisher<P: DnsProvider>(
         &self,
         provider: P,
-        directive: &Publish,
-        desired: &DesiredState,
+        directive: &PublisherConfig,
+        desired: &DesiredRecordStore,
     ) -> Option<Publisher<P>> {
         let families = self.0.families.get_or_init(|| {
-            let families = PublishFamilies::register(&self.0.registry);
+            let families = PublishMetrics::register(&self.0.registry);
             // Registration should not fail: a test checks that our metric names are distinct.
             families
                 .inspect_err(
@@ -231,7 +231,7 @@ impl Publishers {
     /// Spawns a publisher, which starts once `is_over` signals that its predecessors have stopped.
     fn start(
         &self,
-        provider: impl Provider,
+        provider: impl DnsProvider,
         planned: PlannedPublisher,
         mut is_over: watch::Receiver<bool>,
     ) -> Option<RunningPublisher> {

@@ -5,11 +5,11 @@ use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
 
-use crate::plan::ChangeOp;
+use crate::plan::NameChangeKind;
 
 /// The Prometheus metric families that all publishers share.
 #[derive(Clone, Debug)]
-pub struct PublishFamilies {
+pub struct PublishMetrics {
     /// `portolan_publish_cycles_total`
     pub(crate) cycles: IntCounterVec,
     /// `portolan_publish_cycle_seconds`
@@ -41,7 +41,7 @@ pub(crate) struct LegacyMetrics {
     pub(crate) changes: IntCounterVec,
 }
 
-impl PublishFamilies {
+impl PublishMetrics {
     /// Registers the metric families with `registry`.
     ///
     /// # Errors
@@ -125,7 +125,7 @@ impl PublishFamilies {
         self.legacy.seconds.observe(seconds);
     }
 
-    pub(crate) fn count_change(&self, publisher: &str, op: ChangeOp, is_success: bool) {
+    pub(crate) fn count_change(&self, publisher: &str, op: NameChangeKind, is_success: bool) {
         let (op, result) = (op.to_string(), result_label(is_success));
         self.changes
             .with_label_values(&[publisher, &op, result])

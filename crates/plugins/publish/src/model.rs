@@ -6,8 +6,8 @@ use portolan_proto::{Class, Name, Rcode, ReplyRecord, Rtype, Section};
 use portolan_zone::Zone;
 
 use crate::ownership;
-use crate::plan::ZonePlan;
-use crate::rfc2136::update::{DynamicUpdate, Prerequisite, UpdateOperation};
+use crate::plan::ZoneChangePlan;
+use crate::rfc2136::update::{DynamicUpdate, UpdateOperation, UpdatePrerequisite};
 
 /// RRsets by name and type, each with its TTL and data.
 pub(crate) type RrsetMap = BTreeMap<(Name, Rtype), (u32, BTreeSet<Vec<u8>>)>;
@@ -62,7 +62,7 @@ impl ModelZone {
     }
 
     /// Applies all changes of a plan, each as a separate update message.
-    pub(crate) fn apply(&mut self, plan: &ZonePlan, owner: &str) {
+    pub(crate) fn apply(&mut self, plan: &ZoneChangePlan, owner: &str) {
         for change in &plan.changes {
             let update = DynamicUpdate::from_change(change, owner);
             let result = self.update(&update);
@@ -75,20 +75,20 @@ impl ModelZone {
         let has_name = |name: &Name| self.0.keys().any(|(owner, _)| owner == name);
         for prerequisite in &update.prerequisites {
             match prerequisite {
-                Prerequisite::NoName(name) if has_name(name) => return Err(Rcode::YXDOMAIN),
-                Prerequisite::NoSet(name, rtype)
+                UpdatePrerequisite::NoName(name) if has_name(name) => return Err(Rcode::YXDOMAIN),
+                UpdatePrerequisite::NoSet(name, rtype)
                     if self.0.contains_key(&(name.clone(), *rtype)) =>
                 {
                     return Err(Rcode::YXRRSET);
                 }
-                Prerequisite::Texts(name, texts) => {
+                UpdatePrerequisite::Texts(name, texts) => {
                     let texts: BTreeSet<Vec<u8>> = texts.iter().map(|it| it.to_vec()).collect();
                     let set = self.0.get(&(name.clone(), Rtype::TXT));
                     if set.is_none_or(|(_, data)| *data != texts) {
                         return Err(Rcode::NXRRSET);
                     }
                 }
-                Prerequisite::NoName(_) | Prerequisite::NoSet(..) => {}
+                UpdatePrerequisite::NoName(_) | UpdatePrerequisite::NoSet(..) => {}
             }
         }
         for edit in &update.edits {

@@ -19,7 +19,7 @@ pub(crate) const PUBLISHED_TYPES: [Rtype; 4] = [Rtype::A, Rtype::AAAA, Rtype::CN
 /// The naming scheme of our ownership records, which maps a name and type to the name of its TXT
 /// record and back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OwnershipNames {
+pub struct OwnershipNameScheme {
     /// The prefix label or the suffix for each record type.
     labels: [(Rtype, String); 4],
     /// Whether `labels` are appended to the name's first label instead of being prepended as a
@@ -32,7 +32,7 @@ pub struct OwnershipNames {
 /// A rule for adopting records: the other program that wrote them, and the owner id that they must
 /// have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AdoptionRule {
+pub struct RecordAdoptionRule {
     /// The program that wrote the ownership records.
     pub program: ForeignPublisher,
     /// The owner id whose records are taken over.
@@ -43,7 +43,7 @@ pub struct AdoptionRule {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForeignPublisher {
     /// external-dns, with its naming options.
-    ExternalDns(OwnershipAffixes),
+    ExternalDns(OwnershipNameAffixes),
     /// external-dns-docker.
     ExternalDnsDocker,
 }
@@ -51,7 +51,7 @@ pub enum ForeignPublisher {
 /// The options by which external-dns names its ownership records. `%{record_type}` is replaced by
 /// the record type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OwnershipAffixes {
+pub struct OwnershipNameAffixes {
     /// The text inserted before the name's first label.
     pub prefix: String,
     /// The text appended to the name's first label.
@@ -137,7 +137,7 @@ fn push(string: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(string);
 }
 
-impl OwnershipNames {
+impl OwnershipNameScheme {
     /// Creates a scheme that prepends `label` to the name. `%{record_type}` in the label is
     /// replaced by the record type.
     pub fn new(label: &str, wildcard: &str) -> Self {
@@ -235,7 +235,7 @@ impl ForeignPublisher {
     }
 }
 
-impl OwnershipAffixes {
+impl OwnershipNameAffixes {
     /// Returns whether the prefix or suffix contains the record type placeholder.
     fn has_type(&self) -> bool {
         [&self.prefix, &self.suffix]

@@ -20,20 +20,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use goal::DesiredZoneNames;
 pub use goal::SubstituteTarget;
-use goal::ZoneGoals;
 pub(crate) use goal::{NO_ZONE_REASONS, OTHER_TYPE, published_values};
-use name::NamePlanner;
+use name::NameChangePlanner;
 pub use networks::{AddressFilter, AddressRange};
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
-use portolan_table::{DesiredRecord, ProviderSpecific};
+use portolan_table::{DesiredRecord, ProviderProperties};
 use portolan_zone::Zone;
 pub(crate) use reverse::{add_pointers, keep_pointers, waiting_names};
-pub use scope::{DomainFilter, NameScope};
-use zone_index::ZoneIndex;
+pub use scope::{DomainFilter, PublishNameScope};
+use zone_index::ZoneOwnershipIndex;
 
 use crate::ownership;
-use crate::ownership::{AdoptionRule, OwnershipKey, OwnershipNames};
+use crate::ownership::{OwnershipKey, OwnershipNameScheme, RecordAdoptionRule};
 
 /// Read access to the records of a zone as a provider listed them.
 pub trait ZoneContent {
@@ -50,7 +50,7 @@ pub trait ZoneContent {
 
     /// Returns the provider-specific properties that a record source has set on an RRset, or `None`
     /// if there are none.
-    fn provider_specific(&self, _name: &Name, _rtype: Rtype) -> Option<Arc<ProviderSpecific>> {
+    fn provider_specific(&self, _name: &Name, _rtype: Rtype) -> Option<Arc<ProviderProperties>> {
         None
     }
 
@@ -62,11 +62,11 @@ pub trait ZoneContent {
 
 /// The changes to make in one zone, and the names that are skipped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ZonePlan {
+pub struct ZoneChangePlan {
     /// The changes, sorted by name.
     pub changes: Vec<NameChange>,
     /// The names that the plan leaves unchanged in whole or in part, with the reason.
-    pub skipped: BTreeMap<Name, SkipReason>,
+    pub skipped: BTreeMap<Name, NameSkipReason>,
     /// The skipped names that the user could publish by taking over their existing records.
     pub claimable: BTreeSet<Name>,
     /// The number of RRsets in the zone that this publisher owns.
@@ -84,7 +84,7 @@ pub struct NameChange {
     /// own the name.
     pub parts: Vec<RrsetChange>,
     /// Ownership records of other programs that no RRset needs any more.
-    pub retired: Vec<OwnershipProof>,
+    pub retired: Vec<OwnershipTxtRrset>,
     /// The published types whose existing RRsets the change does not touch.
     pub untouched: Vec<Rtype>,
 }
@@ -97,33 +97,33 @@ pub struct RrsetChange {
     /// The name of the RRset's ownership record, if it can have one.
     pub ownership_name: Option<Name>,
     /// The current RRset, or `None` if it does not exist.
-    pub before: Option<RecordSet>,
+    pub before: Option<PublishedRrset>,
     /// The TXT ownership record that entitles this publisher to change the RRset, or `None` if
     /// there is none yet.
-    pub proof: Option<OwnershipProof>,
+    pub proof: Option<OwnershipTxtRrset>,
     /// Whether `proof` is our own ownership record, rather than one that is being taken over.
     pub is_owned: bool,
     /// The desired RRset, or `None` to delete it.
-    pub after: Option<RecordSet>,
+    pub after: Option<PublishedRrset>,
 }
 
 /// The values, TTL and provider options of one published RRset.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct RecordSet {
+pub struct PublishedRrset {
     /// TTL in seconds.
     pub ttl: u32,
     /// Whether Cloudflare proxies the RRset.
     pub is_proxied: bool,
     /// The provider-specific properties that a record source sets for an external-dns webhook, if
     /// any.
-    pub provider_specific: Option<Arc<ProviderSpecific>>,
+    pub provider_specific: Option<Arc<ProviderProperties>>,
     /// The RDATA of the RRset's records, in ascending order.
     pub data: Vec<Rdata>,
 }
 
 /// The TXT RRset that contains an ownership record, exactly as it is in the zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OwnershipProof {
+pub struct OwnershipTxtRrset {
     /// The name of the TXT RRset.
     pub name: Name,
     /// The data of all records in the RRset, including unrelated TXT records.
@@ -134,7 +134,7 @@ pub struct OwnershipProof {
 
 /// The kind of change made to a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ChangeOp {
+pub enum NameChangeKind {
     /// The name is created.
     Create,
     /// The name gets different values or a different ownership record.
@@ -145,16 +145,16 @@ pub enum ChangeOp {
 
 /// The reason why a publisher leaves a name unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SkipReason {
+pub struct NameSkipReason {
     /// The category of the reason for skipping the name.
-    pub state: NameState,
+    pub state: NamePublishStatusKind,
     /// A human-readable explanation of why the name is skipped.
     pub why: String,
 }
 
 /// The publishing state of a name: published, or the reason why it is not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum NameState {
+pub enum NamePublishStatusKind {
     /// The name is published.
     Published,
     /// The name has a manually created record.
@@ -181,13 +181,13 @@ pub enum NameState {
 
 /// The settings that determine which changes a publisher plans.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlanSettings {
+pub struct PublishPlanSettings {
     /// The owner id in our ownership records.
     pub owner: String,
     /// The kinds of changes that are allowed.
     pub policy: SyncPolicy,
     /// The names that may be published.
-    pub scope: NameScope,
+    pub scope: PublishNameScope,
     /// The record types that may be published.
     pub types: Vec<Rtype>,
     /// The addresses that may be published.
@@ -205,15 +205,15 @@ pub struct PlanSettings {
     /// the provider has no proxy.
     pub proxied: Option<Vec<DomainFilter>>,
     /// The way in which the publisher records which RRsets it owns.
-    pub ownership: OwnershipMode,
+    pub ownership: RecordOwnershipMode,
     /// The naming scheme of ownership records.
-    pub ownership_names: OwnershipNames,
+    pub ownership_names: OwnershipNameScheme,
     /// Whether the provider allows a CNAME record at the zone apex.
     pub has_apex_alias: bool,
     /// The limit on how many RRsets one synchronization may delete without the user's confirmation.
-    pub max_delete: DeletionLimit,
+    pub max_delete: RrsetDeletionLimit,
     /// The other programs and owner ids whose records are taken over.
-    pub adopt: Vec<AdoptionRule>,
+    pub adopt: Vec<RecordAdoptionRule>,
     /// The key that decrypts external-dns ownership records during adoption, if one is configured.
     pub ownership_key: Option<OwnershipKey>,
     /// Whether the provider accepts provider-specific properties.
@@ -224,7 +224,7 @@ pub struct PlanSettings {
 
 /// The way in which a publisher records which RRsets it owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OwnershipMode {
+pub enum RecordOwnershipMode {
     /// Ownership is recorded in a separate TXT record.
     Txt,
     /// Ownership is recorded in the record's comment field at the provider.
@@ -248,7 +248,7 @@ pub enum SyncPolicy {
 /// The limit on how many RRsets one synchronization of a zone may delete without the user's
 /// confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeletionLimit {
+pub enum RrsetDeletionLimit {
     /// At most this percentage of the RRsets that the publisher owns may be deleted.
     Share(u8),
     /// At most this number of RRsets may be deleted.
@@ -262,15 +262,15 @@ const ALWAYS_DELETABLE: usize = 5;
 pub fn plan<'w>(
     desired: impl IntoIterator<Item = &'w DesiredRecord>,
     zone: &dyn ZoneContent,
-    settings: &PlanSettings,
-) -> ZonePlan {
-    let nodes = ZoneIndex::new(zone, settings);
-    let planner = NamePlanner {
+    settings: &PublishPlanSettings,
+) -> ZoneChangePlan {
+    let nodes = ZoneOwnershipIndex::new(zone, settings);
+    let planner = NameChangePlanner {
         nodes: &nodes,
         settings,
     };
-    let mut plan = ZonePlan::default();
-    let mut goals = ZoneGoals::merge(desired, zone, settings, |name, mut goal, unknown| {
+    let mut plan = ZoneChangePlan::default();
+    let mut goals = DesiredZoneNames::merge(desired, zone, settings, |name, mut goal, unknown| {
         planner.keep_unknown(name, &mut goal, unknown);
         let verdict = planner.plan_wanted(name, &goal);
         plan.claimable
@@ -309,10 +309,10 @@ impl ZoneContent for Zone {
     }
 }
 
-impl ZonePlan {
+impl ZoneChangePlan {
     /// Marks as skipped the names that could be adopted from another program but that no source
     /// wants. They are not deleted, because other hosts may share their owner id.
-    fn skip_adoptable(&mut self, nodes: &ZoneIndex<'_>, goals: &ZoneGoals<'_>) {
+    fn skip_adoptable(&mut self, nodes: &ZoneOwnershipIndex<'_>, goals: &DesiredZoneNames<'_>) {
         for name in nodes.names() {
             if goals.contains(name) || self.skipped.contains_key(name) {
                 continue;
@@ -322,21 +322,22 @@ impl ZonePlan {
                     "it belongs to the owner {owner}, and no source provides it. It is left \
                      unchanged, and is adopted when a source provides it"
                 );
-                let state = NameState::Foreign;
-                self.skipped.insert(name.clone(), SkipReason { state, why });
+                let state = NamePublishStatusKind::Foreign;
+                self.skipped
+                    .insert(name.clone(), NameSkipReason { state, why });
             }
         }
     }
 
     /// Removes the planned changes that the sync policy (such as upsert-only) forbids.
-    fn apply_policy(&mut self, settings: &PlanSettings) {
+    fn apply_policy(&mut self, settings: &PublishPlanSettings) {
         self.changes.retain(|change| match settings.policy {
             SyncPolicy::Sync => true,
-            SyncPolicy::UpsertOnly => change.op() != ChangeOp::Delete,
+            SyncPolicy::UpsertOnly => change.op() != NameChangeKind::Delete,
             SyncPolicy::CreateOnly => match change.op() {
-                ChangeOp::Create => true,
-                ChangeOp::Update => settings.take_over.contains(&change.name),
-                ChangeOp::Delete => false,
+                NameChangeKind::Create => true,
+                NameChangeKind::Update => settings.take_over.contains(&change.name),
+                NameChangeKind::Delete => false,
             },
         });
     }
@@ -344,7 +345,7 @@ impl ZonePlan {
     /// Moves each change for which `skip_reason` returns a reason to the skipped names.
     pub(crate) fn skip_changes(
         &mut self,
-        mut skip_reason: impl FnMut(&NameChange) -> Option<SkipReason>,
+        mut skip_reason: impl FnMut(&NameChange) -> Option<NameSkipReason>,
     ) {
         let skipped = &mut self.skipped;
         self.changes.retain(|change| match skip_reason(change) {
@@ -358,15 +359,15 @@ impl ZonePlan {
 
     /// Holds back all deletions for confirmation if they exceed `max`. Deletions of `confirmed`
     /// names always proceed.
-    pub fn hold_mass_deletion(&mut self, max: DeletionLimit, confirmed: &BTreeSet<Name>) {
+    pub fn hold_mass_deletion(&mut self, max: RrsetDeletionLimit, confirmed: &BTreeSet<Name>) {
         let is_open = |change: &&NameChange| {
-            change.op() == ChangeOp::Delete && !confirmed.contains(&change.name)
+            change.op() == NameChangeKind::Delete && !confirmed.contains(&change.name)
         };
         let open = self.changes.iter().filter(is_open);
         let count: usize = open.map(|change| change.parts.len()).sum();
         let exceeds_limit = match max {
-            DeletionLimit::Share(percent) => count * 100 > self.owned * usize::from(percent),
-            DeletionLimit::Count(limit) => count > limit,
+            RrsetDeletionLimit::Share(percent) => count * 100 > self.owned * usize::from(percent),
+            RrsetDeletionLimit::Count(limit) => count > limit,
         };
         if count <= ALWAYS_DELETABLE || !exceeds_limit {
             return;
@@ -377,8 +378,8 @@ impl ZonePlan {
             self.owned
         );
         self.skip_changes(|change| {
-            is_open(&change).then(|| SkipReason {
-                state: NameState::Held,
+            is_open(&change).then(|| NameSkipReason {
+                state: NamePublishStatusKind::Held,
                 why: why.clone(),
             })
         });
@@ -387,19 +388,19 @@ impl ZonePlan {
 
 impl NameChange {
     /// Returns whether the change creates, updates or deletes the name.
-    pub fn op(&self) -> ChangeOp {
+    pub fn op(&self) -> NameChangeKind {
         let exists = self.parts.iter().any(|part| part.before.is_some());
         let is_wanted = self.parts.iter().any(|part| part.after.is_some());
         match (exists, is_wanted) {
-            (_, false) => ChangeOp::Delete,
-            (false, true) => ChangeOp::Create,
-            (true, true) => ChangeOp::Update,
+            (_, false) => NameChangeKind::Delete,
+            (false, true) => NameChangeKind::Create,
+            (true, true) => NameChangeKind::Update,
         }
     }
 
     /// Returns the name's new RRsets or, for a deletion, the RRsets that are deleted.
-    pub fn values(&self) -> impl Iterator<Item = (Rtype, &RecordSet)> {
-        let is_deletion = self.op() == ChangeOp::Delete;
+    pub fn values(&self) -> impl Iterator<Item = (Rtype, &PublishedRrset)> {
+        let is_deletion = self.op() == NameChangeKind::Delete;
         self.parts.iter().filter_map(move |part| {
             let set = match is_deletion {
                 true => part.before.as_ref(),
@@ -417,7 +418,7 @@ impl RrsetChange {
     }
 }
 
-impl RecordSet {
+impl PublishedRrset {
     /// Returns the values in presentation format.
     pub(crate) fn texts(&self) -> Vec<String> {
         let text = |value: &Rdata| match value {
@@ -452,7 +453,7 @@ impl RecordSet {
     }
 }
 
-impl OwnershipProof {
+impl OwnershipTxtRrset {
     /// Finds the first record in a TXT RRset from which `owner` extracts an owner id. Returns that
     /// id and a copy of the RRset as proof of ownership, or `None` if no record matches.
     fn find(
@@ -474,7 +475,7 @@ impl OwnershipProof {
     }
 }
 
-impl fmt::Display for ChangeOp {
+impl fmt::Display for NameChangeKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Create => "create",
@@ -484,7 +485,7 @@ impl fmt::Display for ChangeOp {
     }
 }
 
-impl NameState {
+impl NamePublishStatusKind {
     /// All publishing states of a name.
     pub const ALL: [Self; 11] = [
         Self::Published,
@@ -501,7 +502,7 @@ impl NameState {
     ];
 }
 
-impl fmt::Display for NameState {
+impl fmt::Display for NamePublishStatusKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Published => "published",

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::DesiredBySource;
+use portolan_table::DesiredRecordsBySource;
 
 use crate::error::PublishError;
 use crate::ownership;
-use crate::plan::{NameChange, PlanSettings, ZoneContent, ZonePlan};
+use crate::plan::{NameChange, PublishPlanSettings, ZoneChangePlan, ZoneContent};
 
 /// A DNS server or service whose zones a publisher can list and change.
-pub trait Provider: Send + 'static {
+pub trait DnsProvider: Send + 'static {
     /// The provider's representation of a listed zone.
     type Content: ZoneContent + Send + Sync;
 
@@ -28,7 +28,7 @@ pub trait Provider: Send + 'static {
     fn adjust(
         &mut self,
         _zone: &Name,
-        _plan: &mut ZonePlan,
+        _plan: &mut ZoneChangePlan,
     ) -> impl Future<Output = Result<(), PublishError>> + Send {
         async { Ok(()) }
     }
@@ -38,7 +38,7 @@ pub trait Provider: Send + 'static {
     fn list(
         &mut self,
         zone: &Name,
-        lookups: &NameLookups<'_>,
+        lookups: &FallbackNameLookups<'_>,
     ) -> impl Future<Output = Result<Arc<Self::Content>, PublishError>> + Send;
 
     /// Applies each change atomically and returns the outcomes. If `is_known` is set, the server
@@ -48,7 +48,7 @@ pub trait Provider: Send + 'static {
         zone: &Name,
         changes: &[NameChange],
         is_known: bool,
-    ) -> impl Future<Output = ApplyResult> + Send;
+    ) -> impl Future<Output = ApplyChangesResult> + Send;
 
     /// Returns the number of RRsets in a zone whose ownership records the provider accepted but did
     /// not store.
@@ -58,7 +58,7 @@ pub trait Provider: Send + 'static {
 
     /// Notes that another cluster member may publish the desired records under our owner id, so
     /// that those values can count as ours.
-    fn expect_others(&mut self, _wanted: &DesiredBySource) {}
+    fn expect_others(&mut self, _wanted: &DesiredRecordsBySource) {}
 
     /// Releases the resources that a synchronization cycle needed, such as connections.
     fn end_cycle(&mut self);
@@ -66,26 +66,26 @@ pub trait Provider: Send + 'static {
 
 /// The names to look up individually when a zone cannot be listed.
 #[derive(Clone, Debug, Default)]
-pub struct NameLookups<'a> {
+pub struct FallbackNameLookups<'a> {
     /// The names, possibly with duplicates.
     pub(crate) names: Vec<&'a Name>,
     /// The settings that determine the names of ownership records.
-    pub(crate) settings: Option<&'a PlanSettings>,
+    pub(crate) settings: Option<&'a PublishPlanSettings>,
 }
 
 /// The result of applying a list of record changes at a DNS provider.
 #[derive(Debug, Default)]
-pub struct ApplyResult {
+pub struct ApplyChangesResult {
     /// The outcome of each change, in order. After a failure, only the earlier changes are
     /// included.
-    pub outcomes: Vec<ChangeOutcome>,
+    pub outcomes: Vec<RecordChangeOutcome>,
     /// The error that stopped the remaining changes, if any.
     pub failure: Option<PublishError>,
 }
 
 /// The outcome of applying one change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ChangeOutcome {
+pub enum RecordChangeOutcome {
     /// The change was applied.
     Done,
     /// The zone has changed since it was listed, so the change was not applied.
@@ -96,7 +96,7 @@ pub enum ChangeOutcome {
     Error(String),
 }
 
-impl NameLookups<'_> {
+impl FallbackNameLookups<'_> {
     /// Returns each distinct name with the possible names of its ownership records.
     pub(crate) fn all(&self) -> Vec<(&Name, BTreeSet<Name>)> {
         let Some(settings) = self.settings else {

@@ -13,38 +13,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use leader::Candidacy;
-pub use once::RunResult;
+use leader::PublisherCandidacy;
+pub use once::PublishRunResult;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
-use portolan_table::{DesiredBySource, DesiredRecord, PeerPublishState};
+use portolan_table::{DesiredRecord, DesiredRecordsBySource, PeerPublishState};
 use public::PublicAddressTracker;
-pub use takeover::TakeoverHandle;
-use takeover::TakeoverQueue;
+pub use takeover::RecordTakeoverHandle;
+use takeover::RecordTakeoverQueue;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::error::PublishError;
-use crate::history::ChangeHistory;
-use crate::metrics::PublishFamilies;
-use crate::plan::{NameChange, SkipReason, add_pointers, waiting_names};
-use crate::provider::Provider;
-use crate::report::{PublishReports, ZoneStatus, problems};
-use crate::schedule::{CycleSchedule, CycleTiming};
-use crate::settings::Publish;
+use crate::history::NameChangeHistory;
+use crate::metrics::PublishMetrics;
+use crate::plan::{NameChange, NameSkipReason, add_pointers, waiting_names};
+use crate::provider::DnsProvider;
+use crate::report::{PublishReports, ZonePublishStatus, problems};
+use crate::schedule::{ZoneSyncSchedule, ZoneSyncTiming};
+use crate::settings::PublisherConfig;
 
 /// A task that keeps the zones of one provider in sync with the desired records.
 pub struct Publisher<P> {
-    config: Publish,
+    config: PublisherConfig,
     provider: P,
     /// The desired records of this server's sources.
-    wanted: watch::Receiver<DesiredBySource>,
+    wanted: watch::Receiver<DesiredRecordsBySource>,
     zones: Vec<ManagedZone>,
     /// The state of zone discovery, if the provider supplies the zones. It is reported as the root
     /// zone.
     discovery: Option<ManagedZone>,
     /// The publisher's candidacy in the cluster's leader election, if it is in a cluster.
-    candidacy: Option<Candidacy>,
+    candidacy: Option<PublisherCandidacy>,
     /// The subscription to the host's public IP address, or `None` if the publisher does not follow
     /// it.
     public: Option<PublicAddressTracker>,
@@ -55,25 +55,25 @@ pub struct Publisher<P> {
     /// Whether the publisher is deleting all of its records, and therefore needs complete listings.
     is_withdrawing: bool,
     reports: PublishReports,
-    families: PublishFamilies,
+    families: PublishMetrics,
     /// This publisher's contribution to the gauge `external_dns_docker_records_managed`, which all
     /// publishers share.
     legacy_gauge_share: i64,
     /// Called after names have been changed at the provider.
-    on_change: Box<ChangeCallback>,
-    requests: TakeoverQueue,
+    on_change: Box<ZoneChangeCallback>,
+    requests: RecordTakeoverQueue,
 }
 
 /// A callback that receives a zone and the names in it that were changed.
-pub(crate) type ChangeCallback = dyn Fn(&Name, &[&Name]) + Send + Sync;
+pub(crate) type ZoneChangeCallback = dyn Fn(&Name, &[&Name]) + Send + Sync;
 
 /// The state that a publisher keeps for one zone between synchronization cycles.
 struct ManagedZone {
     apex: Name,
-    schedule: CycleSchedule,
-    history: ChangeHistory,
+    schedule: ZoneSyncSchedule,
+    history: NameChangeHistory,
     /// The latest publishing status of the zone and its names.
-    report: Arc<ZoneStatus>,
+    report: Arc<ZonePublishStatus>,
     /// The names that we own or may own by now. They are looked up individually if the zone cannot
     /// be listed.
     owned_names: Vec<Name>,
@@ -90,24 +90,24 @@ struct ManagedZone {
 
 /// The result of a successful reconciliation cycle for one zone.
 #[derive(Debug, Default)]
-struct CycleResult {
+struct ZoneSyncResult {
     /// The names that were skipped, with the reason.
-    skipped: BTreeMap<Name, SkipReason>,
+    skipped: BTreeMap<Name, NameSkipReason>,
     /// The skipped names that the user could publish by taking over their existing records.
     claimable: BTreeSet<Name>,
     /// The time at which the next delayed deletion or retry is due, or `None` if none is pending.
     next: Option<Instant>,
 }
 
-impl<P: Provider> Publisher<P> {
+impl<P: DnsProvider> Publisher<P> {
     /// Creates a publisher. It does nothing until it is run.
     pub fn new(
-        mut config: Publish,
+        mut config: PublisherConfig,
         provider: P,
-        wanted: watch::Receiver<DesiredBySource>,
+        wanted: watch::Receiver<DesiredRecordsBySource>,
         reports: PublishReports,
-        families: PublishFamilies,
-        on_change: Box<ChangeCallback>,
+        families: PublishMetrics,
+        on_change: Box<ZoneChangeCallback>,
     ) -> Self {
         config.zones = config.managed_zones();
         let zone = |apex: &Name| ManagedZone::new(apex.clone(), config.timing);
@@ -126,7 +126,7 @@ impl<P: Provider> Publisher<P> {
             families,
             legacy_gauge_share: 0,
             on_change,
-            requests: TakeoverQueue::new(),
+            requests: RecordTakeoverQueue::new(),
         }
     }
 
@@ -167,7 +167,7 @@ impl<P: Provider> Publisher<P> {
                     }
                 }
                 Some(request) = self.requests.receiver.recv() => Box::pin(self.on_takeover(request)).await,
-                others = Candidacy::changed(&mut self.candidacy) => self.on_cluster_update(others),
+                others = PublisherCandidacy::changed(&mut self.candidacy) => self.on_cluster_update(others),
                 () = PublicAddressTracker::changed(&mut self.public) => self.on_public(),
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.run_due_cycles().await,
             }
@@ -256,11 +256,11 @@ impl<P: Provider> Publisher<P> {
             );
             tracing::warn!(plugin = "publish", publisher, zone = %apex, problem, hint, "the provider does not store ownership records");
         }
-        zone.report = Arc::new(ZoneStatus {
+        zone.report = Arc::new(ZonePublishStatus {
             names: self.name_statuses(zone, &wanted, &desired, &cycle),
             dropped_ownership_records,
             success: Some(wall_clock()),
-            ..ZoneStatus::default()
+            ..ZonePublishStatus::default()
         });
         self.store_report(zone);
     }
@@ -288,13 +288,13 @@ impl<P: Provider> Publisher<P> {
     }
 
     /// Returns the records that this server and the other cluster members want published.
-    fn all_wanted(&self) -> DesiredBySource {
+    fn all_wanted(&self) -> DesiredRecordsBySource {
         let mut wanted = self.wanted.borrow().clone();
         wanted.extend(
             self.others
                 .wanted
                 .iter()
-                .flat_map(|it| DesiredBySource::clone(it)),
+                .flat_map(|it| DesiredRecordsBySource::clone(it)),
         );
         if !self.others.wanted.is_empty() {
             drop_overridden(&mut wanted, &self.config.name);
@@ -307,7 +307,7 @@ impl<P: Provider> Publisher<P> {
     /// the first zone, so that they are reported.
     fn desired_records<'w>(
         &self,
-        wanted: &'w DesiredBySource,
+        wanted: &'w DesiredRecordsBySource,
         apex: &Name,
         is_first: bool,
     ) -> Vec<&'w DesiredRecord> {
@@ -327,11 +327,11 @@ impl<P: Provider> Publisher<P> {
 }
 
 impl ManagedZone {
-    fn new(apex: Name, timing: CycleTiming) -> Self {
+    fn new(apex: Name, timing: ZoneSyncTiming) -> Self {
         Self {
             apex,
-            schedule: CycleSchedule::new(timing, Instant::now()),
-            history: ChangeHistory::default(),
+            schedule: ZoneSyncSchedule::new(timing, Instant::now()),
+            history: NameChangeHistory::default(),
             report: Arc::default(),
             owned_names: Vec::new(),
             is_known: false,
@@ -351,7 +351,7 @@ impl ManagedZone {
 /// For each name, keeps only those desired records for `publisher` that have the highest
 /// precedence. Before this merge, each cluster member has applied precedence only among its own
 /// sources.
-fn drop_overridden(wanted: &mut DesiredBySource, publisher: &str) {
+fn drop_overridden(wanted: &mut DesiredRecordsBySource, publisher: &str) {
     let all = wanted
         .values()
         .flat_map(|records| records.iter())

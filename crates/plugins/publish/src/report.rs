@@ -10,25 +10,25 @@ use std::time::SystemTime;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 
-use crate::plan::NameState;
+use crate::plan::NamePublishStatusKind;
 
 /// The latest report of every publisher on each of its zones. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct PublishReports {
-    by_zone: Arc<Mutex<BTreeMap<ReportKey, Arc<ZoneStatus>>>>,
+    by_zone: Arc<Mutex<BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>>>,
     /// The reporter of publishing problems. All publishers share it, because a name outside one
     /// publisher's zones is not a problem if another publisher manages its zone.
     reporter: Arc<ProblemReporter>,
 }
 
 /// The key of a report: a publisher's name and one of its zones.
-pub type ReportKey = (Arc<str>, Name);
+pub type PublishReportKey = (Arc<str>, Name);
 
 /// The status of one zone, as reported by its publisher.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ZoneStatus {
+pub struct ZonePublishStatus {
     /// The status of each name that is desired or skipped.
-    pub names: NameStatusList,
+    pub names: NamePublishStatusList,
     /// The time of the last successful cycle, if any.
     pub success: Option<SystemTime>,
     /// The current error and a hint on how to fix it, if the last cycle failed.
@@ -42,13 +42,13 @@ pub struct ZoneStatus {
 
 /// The publishing status of each name in a zone, sorted by name. A map would use twice the memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NameStatusList(pub(crate) Vec<(Name, NameStatus)>);
+pub struct NamePublishStatusList(pub(crate) Vec<(Name, NamePublishStatus)>);
 
 /// The publishing status of one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NameStatus {
+pub struct NamePublishStatus {
     /// Whether the name is published, or the category of the reason why not.
-    pub state: NameState,
+    pub state: NamePublishStatusKind,
     /// A human-readable explanation; empty for a published name.
     pub why: String,
     /// The time at which the name entered this state.
@@ -61,37 +61,37 @@ pub struct NameStatus {
     pub is_claimable: bool,
 }
 
-impl NameStatusList {
+impl NamePublishStatusList {
     /// Returns the status of `name`, if it is listed.
-    pub fn get(&self, name: &Name) -> Option<&NameStatus> {
+    pub fn get(&self, name: &Name) -> Option<&NamePublishStatus> {
         let index = self.0.binary_search_by(|(it, _)| it.cmp(name)).ok()?;
         self.0.get(index).map(|(_, entry)| entry)
     }
 
     /// Returns all names with their status.
-    pub fn all(&self) -> &[(Name, NameStatus)] {
+    pub fn all(&self) -> &[(Name, NamePublishStatus)] {
         &self.0
     }
 
     /// Returns the status of every name.
-    pub fn values(&self) -> impl Iterator<Item = &NameStatus> {
+    pub fn values(&self) -> impl Iterator<Item = &NamePublishStatus> {
         self.0.iter().map(|(_, entry)| entry)
     }
 }
 
 impl PublishReports {
     /// Returns the latest report of every publisher on each of its zones.
-    pub fn all(&self) -> BTreeMap<ReportKey, Arc<ZoneStatus>> {
+    pub fn all(&self) -> BTreeMap<PublishReportKey, Arc<ZonePublishStatus>> {
         self.lock().clone()
     }
 
     /// Stores a publisher's status report on one zone, replacing the previous one.
-    pub(crate) fn put(&self, key: ReportKey, report: Arc<ZoneStatus>) {
+    pub(crate) fn put(&self, key: PublishReportKey, report: Arc<ZonePublishStatus>) {
         self.change(|all| drop(all.insert(key, report)));
     }
 
     /// Removes a publisher's report on one zone.
-    pub(crate) fn forget(&self, key: &ReportKey) {
+    pub(crate) fn forget(&self, key: &PublishReportKey) {
         self.change(|all| drop(all.remove(key)));
     }
 
@@ -100,14 +100,14 @@ impl PublishReports {
         self.change(|all| all.retain(|(name, _), _| **name != *publisher));
     }
 
-    fn change(&self, change: impl FnOnce(&mut BTreeMap<ReportKey, Arc<ZoneStatus>>)) {
+    fn change(&self, change: impl FnOnce(&mut BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>)) {
         let mut all = self.lock();
         change(&mut all);
         problems::update(&self.reporter, &all);
     }
 
     /// Locks the reports. Poisoning is ignored, since a panic cannot leave them inconsistent.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ReportKey, Arc<ZoneStatus>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>> {
         self.by_zone.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

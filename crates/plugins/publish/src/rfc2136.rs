@@ -20,23 +20,23 @@ use std::time::Duration;
 pub use packed::PackedZone;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rcode};
-use session::UpdateSession;
+use session::DynamicUpdateSession;
 use tokio::time::Instant;
 use update::DynamicUpdate;
 
 use crate::error::PublishError;
 use crate::plan::NameChange;
-use crate::provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
+use crate::provider::{ApplyChangesResult, DnsProvider, FallbackNameLookups, RecordChangeOutcome};
 use crate::report::problems;
-use crate::settings::Publish;
+use crate::settings::PublisherConfig;
 
 /// A provider that publishes by dynamic update (RFC 2136) to one of several servers with the same
 /// zones.
 pub struct Rfc2136Provider {
-    config: Publish,
+    config: PublisherConfig,
     /// The connection to the server during the current synchronization cycle, or `None` if none is
     /// open.
-    session: Option<UpdateSession>,
+    session: Option<DynamicUpdateSession>,
     /// The index of the server to try first.
     first: usize,
     /// The latest transfer of each zone.
@@ -72,7 +72,7 @@ const MAX_INITIAL_REFUSALS: usize = MAX_BATCH_NAMES;
 
 impl Rfc2136Provider {
     /// Creates the provider without connecting to any server.
-    pub fn new(config: Publish) -> Self {
+    pub fn new(config: PublisherConfig) -> Self {
         Self {
             config,
             session: None,
@@ -92,7 +92,7 @@ impl Rfc2136Provider {
             let Some(server) = self.config.servers.get(index) else {
                 continue;
             };
-            let opened = UpdateSession::open(server, &self.config);
+            let opened = DynamicUpdateSession::open(server, &self.config);
             let result = match opened.await {
                 Ok(mut session) => session.soa(zone).await.map(|found| (session, found)),
                 Err(failure) => Err(failure),
@@ -113,7 +113,7 @@ impl Rfc2136Provider {
     async fn list_zone(
         &mut self,
         zone: &Name,
-        lookups: &NameLookups<'_>,
+        lookups: &FallbackNameLookups<'_>,
     ) -> Result<Arc<PackedZone>, PublishError> {
         self.session = None;
         let soa = self.connect(zone).await?;
@@ -192,7 +192,7 @@ impl Rfc2136Provider {
         zone: &Name,
         changes: &[NameChange],
         mut is_known: bool,
-        outcomes: &mut Vec<ChangeOutcome>,
+        outcomes: &mut Vec<RecordChangeOutcome>,
     ) -> Result<(), PublishError> {
         // Whatever the outcome, the cached transfer is now stale.
         let is_listed = self.listed.remove(zone).is_some();
@@ -212,15 +212,15 @@ impl Rfc2136Provider {
             let outcome = match rcode {
                 Rcode::NOERROR => {
                     is_known = true;
-                    outcomes.resize(end, ChangeOutcome::Done);
+                    outcomes.resize(end, RecordChangeOutcome::Done);
                     for alias in &aliases {
                         self.send(zone, alias).await?;
                     }
                     continue;
                 }
-                Rcode::YXDOMAIN | Rcode::YXRRSET | Rcode::NXRRSET => ChangeOutcome::Outdated,
+                Rcode::YXDOMAIN | Rcode::YXRRSET | Rcode::NXRRSET => RecordChangeOutcome::Outdated,
                 Rcode::REFUSED | Rcode::NOTAUTH | Rcode::NOTZONE | Rcode::FORMERR => {
-                    ChangeOutcome::Refused(rcode.to_string())
+                    RecordChangeOutcome::Refused(rcode.to_string())
                 }
                 _ => return Err(PublishError::Server(rcode)),
             };
@@ -270,7 +270,7 @@ impl Rfc2136Provider {
     }
 }
 
-impl Provider for Rfc2136Provider {
+impl DnsProvider for Rfc2136Provider {
     type Content = PackedZone;
 
     fn finds_all(&self, zone: &Name) -> bool {
@@ -280,7 +280,7 @@ impl Provider for Rfc2136Provider {
     async fn list(
         &mut self,
         zone: &Name,
-        lookups: &NameLookups<'_>,
+        lookups: &FallbackNameLookups<'_>,
     ) -> Result<Arc<PackedZone>, PublishError> {
         let listed = self.list_zone(zone, lookups).await;
         if let Err(failure) = &listed {
@@ -289,12 +289,17 @@ impl Provider for Rfc2136Provider {
         listed
     }
 
-    async fn apply(&mut self, zone: &Name, changes: &[NameChange], is_known: bool) -> ApplyResult {
+    async fn apply(
+        &mut self,
+        zone: &Name,
+        changes: &[NameChange],
+        is_known: bool,
+    ) -> ApplyChangesResult {
         let mut outcomes = Vec::new();
         let changed = self
             .apply_changes(zone, changes, is_known, &mut outcomes)
             .await;
-        ApplyResult {
+        ApplyChangesResult {
             outcomes,
             failure: changed.err(),
         }

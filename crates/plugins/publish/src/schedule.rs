@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 /// The intervals that determine when a publisher reconciles a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CycleTiming {
+pub struct ZoneSyncTiming {
     /// The interval between synchronizations of a zone when nothing changes.
     pub interval: Duration,
     /// The time for which the desired records must be stable before a cycle starts.
@@ -19,8 +19,8 @@ pub struct CycleTiming {
 
 /// Computes when the next reconciliation cycle of one zone is due.
 #[derive(Debug)]
-pub(crate) struct CycleSchedule {
-    timing: CycleTiming,
+pub(crate) struct ZoneSyncSchedule {
+    timing: ZoneSyncTiming,
     /// The time of the next cycle if the desired records do not change.
     regular: Instant,
     /// The times of the first and the latest change to the desired records since the last cycle.
@@ -35,7 +35,7 @@ pub(crate) struct CycleSchedule {
 /// changing.
 const MAX_DEBOUNCE_PERIODS: u32 = 10;
 
-impl CycleTiming {
+impl ZoneSyncTiming {
     /// Returns the maximum retry delay after a failed cycle, given the number of consecutive
     /// `failures` before it.
     pub(crate) fn wait(&self, failures: u32) -> Duration {
@@ -44,9 +44,9 @@ impl CycleTiming {
     }
 }
 
-impl CycleSchedule {
+impl ZoneSyncSchedule {
     /// Creates a schedule whose first cycle is due at `now`.
-    pub(crate) fn new(timing: CycleTiming, now: Instant) -> Self {
+    pub(crate) fn new(timing: ZoneSyncTiming, now: Instant) -> Self {
         Self {
             timing,
             regular: now,
@@ -124,7 +124,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    const TIMING: CycleTiming = CycleTiming {
+    const TIMING: ZoneSyncTiming = ZoneSyncTiming {
         interval: Duration::from_secs(60),
         debounce: SECOND,
         backoff: Duration::from_secs(5),
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn a_cycle_is_debounced_but_not_delayed_forever() {
         let start = Instant::now();
-        let mut schedule = CycleSchedule::new(TIMING, start);
+        let mut schedule = ZoneSyncSchedule::new(TIMING, start);
         assert_eq!(schedule.due(), start);
         schedule.done(None, start, 0.5);
         assert_eq!(schedule.due() - start, 60 * SECOND);
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn changes_do_not_shorten_the_backoff() {
         let start = Instant::now();
-        let mut schedule = CycleSchedule::new(TIMING, start);
+        let mut schedule = ZoneSyncSchedule::new(TIMING, start);
         let waits = (0..8).map(|_| schedule.failed(start, 1.0).as_secs());
         assert_eq!(
             waits.collect::<Vec<_>>(),
@@ -162,7 +162,7 @@ mod tests {
         schedule.changed(start);
         assert_eq!((schedule.due() - start).as_secs(), 150);
         // A server that is unresponsive for ten minutes gets at most a dozen attempts.
-        let mut schedule = CycleSchedule::new(TIMING, start);
+        let mut schedule = ZoneSyncSchedule::new(TIMING, start);
         let (mut now, mut attempts) = (start, 0);
         while now < start + 600 * SECOND {
             attempts += 1;

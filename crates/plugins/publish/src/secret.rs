@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
@@ -14,7 +14,7 @@ use crate::ownership::OwnershipKey;
 
 /// The TSIG key with which a publisher signs its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PublishKey {
+pub struct PublisherTsigKey {
     /// The key as of the time the configuration was loaded.
     pub key: TsigKey,
     /// The file that contains the secret, or `None` if it came from an environment variable.
@@ -22,7 +22,7 @@ pub struct PublishKey {
 }
 
 /// The name and algorithm of a TSIG key, without its secret.
-pub(crate) struct KeyIdentity {
+pub(crate) struct TsigKeyIdentity {
     pub(crate) name: Name,
     pub(crate) algorithm: TsigAlgorithm,
 }
@@ -53,10 +53,10 @@ impl fmt::Debug for ApiToken {
     }
 }
 
-impl PublishKey {
+impl PublisherTsigKey {
     /// Rereads the key from its file. Returns `None` if there is no file or no valid key in it.
     pub fn read_again(&self) -> Option<TsigKey> {
-        let named = KeyIdentity {
+        let named = TsigKeyIdentity {
             name: self.key.name().clone(),
             algorithm: self.key.algorithm(),
         };
@@ -75,7 +75,7 @@ pub(crate) fn read_ownership_key(path: &Path) -> Result<OwnershipKey, String> {
 /// Parses the name and optional algorithm of a TSIG key, written as `NAME [ALGORITHM]`.
 pub(crate) fn read_key_identity(
     words: &mut ArgumentCursor<'_>,
-) -> Result<KeyIdentity, ConfigError> {
+) -> Result<TsigKeyIdentity, ConfigError> {
     let name = words.expect()?;
     let parsed = key_file::parse_key_name(&name.text);
     let parsed = parsed.ok_or_else(|| words.error("the key name is not a valid domain name"))?;
@@ -83,7 +83,7 @@ pub(crate) fn read_key_identity(
         let algorithm = token.text.parse::<TsigAlgorithm>();
         algorithm.map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
     });
-    Ok(KeyIdentity {
+    Ok(TsigKeyIdentity {
         name: parsed,
         algorithm: algorithm.transpose()?.unwrap_or_default(),
     })
@@ -92,12 +92,12 @@ pub(crate) fn read_key_identity(
 /// Loads a publisher's TSIG key from a file or an environment variable. Warns and returns `None` if
 /// no key is configured.
 pub(crate) fn publisher_key(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     directive: &RawDirective,
     publisher: &str,
-    named: Option<(Token, KeyIdentity)>,
+    named: Option<(Token, TsigKeyIdentity)>,
     file: Option<Token>,
-) -> Result<Option<PublishKey>, ConfigError> {
+) -> Result<Option<PublisherTsigKey>, ConfigError> {
     let plugin = scope.plugin.name();
     let error =
         |token: &Token, message: String| ConfigError::plugin(plugin, &token.position, message);
@@ -110,7 +110,7 @@ pub(crate) fn publisher_key(
         let key = read_key_file(&path, named.map(|(_, named)| named));
         let key = key.map_err(|message| error(token, message))?;
         warn_if_world_readable(scope, token, &path);
-        return Ok(Some(PublishKey {
+        return Ok(Some(PublisherTsigKey {
             key,
             file: Some(path),
         }));
@@ -133,7 +133,7 @@ pub(crate) fn publisher_key(
             format!("the variable {variable} does not contain a valid base64 secret"),
         )
     })?;
-    Ok(Some(PublishKey {
+    Ok(Some(PublisherTsigKey {
         key: TsigKey::new(named.name, named.algorithm, &secret),
         file: None,
     }))
@@ -142,7 +142,7 @@ pub(crate) fn publisher_key(
 /// Loads a publisher's API token from a file, from the publisher's own environment variable, or
 /// from `provider_variable`, in that order.
 pub(crate) fn publisher_token(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     directive: &RawDirective,
     publisher: &str,
     provider_variable: &str,
@@ -194,7 +194,10 @@ fn secret_variable_name(publisher: &str) -> String {
 
 /// Reads a TSIG key from a file that contains either a bare base64 secret, which needs `named`, or
 /// `tsig-keygen` output. Errors never include the secret.
-pub(crate) fn read_key_file(path: &Path, named: Option<KeyIdentity>) -> Result<TsigKey, String> {
+pub(crate) fn read_key_file(
+    path: &Path,
+    named: Option<TsigKeyIdentity>,
+) -> Result<TsigKey, String> {
     let file_name = path.display();
     let text = key_file::read_text(path).map_err(|error| format!("{file_name}: {error}"))?;
     if let Some(secret) = key_file::decode_secret(text.trim()) {
@@ -216,7 +219,7 @@ pub(crate) fn read_key_file(path: &Path, named: Option<KeyIdentity>) -> Result<T
 }
 
 /// Warns if a secret file is world-readable.
-fn warn_if_world_readable(scope: &mut DirectiveScope<'_>, token: &Token, path: &Path) {
+fn warn_if_world_readable(scope: &mut DirectiveParseContext<'_>, token: &Token, path: &Path) {
     use std::os::unix::fs::PermissionsExt as _;
     let mode = std::fs::metadata(path).map(|file| file.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o004 != 0) {

@@ -8,12 +8,13 @@ use portolan_client::HostPort;
 use portolan_proto::{Name, Rtype};
 use portolan_target::AddressTarget;
 
-use crate::ownership::OwnershipNames;
+use crate::ownership::OwnershipNameScheme;
 use crate::plan::{
-    AddressFilter, DeletionLimit, NameScope, OwnershipMode, PlanSettings, SyncPolicy,
+    AddressFilter, PublishNameScope, PublishPlanSettings, RecordOwnershipMode, RrsetDeletionLimit,
+    SyncPolicy,
 };
-use crate::schedule::CycleTiming;
-use crate::secret::{ApiToken, PublishKey};
+use crate::schedule::ZoneSyncTiming;
+use crate::secret::{ApiToken, PublisherTsigKey};
 
 /// The default first label of an ownership record's name.
 pub(crate) const DEFAULT_TXT_LABEL: &str = "_portolan-%{record_type}";
@@ -25,11 +26,11 @@ pub(crate) const DEFAULT_TYPES: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAM
 
 /// The settings of one `publish` directive, which writes local names to an external DNS provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Publish {
+pub struct PublisherConfig {
     /// The publisher's name. Defaults to the provider's name.
     pub name: String,
     /// The protocol or API used to update records.
-    pub provider: PublishProvider,
+    pub provider: PublishProviderKind,
     /// The base URL of the provider's API. `None` for `rfc2136`.
     pub url: Option<ApiEndpoint>,
     /// The API token for Cloudflare or Gandi.
@@ -49,17 +50,17 @@ pub struct Publish {
     /// The zones to update. If empty, all of the provider's zones are used.
     pub zones: Vec<Name>,
     /// The TSIG key that signs messages. `None` sends them unsigned.
-    pub key: Option<PublishKey>,
+    pub key: Option<PublisherTsigKey>,
     /// Whether to publish all local names, even those for which no container label requests it. Off
     /// by default.
     pub all_names: bool,
     /// The settings that determine which changes are planned.
-    pub plan: PlanSettings,
+    pub plan: PublishPlanSettings,
     /// The arguments of `target`, if they refer to the host's public address. They determine
     /// `plan.target` at run time.
     pub public_targets: Vec<AddressTarget>,
     /// The intervals between zone synchronizations and between retries.
-    pub timing: CycleTiming,
+    pub timing: ZoneSyncTiming,
     /// The time for which a name stays published after it is last desired. Defaults to 5 minutes.
     pub linger: Duration,
     /// The timeout for a response from the provider. Defaults to 10 s.
@@ -75,7 +76,7 @@ pub struct Publish {
 
 /// The protocol or API through which a publisher updates records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PublishProvider {
+pub enum PublishProviderKind {
     /// DNS dynamic updates (RFC 2136).
     Rfc2136,
     /// Cloudflare's API.
@@ -97,12 +98,12 @@ pub struct ApiEndpoint {
     pub path: String,
 }
 
-impl Default for Publish {
+impl Default for PublisherConfig {
     /// Returns the defaults of an `rfc2136` publisher. Settings without a default are left empty.
     fn default() -> Self {
         Self {
-            name: PublishProvider::Rfc2136.name().to_owned(),
-            provider: PublishProvider::Rfc2136,
+            name: PublishProviderKind::Rfc2136.name().to_owned(),
+            provider: PublishProviderKind::Rfc2136,
             url: None,
             token: None,
             zone_ids: Vec::new(),
@@ -114,10 +115,10 @@ impl Default for Publish {
             zones: Vec::new(),
             key: None,
             all_names: false,
-            plan: PlanSettings {
+            plan: PublishPlanSettings {
                 owner: String::new(),
                 policy: SyncPolicy::default(),
-                scope: NameScope::default(),
+                scope: PublishNameScope::default(),
                 types: DEFAULT_TYPES.to_vec(),
                 networks: AddressFilter::default(),
                 target: None,
@@ -125,17 +126,17 @@ impl Default for Publish {
                 min_ttl: 0,
                 max_ttl: u32::MAX,
                 proxied: None,
-                ownership: OwnershipMode::Txt,
-                ownership_names: OwnershipNames::new(DEFAULT_TXT_LABEL, DEFAULT_TXT_WILDCARD),
+                ownership: RecordOwnershipMode::Txt,
+                ownership_names: OwnershipNameScheme::new(DEFAULT_TXT_LABEL, DEFAULT_TXT_WILDCARD),
                 has_apex_alias: false,
-                max_delete: DeletionLimit::Share(50),
+                max_delete: RrsetDeletionLimit::Share(50),
                 adopt: Vec::new(),
                 ownership_key: None,
                 has_provider_specific: false,
                 take_over: BTreeSet::new(),
             },
             public_targets: Vec::new(),
-            timing: CycleTiming {
+            timing: ZoneSyncTiming {
                 interval: Duration::from_secs(60),
                 debounce: Duration::from_secs(1),
                 backoff: Duration::from_secs(5),
@@ -150,12 +151,12 @@ impl Default for Publish {
     }
 }
 
-impl Publish {
+impl PublisherConfig {
     /// Returns the zones to manage. For a webhook without configured zones this is the root zone,
     /// which stands for all names.
     pub(crate) fn managed_zones(&self) -> Vec<Name> {
         match self.provider {
-            PublishProvider::Webhook if self.zones.is_empty() => vec![Name::root()],
+            PublishProviderKind::Webhook if self.zones.is_empty() => vec![Name::root()],
             _ => self.zones.clone(),
         }
     }
@@ -191,7 +192,7 @@ impl Publish {
     }
 }
 
-impl PublishProvider {
+impl PublishProviderKind {
     /// Returns the provider's name as written in the configuration.
     pub fn name(self) -> &'static str {
         match self {

@@ -8,77 +8,81 @@ use std::time::Duration;
 
 pub use environment::from_environment;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::pattern;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::read_ttl;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Rtype;
 use regex::Regex;
 
-use crate::ownership::OwnershipNames;
+use crate::ownership::OwnershipNameScheme;
 use crate::plan::AddressRange;
-use crate::schedule::CycleTiming;
+use crate::schedule::ZoneSyncTiming;
 use crate::secret;
-use crate::settings::{DEFAULT_TXT_LABEL, DEFAULT_TXT_WILDCARD, Publish, PublishProvider};
+use crate::settings::{
+    DEFAULT_TXT_LABEL, DEFAULT_TXT_WILDCARD, PublishProviderKind, PublisherConfig,
+};
 
 /// The syntax of `publish`.
-pub const FORM: DirectiveForm =
-    DirectiveForm::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")
-        .shaped(TomlShape::Tables)
+pub const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")
+        .shaped(DirectiveTomlShape::Tables)
         .arguments(&[
-            ArgumentForm::word("provider"),
-            ArgumentForm::words("servers"),
+            ArgumentSyntax::word("provider"),
+            ArgumentSyntax::words("servers"),
         ])
         .properties(&[
-            PropertyForm::word("owner OWNER"),
-            PropertyForm::words("zone ZONE..."),
-            PropertyForm::words("key NAME [ALGORITHM]"),
-            PropertyForm::word("key_file FILE"),
-            PropertyForm::word("name NAME"),
-            PropertyForm::word("policy sync|upsert-only|create-only"),
-            PropertyForm::word("names labelled|all"),
-            PropertyForm::words("domain DOMAIN..."),
-            PropertyForm::words("exclude DOMAIN..."),
-            PropertyForm::word("match PATTERN"),
-            PropertyForm::word("exclude_match PATTERN"),
-            PropertyForm::words("types A|AAAA|CNAME|PTR..."),
-            PropertyForm::words("exclude_types TYPE..."),
-            PropertyForm::words("networks NETWORK|public|any..."),
-            PropertyForm::words("exclude_networks NETWORK|public..."),
-            PropertyForm::words("target ADDRESS...|NAME"),
-            PropertyForm::word("ttl SECONDS"),
-            PropertyForm::word("min_ttl SECONDS"),
-            PropertyForm::word("linger DURATION"),
-            PropertyForm::word("max_delete PERCENT%|NUMBER"),
-            PropertyForm::word("interval DURATION"),
-            PropertyForm::word("debounce DURATION"),
-            PropertyForm::words("backoff BASE MAX"),
-            PropertyForm::word("timeout DURATION"),
-            PropertyForm::flag("dry_run"),
-            PropertyForm::flag("no_axfr"),
-            PropertyForm::choice(
+            PropertySyntax::word("owner OWNER"),
+            PropertySyntax::words("zone ZONE..."),
+            PropertySyntax::words("key NAME [ALGORITHM]"),
+            PropertySyntax::word("key_file FILE"),
+            PropertySyntax::word("name NAME"),
+            PropertySyntax::word("policy sync|upsert-only|create-only"),
+            PropertySyntax::word("names labelled|all"),
+            PropertySyntax::words("domain DOMAIN..."),
+            PropertySyntax::words("exclude DOMAIN..."),
+            PropertySyntax::word("match PATTERN"),
+            PropertySyntax::word("exclude_match PATTERN"),
+            PropertySyntax::words("types A|AAAA|CNAME|PTR..."),
+            PropertySyntax::words("exclude_types TYPE..."),
+            PropertySyntax::words("networks NETWORK|public|any..."),
+            PropertySyntax::words("exclude_networks NETWORK|public..."),
+            PropertySyntax::words("target ADDRESS...|NAME"),
+            PropertySyntax::word("ttl SECONDS"),
+            PropertySyntax::word("min_ttl SECONDS"),
+            PropertySyntax::word("linger DURATION"),
+            PropertySyntax::word("max_delete PERCENT%|NUMBER"),
+            PropertySyntax::word("interval DURATION"),
+            PropertySyntax::word("debounce DURATION"),
+            PropertySyntax::words("backoff BASE MAX"),
+            PropertySyntax::word("timeout DURATION"),
+            PropertySyntax::flag("dry_run"),
+            PropertySyntax::flag("no_axfr"),
+            PropertySyntax::choice(
                 "adopt external-dns|external-dns-docker OWNER [PREFIX [SUFFIX [WILDCARD]]]",
             ),
-            PropertyForm::word("adopt_key_file FILE"),
-            PropertyForm::word("ownership txt|comment|none"),
-            PropertyForm::word("txt_prefix PREFIX"),
-            PropertyForm::word("txt_suffix SUFFIX"),
-            PropertyForm::word("txt_wildcard LABEL"),
-            PropertyForm::zones("tls [CA-FILE]"),
-            PropertyForm::word("token_file FILE"),
-            PropertyForm::words("zone_id ZONE ID [ZONE ID]..."),
-            PropertyForm::zones("proxied [DOMAIN...]"),
-            PropertyForm::word("comment TEXT"),
-            PropertyForm::word("sharing_id ID"),
+            PropertySyntax::word("adopt_key_file FILE"),
+            PropertySyntax::word("ownership txt|comment|none"),
+            PropertySyntax::word("txt_prefix PREFIX"),
+            PropertySyntax::word("txt_suffix SUFFIX"),
+            PropertySyntax::word("txt_wildcard LABEL"),
+            PropertySyntax::zones("tls [CA-FILE]"),
+            PropertySyntax::word("token_file FILE"),
+            PropertySyntax::words("zone_id ZONE ID [ZONE ID]..."),
+            PropertySyntax::zones("proxied [DOMAIN...]"),
+            PropertySyntax::word("comment TEXT"),
+            PropertySyntax::word("sharing_id ID"),
         ]);
 
-/// Properties of [`Publish`] that can only be evaluated after all properties are parsed.
+/// Properties of [`PublisherConfig`] that can only be evaluated after all properties are parsed.
 #[derive(Default)]
-struct DeferredProperties {
-    key: Option<(Token, secret::KeyIdentity)>,
+struct DeferredPublishProperties {
+    key: Option<(Token, secret::TsigKeyIdentity)>,
     key_file: Option<Token>,
     token_file: Option<Token>,
     /// Whether an `owner` property was present, even an invalid one.
@@ -93,19 +97,22 @@ struct DeferredProperties {
 }
 
 /// Parses the `publish` directives of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<Located<Publish>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<PublisherConfig>> {
     let mut publishers = Vec::with_capacity(written.len());
     for directive in written {
-        let mut publish = Publish::default();
+        let mut publish = PublisherConfig::default();
         let mut arguments = ArgumentCursor::arguments(scope.plugin, directive);
         let Some(provider) = scope
             .sink
-            .ok_or_record(read(&mut arguments, PublishProvider::parse))
+            .ok_or_record(read(&mut arguments, PublishProviderKind::parse))
         else {
             continue;
         };
         provider.apply_to(&mut publish);
-        let mut pending = DeferredProperties::default();
+        let mut pending = DeferredPublishProperties::default();
         scope.properties(directive, |words, scope| {
             read_property(words, scope, &mut publish, &mut pending)
         });
@@ -116,7 +123,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<L
                  publisher uses in these zones";
             scope.error_at(&directive.name, message);
         }
-        if !pending.has_zone && provider == PublishProvider::Rfc2136 {
+        if !pending.has_zone && provider == PublishProviderKind::Rfc2136 {
             let message = "no zone: write 'zone ZONE' into the braces";
             scope.error_at(&directive.name, message);
         }
@@ -126,8 +133,8 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<L
             .as_deref()
             .unwrap_or(DEFAULT_TXT_WILDCARD);
         publish.plan.ownership_names = match &pending.txt_suffix {
-            Some(suffix) => OwnershipNames::with_suffix(suffix, wildcard),
-            None => OwnershipNames::new(label, wildcard),
+            Some(suffix) => OwnershipNameScheme::with_suffix(suffix, wildcard),
+            None => OwnershipNameScheme::new(label, wildcard),
         };
         if pending.txt_suffix.is_some() && label != DEFAULT_TXT_LABEL {
             scope.error_at(
@@ -160,7 +167,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<L
             if publish.plan.networks.allowed.is_empty() {
                 publish.plan.networks.allowed.push(AddressRange::Public);
             }
-        } else if provider == PublishProvider::Rfc2136 {
+        } else if provider == PublishProviderKind::Rfc2136 {
             let key = secret::publisher_key(
                 scope,
                 directive,
@@ -177,9 +184,9 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<L
 
 fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &DirectiveScope<'_>,
-    publish: &mut Publish,
-    pending: &mut DeferredProperties,
+    scope: &DirectiveParseContext<'_>,
+    publish: &mut PublisherConfig,
+    pending: &mut DeferredPublishProperties,
 ) -> Result<(), ConfigError> {
     let property = words.current();
     publish
@@ -269,7 +276,7 @@ fn read_property(
 /// Parses the `interval`, `debounce` or `backoff` property of a `publish` directive.
 fn read_timing(
     words: &mut ArgumentCursor<'_>,
-    timing: &mut CycleTiming,
+    timing: &mut ZoneSyncTiming,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "interval" => timing.interval = read_within(words, "interval", values::INTERVAL_BOUNDS)?,

@@ -1,6 +1,6 @@
 //! Providers with an HTTP API: Cloudflare, Gandi and external-dns webhooks.
 //!
-//! Each lists [`ListedRecords`] and executes [`WriteStep`]s; the rest is shared. None of them can
+//! Each lists [`ProviderRecordMap`] and executes [`RrsetWriteStep`]s; the rest is shared. None of them can
 //! make a write conditional on an ownership record, so listings are checked instead:
 //!
 //! - a listing that lacks something from the previous one is trusted only if a second listing
@@ -23,34 +23,34 @@ mod webhook;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use apply::ApplyProgress;
-pub use client::ApiClient;
+use apply::ZoneWriteProgress;
+pub use client::ProviderApiClient;
 pub use cloudflare::CloudflareApi;
-use dropped::UnlistedOwnership;
+use dropped::PendingOwnershipRecords;
 pub use gandi::GandiApi;
-pub use listing::ZoneListing;
-use listing::{ListedRecord, ListedRecords, RrsetKey};
+pub use listing::ProviderZoneListing;
+use listing::{ProviderRecord, ProviderRecordMap, RrsetKey};
 use portolan_proto::{Name, Rdata, Rtype};
-use portolan_table::DesiredBySource;
-use properties::SourceProperties;
-use step::WriteStep;
+use portolan_table::DesiredRecordsBySource;
+use properties::SourceRrsetProperties;
+use step::RrsetWriteStep;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 pub use webhook::WebhookApi;
 
 use crate::error::PublishError;
 use crate::ownership;
-use crate::plan::{NameChange, OwnershipMode, PlanSettings, ZonePlan};
-use crate::provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
-use crate::settings::{Publish, PublishProvider};
+use crate::plan::{NameChange, PublishPlanSettings, RecordOwnershipMode, ZoneChangePlan};
+use crate::provider::{ApplyChangesResult, DnsProvider, FallbackNameLookups, RecordChangeOutcome};
+use crate::settings::{PublishProviderKind, PublisherConfig};
 
 /// A provider that is managed through an HTTP API.
 pub struct HttpProvider {
     api: ProviderApi,
-    client: ApiClient,
+    client: ProviderApiClient,
     /// The owner id and the way in which ownership is recorded.
-    settings: PlanSettings,
-    memory: BTreeMap<Name, ZoneMemory>,
+    settings: PublishPlanSettings,
+    memory: BTreeMap<Name, HttpZoneState>,
     /// The names whose last write failed while other writes succeeded, with the time of the
     /// failure.
     rejected: BTreeMap<Name, Instant>,
@@ -58,13 +58,13 @@ pub struct HttpProvider {
 
 /// The state that an HTTP provider keeps for one zone between synchronization cycles.
 #[derive(Default)]
-struct ZoneMemory {
+struct HttpZoneState {
     /// The zone's records as the provider last listed them.
-    listed: ListedRecords,
+    listed: ProviderRecordMap,
     /// The values that we sent for RRsets whose ownership has not been confirmed yet.
     sent: BTreeMap<RrsetKey, BTreeSet<Rdata>>,
-    unlisted: UnlistedOwnership,
-    given: SourceProperties,
+    unlisted: PendingOwnershipRecords,
+    given: SourceRrsetProperties,
 }
 
 /// The API that an HTTP provider implements.
@@ -80,23 +80,23 @@ pub enum ProviderApi {
 impl HttpProvider {
     /// Creates the provider of a publisher without sending any request. Returns `None` for RFC
     /// 2136.
-    pub fn new(publish: &Publish, tasks: &TaskTracker) -> Option<Self> {
+    pub fn new(publish: &PublisherConfig, tasks: &TaskTracker) -> Option<Self> {
         let api = match publish.provider {
-            PublishProvider::Rfc2136 => return None,
-            PublishProvider::Cloudflare => ProviderApi::Cloudflare(CloudflareApi::new(
+            PublishProviderKind::Rfc2136 => return None,
+            PublishProviderKind::Cloudflare => ProviderApi::Cloudflare(CloudflareApi::new(
                 publish.zone_ids.iter().cloned().collect(),
                 publish.comment.clone(),
             )),
-            PublishProvider::Gandi => ProviderApi::Gandi(GandiApi {
+            PublishProviderKind::Gandi => ProviderApi::Gandi(GandiApi {
                 sharing_id: publish.sharing_id.clone(),
             }),
-            PublishProvider::Webhook => {
+            PublishProviderKind::Webhook => {
                 ProviderApi::Webhook(WebhookApi::new(publish.managed_zones()))
             }
         };
         Some(Self {
             api,
-            client: ApiClient::new(
+            client: ProviderApiClient::new(
                 publish.url.clone()?,
                 publish.token.clone(),
                 publish.timeout,
@@ -109,14 +109,14 @@ impl HttpProvider {
     }
 
     /// Fetches the current records of a zone.
-    async fn read(&mut self, zone: &Name) -> Result<ListedRecords, PublishError> {
+    async fn read(&mut self, zone: &Name) -> Result<ProviderRecordMap, PublishError> {
         let client = &mut self.client;
         let all = match &mut self.api {
             ProviderApi::Cloudflare(api) => api.list(client, zone).await,
             ProviderApi::Gandi(api) => api.list(client, zone).await,
             ProviderApi::Webhook(api) => api.list(client, zone).await,
         };
-        let mut records = ListedRecords::new();
+        let mut records = ProviderRecordMap::new();
         for (key, record) in all?
             .into_iter()
             .filter(|((name, _), _)| name.is_within(zone))
@@ -133,11 +133,11 @@ impl HttpProvider {
     async fn write(
         &mut self,
         zone: &Name,
-        steps: &[WriteStep],
-    ) -> Result<ChangeOutcome, PublishError> {
+        steps: &[RrsetWriteStep],
+    ) -> Result<RecordChangeOutcome, PublishError> {
         let client = &mut self.client;
         match &mut self.api {
-            _ if steps.is_empty() => Ok(ChangeOutcome::Done),
+            _ if steps.is_empty() => Ok(RecordChangeOutcome::Done),
             ProviderApi::Cloudflare(api) => api.write(client, zone, steps, &self.settings).await,
             ProviderApi::Gandi(api) => api.write(client, zone, steps).await,
             ProviderApi::Webhook(api) => api.write(client, steps, &self.settings.owner, true).await,
@@ -148,11 +148,11 @@ impl HttpProvider {
     async fn disown(
         &mut self,
         zone: &Name,
-        records: &mut ListedRecords,
+        records: &mut ProviderRecordMap,
     ) -> Result<(), PublishError> {
         let sent = &mut self.memory.entry(zone.clone()).or_default().sent;
         let text = ownership::text(&self.settings.owner);
-        let is_ours = |txt_records: &Vec<ListedRecord>| {
+        let is_ours = |txt_records: &Vec<ProviderRecord>| {
             txt_records
                 .iter()
                 .flat_map(|it| &it.values)
@@ -179,16 +179,19 @@ impl HttpProvider {
             is_wrong
         });
         for ownership_key in wrong {
-            self.write(zone, &[WriteStep::deletion(ownership_key.clone(), records)])
-                .await?;
+            self.write(
+                zone,
+                &[RrsetWriteStep::deletion(ownership_key.clone(), records)],
+            )
+            .await?;
             records.remove(&ownership_key);
         }
         Ok(())
     }
 }
 
-impl Provider for HttpProvider {
-    type Content = ZoneListing;
+impl DnsProvider for HttpProvider {
+    type Content = ProviderZoneListing;
 
     async fn zones(&mut self) -> Result<Vec<Name>, PublishError> {
         let zones = match &mut self.api {
@@ -210,14 +213,14 @@ impl Provider for HttpProvider {
     }
 
     fn finds_all(&self, _: &Name) -> bool {
-        self.settings.ownership != OwnershipMode::None
+        self.settings.ownership != RecordOwnershipMode::None
     }
 
     async fn list(
         &mut self,
         zone: &Name,
-        _: &NameLookups<'_>,
-    ) -> Result<Arc<ZoneListing>, PublishError> {
+        _: &FallbackNameLookups<'_>,
+    ) -> Result<Arc<ProviderZoneListing>, PublishError> {
         let mut records = self.read(zone).await?;
         let has_shrunk = self
             .memory
@@ -226,22 +229,22 @@ impl Provider for HttpProvider {
         if has_shrunk && !self.read(zone).await?.keys().eq(records.keys()) {
             return Err(PublishError::Incomplete);
         }
-        if self.settings.ownership == OwnershipMode::Txt {
+        if self.settings.ownership == RecordOwnershipMode::Txt {
             self.disown(zone, &mut records).await?;
         }
-        let mut listing = ZoneListing::new(zone, &records);
+        let mut listing = ProviderZoneListing::new(zone, &records);
         let ownership_names = &self.settings.ownership_names;
         let memory = self.memory.entry(zone.clone()).or_default();
         match self.settings.ownership {
-            OwnershipMode::Txt => {
+            RecordOwnershipMode::Txt => {
                 for key in memory.unlisted.check(&records, ownership_names) {
                     listing.record_owner(&key, &self.settings.owner, ownership_names);
                 }
             }
-            OwnershipMode::Comment => {
+            RecordOwnershipMode::Comment => {
                 listing.record_owners_from_comments(&records, ownership_names);
             }
-            OwnershipMode::None => {
+            RecordOwnershipMode::None => {
                 let sent = &mut memory.sent;
                 sent.retain(|key, values| {
                     let found = records.get(key).map(|found| listing::data(key.1, found));
@@ -264,7 +267,7 @@ impl Provider for HttpProvider {
         Ok(Arc::new(listing))
     }
 
-    async fn adjust(&mut self, zone: &Name, plan: &mut ZonePlan) -> Result<(), PublishError> {
+    async fn adjust(&mut self, zone: &Name, plan: &mut ZoneChangePlan) -> Result<(), PublishError> {
         match &mut self.api {
             ProviderApi::Webhook(api) => {
                 let memory = self.memory.entry(zone.clone()).or_default();
@@ -275,26 +278,26 @@ impl Provider for HttpProvider {
         }
     }
 
-    async fn apply(&mut self, zone: &Name, changes: &[NameChange], _: bool) -> ApplyResult {
-        let mut run = ApplyProgress::default();
+    async fn apply(&mut self, zone: &Name, changes: &[NameChange], _: bool) -> ApplyChangesResult {
+        let mut run = ZoneWriteProgress::default();
         let mut failure = self.apply_changes(zone, changes, &mut run).await.err();
-        let is_unproven = self.settings.ownership == OwnershipMode::Txt
+        let is_unproven = self.settings.ownership == RecordOwnershipMode::Txt
             && self.memory.get(zone).is_some_and(|it| !it.sent.is_empty());
         if failure.is_none() && is_unproven {
             // The next cycle may run in another process, which would trust a wrong ownership
             // record.
-            failure = self.list(zone, &NameLookups::default()).await.err();
+            failure = self.list(zone, &FallbackNameLookups::default()).await.err();
         }
         let outcomes = run.outcomes;
-        ApplyResult { outcomes, failure }
+        ApplyChangesResult { outcomes, failure }
     }
 
     fn dropped_ownership_records(&self, zone: &Name) -> usize {
         self.memory.get(zone).map_or(0, |it| it.unlisted.dropped)
     }
 
-    fn expect_others(&mut self, wanted: &DesiredBySource) {
-        if self.settings.ownership != OwnershipMode::Txt {
+    fn expect_others(&mut self, wanted: &DesiredRecordsBySource) {
+        if self.settings.ownership != RecordOwnershipMode::Txt {
             return;
         }
         let all = self.memory.values_mut().map(|memory| &mut memory.sent);

@@ -3,13 +3,13 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use portolan_proto::{is_global, is_shared};
-use portolan_target::{InterfaceAddress, PublicAddresses, WanSettings};
+use portolan_target::{InterfaceAddress, PublicAddresses, WanDiscoverySettings};
 
 /// Validates the public address that a lookup server reported for this host. Returns the address to
 /// use (for IPv6, a stable one with any configured host suffix), or the reason for rejecting it.
 pub(crate) fn accept(
     seen: IpAddr,
-    settings: &WanSettings,
+    settings: &WanDiscoverySettings,
     host: &[InterfaceAddress],
 ) -> Result<IpAddr, &'static str> {
     if seen.is_unspecified() || seen.is_multicast() {
@@ -114,7 +114,7 @@ mod tests {
             });
         let taken = accept(
             seen.parse().unwrap(),
-            &WanSettings::default(),
+            &WanDiscoverySettings::default(),
             &host.collect::<Vec<_>>(),
         );
         taken.ok().map(|it| it.to_string())

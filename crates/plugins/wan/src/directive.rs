@@ -5,39 +5,44 @@ use std::time::Duration;
 
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::{read_address, read_number};
 use portolan_corefile::words::ArgumentCursor;
-use portolan_target::{WanProtocol, WanServer, WanSettings};
+use portolan_target::{WanDiscoveryProtocol, WanDiscoveryServer, WanDiscoverySettings};
 
 /// The syntax of the `wan-address` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("wan-address")
-    .shaped(TomlShape::Process)
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("wan-address")
+    .shaped(DirectiveTomlShape::Process)
     .properties(&[
-        PropertyForm::words("stun HOST[:PORT]..."),
-        PropertyForm::words("stun_tcp HOST[:PORT]..."),
-        PropertyForm::words("http URL..."),
-        PropertyForm::word("interface NAME"),
-        PropertyForm::word("interval DURATION"),
-        PropertyForm::word("timeout DURATION"),
-        PropertyForm::word("quorum N"),
-        PropertyForm::table(
+        PropertySyntax::words("stun HOST[:PORT]..."),
+        PropertySyntax::words("stun_tcp HOST[:PORT]..."),
+        PropertySyntax::words("http URL..."),
+        PropertySyntax::word("interface NAME"),
+        PropertySyntax::word("interval DURATION"),
+        PropertySyntax::word("timeout DURATION"),
+        PropertySyntax::word("quorum N"),
+        PropertySyntax::table(
             "suffix ADDRESS [LENGTH]",
-            &[ArgumentForm::word("address"), ArgumentForm::word("length")],
+            &[
+                ArgumentSyntax::word("address"),
+                ArgumentSyntax::word("length"),
+            ],
         ),
-        PropertyForm::flag("allow_private"),
-        PropertyForm::word("endpoint ADDRESS"),
+        PropertySyntax::flag("allow_private"),
+        PropertySyntax::word("endpoint ADDRESS"),
     ]);
 
 /// The settings for detecting the public address. A `wan-address` in any server block applies to
 /// the whole process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WanAddress {
+pub struct WanAddressConfig {
     /// The servers to query for the public address, and the options for querying them.
-    pub settings: WanSettings,
+    pub settings: WanDiscoverySettings,
     /// An extra listen address for the HTTP endpoint `/raw`, which is also served on the addresses
     /// of the `health` directive.
     pub endpoint: Option<ListenAddress>,
@@ -49,12 +54,12 @@ const STUN_PORT: u16 = 3478;
 
 /// Parses the `wan-address` directive of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<WanAddress>> {
+) -> Option<Located<WanAddressConfig>> {
     let directive = scope.once(written)?;
     scope.warn_of_arguments(directive);
-    let (mut wan, mut is_valid) = (WanAddress::default(), true);
+    let (mut wan, mut is_valid) = (WanAddressConfig::default(), true);
     scope.properties(directive, |words, _| {
         read_property(words, &mut wan).inspect_err(|_| is_valid = false)
     });
@@ -74,7 +79,10 @@ pub fn setup(
     Some(Located::new(wan, &directive.name.position))
 }
 
-fn read_property(words: &mut ArgumentCursor<'_>, wan: &mut WanAddress) -> Result<(), ConfigError> {
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    wan: &mut WanAddressConfig,
+) -> Result<(), ConfigError> {
     let settings = &mut wan.settings;
     match words.current().text.as_str() {
         "stun" | "stun_tcp" | "http" => read_servers(words, &mut settings.servers)?,
@@ -118,7 +126,7 @@ fn read_property(words: &mut ArgumentCursor<'_>, wan: &mut WanAddress) -> Result
 
 fn read_servers(
     words: &mut ArgumentCursor<'_>,
-    servers: &mut Vec<WanServer>,
+    servers: &mut Vec<WanDiscoveryServer>,
 ) -> Result<(), ConfigError> {
     let kind = words.current().text.as_str();
     for token in words.expect_rest()? {
@@ -147,12 +155,12 @@ fn read_servers(
 
 /// Parses the address of a lookup server whose protocol `kind` is `stun`, `stun_tcp` or `http`.
 /// Returns `None` if it is invalid.
-fn parse_server(kind: &str, text: &str) -> Option<WanServer> {
+fn parse_server(kind: &str, text: &str) -> Option<WanDiscoveryServer> {
     let (protocol, default_port, rest) = match (kind, text.split_once("://")) {
-        ("stun", None) => (WanProtocol::Stun, STUN_PORT, text),
-        ("stun_tcp", None) => (WanProtocol::StunTcp, STUN_PORT, text),
-        ("http", Some(("http", rest))) => (WanProtocol::Http, 80, rest),
-        ("http", Some(("https", rest))) => (WanProtocol::Https, 443, rest),
+        ("stun", None) => (WanDiscoveryProtocol::Stun, STUN_PORT, text),
+        ("stun_tcp", None) => (WanDiscoveryProtocol::StunTcp, STUN_PORT, text),
+        ("http", Some(("http", rest))) => (WanDiscoveryProtocol::Http, 80, rest),
+        ("http", Some(("https", rest))) => (WanDiscoveryProtocol::Https, 443, rest),
         _ => return None,
     };
     let (authority, path) = match kind {
@@ -167,7 +175,7 @@ fn parse_server(kind: &str, text: &str) -> Option<WanServer> {
     };
     let (host, port) = host_and_port(authority, default_port)?;
     let is_valid = port > 0 && path.bytes().all(|octet| octet.is_ascii_graphic());
-    is_valid.then_some(WanServer {
+    is_valid.then_some(WanDiscoveryServer {
         protocol,
         host,
         port,

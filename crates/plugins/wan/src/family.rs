@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 /// The discovery state of the public IPv4 or IPv6 address.
 #[derive(Clone, Debug, Default)]
-pub struct WanFamilyState {
+pub struct PublicAddressState {
     /// The current public address, if known.
     pub address: Option<IpAddr>,
     /// The time at which the current address was adopted.
@@ -36,7 +36,7 @@ pub struct WanLookupResult {
 /// The time that a new address must persist before it is adopted.
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(10);
 
-impl WanFamilyState {
+impl PublicAddressState {
     /// Records the results of a round of lookups that started at `began`. Returns whether the
     /// public address changed.
     pub(crate) fn record_round(
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_change_is_pending_until_it_is_confirmed() {
-        let (mut family, start) = (WanFamilyState::default(), Instant::now());
+        let (mut family, start) = (PublicAddressState::default(), Instant::now());
         for (seconds, last, is_pending) in [(0, 1, false), (1, 2, true), (11, 2, false)] {
             let address = IpAddr::from([192, 0, 2, last]);
             let answer = WanLookupResult {
@@ -145,7 +145,7 @@ mod tests {
 
     /// The address after each round. A digit stands for an address, a hyphen for none.
     fn addresses(rounds: &[&str], seconds: u64, quorum: Option<usize>) -> String {
-        let (mut family, mut now) = (WanFamilyState::default(), Instant::now());
+        let (mut family, mut now) = (PublicAddressState::default(), Instant::now());
         let answer = |digit| WanLookupResult {
             server: String::new(),
             address: format!("192.0.2.{digit}")

@@ -2,13 +2,13 @@
 
 use portolan_problems::{Problem, ProblemKind};
 
-use crate::family::{REFUSED, WanFamilyState, WanLookupResult};
+use crate::family::{PublicAddressState, REFUSED, WanLookupResult};
 
 pub(crate) const NO_PUBLIC_ADDRESS: ProblemKind = ProblemKind::warning("no_public_address");
 
 /// Builds the problem reported when too few servers agree on the public address of one address
 /// family. `name` is `wan4` or `wan6`.
-pub(crate) fn no_quorum(name: &str, family: &WanFamilyState) -> Problem {
+pub(crate) fn no_quorum(name: &str, family: &PublicAddressState) -> Problem {
     let version = name.trim_start_matches("wan");
     let results = || family.answers.iter().map(|answer| &answer.address);
     let remedy = if results().any(|it| it.as_ref().is_err_and(|why| why.contains(REFUSED))) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::{PublicAddresses, PublicRecord, RecordSyncState};
+use portolan_target::{PublicAddressRecord, PublicAddresses, RecordSyncState};
 use tokio::time::Instant;
 
 use crate::metrics::{WanMetrics, timestamp};
@@ -12,7 +12,7 @@ use crate::metrics::{WanMetrics, timestamp};
 pub(crate) struct RecordSyncTracker {
     /// The records that point to the public address, keyed by who holds them: this server, or one
     /// zone of a publisher.
-    holders: BTreeMap<String, Vec<PublicRecord>>,
+    holders: BTreeMap<String, Vec<PublicAddressRecord>>,
     /// For each name and type, the time since which the record has been out of sync on this server
     /// or at a publisher; `None` if it is in sync.
     stale_since: BTreeMap<(String, &'static str), Option<Instant>>,
@@ -41,7 +41,7 @@ impl RecordSyncTracker {
     pub(crate) fn replace(
         &mut self,
         holder: &str,
-        records: &[PublicRecord],
+        records: &[PublicAddressRecord],
         metrics: &WanMetrics,
         now: Instant,
     ) {
@@ -64,8 +64,8 @@ impl RecordSyncTracker {
 
     /// Returns whether the address of a local record has changed. A change of a published record is
     /// counted when its publisher writes it.
-    fn is_local_update(&self, record: &PublicRecord) -> bool {
-        let is_same_set = |other: &&PublicRecord| {
+    fn is_local_update(&self, record: &PublicAddressRecord) -> bool {
+        let is_same_set = |other: &&PublicAddressRecord| {
             other.name == record.name && other.address.is_ipv4() == record.address.is_ipv4()
         };
         let mut holders = self
@@ -82,7 +82,7 @@ impl RecordSyncTracker {
             && holders.all(|(holder, address)| holder == LOCAL && address != record.address)
     }
 
-    fn count_update(&self, record: &PublicRecord, metrics: &WanMetrics, now: Instant) {
+    fn count_update(&self, record: &PublicAddressRecord, metrics: &WanMetrics, now: Instant) {
         let key = labels(record);
         let since = self.stale_since.get(&key).copied().flatten().unwrap_or(now);
         let (name, rtype) = (&*key.0, key.1);
@@ -128,7 +128,7 @@ impl RecordSyncTracker {
 
     /// Returns the primary A record (preferred names first, then fewest labels) and whether it is
     /// in sync everywhere. A publisher's record takes precedence over the local one.
-    pub(crate) fn first(&self) -> Option<(PublicRecord, bool)> {
+    pub(crate) fn first(&self) -> Option<(PublicAddressRecord, bool)> {
         let records = self
             .holders
             .values()
@@ -168,7 +168,7 @@ impl RecordSyncTracker {
 }
 
 /// Returns a record's name and type as metric labels.
-fn labels(record: &PublicRecord) -> (String, &'static str) {
+fn labels(record: &PublicAddressRecord) -> (String, &'static str) {
     let name = record.name.to_string().trim_end_matches('.').to_owned();
     (
         name,

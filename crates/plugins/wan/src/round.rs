@@ -7,7 +7,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use portolan_client::{GetRequest, HostPort, TlsVerification};
 use portolan_proto::is_global;
-use portolan_target::{InterfaceAddress, WanProtocol, WanServer, WanSettings};
+use portolan_target::{
+    InterfaceAddress, WanDiscoveryProtocol, WanDiscoveryServer, WanDiscoverySettings,
+};
 use serde_json::Value;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout};
@@ -22,7 +24,7 @@ const MAX_BODY: usize = 1_024;
 /// Queries all servers concurrently over one address family. Servers without an address of that
 /// family are omitted.
 pub(crate) async fn query_all(
-    settings: &WanSettings,
+    settings: &WanDiscoverySettings,
     host: &[InterfaceAddress],
     is_v6: bool,
 ) -> Vec<WanLookupResult> {
@@ -66,7 +68,7 @@ pub(crate) async fn query_all(
 }
 
 /// Queries one server for our address. Returns `None` if the server has no address of the family.
-async fn query_server(server: &WanServer, is_v6: bool) -> io::Result<Option<IpAddr>> {
+async fn query_server(server: &WanDiscoveryServer, is_v6: bool) -> io::Result<Option<IpAddr>> {
     let found = lookup_host((server.host.as_str(), server.port)).await?;
     let found: Vec<SocketAddr> = found.filter(|it| it.is_ipv6() == is_v6).collect();
     // Choose at random, so that one dead address does not make the server fail every round.
@@ -74,17 +76,19 @@ async fn query_server(server: &WanServer, is_v6: bool) -> io::Result<Option<IpAd
         return Ok(None);
     };
     Ok(Some(match server.protocol {
-        WanProtocol::Stun => stun::over_udp(address).await?,
-        WanProtocol::StunTcp => stun::over_tcp(address).await?,
-        WanProtocol::Http | WanProtocol::Https => over_http(server, address).await?,
+        WanDiscoveryProtocol::Stun => stun::over_udp(address).await?,
+        WanDiscoveryProtocol::StunTcp => stun::over_tcp(address).await?,
+        WanDiscoveryProtocol::Http | WanDiscoveryProtocol::Https => {
+            over_http(server, address).await?
+        }
     }))
 }
 
-async fn over_http(server: &WanServer, address: SocketAddr) -> io::Result<IpAddr> {
+async fn over_http(server: &WanDiscoveryServer, address: SocketAddr) -> io::Result<IpAddr> {
     let get = GetRequest {
         host: &server.host,
         path: &server.path,
-        tls: (server.protocol == WanProtocol::Https).then_some(TlsVerification::System),
+        tls: (server.protocol == WanDiscoveryProtocol::Https).then_some(TlsVerification::System),
         max_body: MAX_BODY + 1,
     };
     match get
@@ -139,12 +143,12 @@ fn interface_address(
 }
 
 /// Formats a server for display, without the URL's query string, which may contain a token.
-fn display_name(server: &WanServer) -> String {
+fn display_name(server: &WanDiscoveryServer) -> String {
     let scheme = match server.protocol {
-        WanProtocol::Stun => "stun ",
-        WanProtocol::StunTcp => "stun_tcp ",
-        WanProtocol::Http => "http://",
-        WanProtocol::Https => "https://",
+        WanDiscoveryProtocol::Stun => "stun ",
+        WanDiscoveryProtocol::StunTcp => "stun_tcp ",
+        WanDiscoveryProtocol::Http => "http://",
+        WanDiscoveryProtocol::Https => "https://",
     };
     let host = HostPort {
         host: server.host.clone(),

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// An encoded STUN Binding request: type, length, magic cookie and transaction ID (RFC 8489 §5).
-struct BindingRequest([u8; HEADER_LEN]);
+struct StunBindingRequest([u8; HEADER_LEN]);
 
 const HEADER_LEN: usize = 20;
 
@@ -29,7 +29,7 @@ const WAITS: [Duration; 3] = [
 
 /// Queries a STUN server over UDP, with retransmissions. The caller must apply a timeout.
 pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
-    let (request, socket) = (BindingRequest::new(), connect_udp(server).await?);
+    let (request, socket) = (StunBindingRequest::new(), connect_udp(server).await?);
     for wait in WAITS {
         socket.send(&request.0).await?;
         let response = async {
@@ -50,7 +50,7 @@ pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
 
 /// Queries a STUN server over TCP. The caller must apply a timeout.
 pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
-    let (request, mut stream) = (BindingRequest::new(), TcpStream::connect(server).await?);
+    let (request, mut stream) = (StunBindingRequest::new(), TcpStream::connect(server).await?);
     stream.write_all(&request.0).await?;
     let mut message = Vec::with_capacity(MAX_MESSAGE);
     while message.len() < MAX_MESSAGE && stream.read_buf(&mut message).await? > 0 {
@@ -61,7 +61,7 @@ pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
     Err(io::Error::other("no valid STUN response"))
 }
 
-impl BindingRequest {
+impl StunBindingRequest {
     /// Creates a request with a random transaction ID.
     fn new() -> Self {
         let mut header: [u8; HEADER_LEN] = rand::random();
@@ -117,12 +117,12 @@ mod tests {
         let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let other = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let serve = async {
-            let mut request = BindingRequest::new();
+            let mut request = StunBindingRequest::new();
             // Ignore the first datagram, as if it were lost.
             server.recv_from(&mut request.0).await.unwrap();
             let (_, client) = server.recv_from(&mut request.0).await.unwrap();
             server
-                .send_to(&response(&BindingRequest::new(), 1), client)
+                .send_to(&response(&StunBindingRequest::new(), 1), client)
                 .await
                 .unwrap();
             other.send_to(&response(&request, 2), client).await.unwrap();
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn error_responses_and_partial_responses_give_no_address() {
-        let request = BindingRequest::new();
+        let request = StunBindingRequest::new();
         let mut message = response(&request, 1);
         assert!((0..message.len()).all(|end| request.read(&message[..end]).is_none()));
         message[1] = 0x11;
@@ -148,7 +148,7 @@ mod tests {
 
     /// Builds a response with an attribute of odd length, a MAPPED-ADDRESS, and 192.0.2.`last` as
     /// XOR-MAPPED-ADDRESS.
-    fn response(request: &BindingRequest, last: u8) -> Vec<u8> {
+    fn response(request: &StunBindingRequest, last: u8) -> Vec<u8> {
         [
             &[1, 1, 0, 32],
             &request.0[4..],

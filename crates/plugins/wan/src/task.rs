@@ -6,14 +6,16 @@ use std::time::{Duration, SystemTime};
 
 use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
-use portolan_target::{InterfaceAddress, PublicAddresses, PublicRecord, WanSettings};
+use portolan_target::{
+    InterfaceAddress, PublicAddressRecord, PublicAddresses, WanDiscoverySettings,
+};
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::family::{WanFamilyState, WanLookupResult};
+use crate::family::{PublicAddressState, WanLookupResult};
 use crate::metrics::{WanMetrics, timestamp};
 use crate::records::RecordSyncTracker;
 use crate::{problems, round};
@@ -40,9 +42,9 @@ struct WanMonitorInner {
 struct WanDiscoveryState {
     /// The settings of the running discovery task and a guard that cancels it when dropped, or
     /// `None` if discovery is off.
-    task: Option<(WanSettings, DropGuard)>,
+    task: Option<(WanDiscoverySettings, DropGuard)>,
     /// The discovery state of the public IPv4 and IPv6 address, in that order.
-    families: [WanFamilyState; 2],
+    families: [PublicAddressState; 2],
     /// The records that point to the public addresses.
     records: RecordSyncTracker,
     /// The reporter that raises a problem when too few servers agree on the public IPv4 or IPv6
@@ -73,7 +75,7 @@ impl WanMonitor {
     /// stops discovery and forgets the address.
     pub fn configure(
         &self,
-        settings: Option<&WanSettings>,
+        settings: Option<&WanDiscoverySettings>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) {
@@ -105,13 +107,13 @@ impl WanMonitor {
     }
 
     /// Returns the discovery state of IPv4 and IPv6, in that order.
-    pub fn families(&self) -> [WanFamilyState; 2] {
+    pub fn families(&self) -> [PublicAddressState; 2] {
         self.lock().families.clone()
     }
 
     /// Replaces the tracked records of `holder` (this server or a publisher) that point to the
     /// public address.
-    pub fn update_records(&self, holder: &str, records: &[PublicRecord]) {
+    pub fn update_records(&self, holder: &str, records: &[PublicAddressRecord]) {
         if let Some(metrics) = self.0.metrics.get() {
             let mut state = self.lock();
             let now = Instant::now();
@@ -127,12 +129,12 @@ impl WanMonitor {
 
     /// Returns the primary A record that points to the public IPv4 address, and whether it is in
     /// sync on this server and at all publishers. Returns `None` if there is no such record.
-    pub fn first_record(&self) -> Option<(PublicRecord, bool)> {
+    pub fn first_record(&self) -> Option<(PublicAddressRecord, bool)> {
         self.lock().records.first()
     }
 
     /// Looks up the public addresses periodically until the task is cancelled.
-    async fn run(self, settings: WanSettings) {
+    async fn run(self, settings: WanDiscoverySettings) {
         // Start early enough that a round ends within the interval even if a server times out.
         let usual = settings
             .interval
@@ -165,7 +167,7 @@ impl WanMonitor {
     fn record_round(
         &self,
         answers: [Vec<WanLookupResult>; 2],
-        settings: &WanSettings,
+        settings: &WanDiscoverySettings,
         began: Instant,
     ) {
         let (mut state, metrics) = (self.lock(), self.metrics());
@@ -277,6 +279,6 @@ impl WanDiscoveryState {
 
 /// Returns, for IPv4 and IPv6, whether too few servers agreed on the public address although one
 /// was expected.
-fn missing_quorums([v4, v6]: &[WanFamilyState; 2]) -> [bool; 2] {
+fn missing_quorums([v4, v6]: &[PublicAddressState; 2]) -> [bool; 2] {
     [v4.lacks_quorum(v6), v6.lacks_quorum(v4)]
 }

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use portolan_config::{LoadedConfig, ValidatedConfig};
 use portolan_daemon::{
-    CheckFinding, ConfigOrigin, LoadError, ServerOptions, WOULD_NOT_START, block_key, check, redact,
+    ConfigCheckFinding, ConfigLoadError, ConfigOrigin, ServerOptions, WOULD_NOT_START, block_key,
+    check, redact,
 };
 use serde_json::{Value, json};
 
@@ -13,7 +14,7 @@ use crate::terminal::{print, print_error};
 
 /// The arguments of `portolan check`.
 #[derive(Debug, clap::Args)]
-pub(super) struct CheckArgs {
+pub(super) struct CheckConfigArgs {
     /// Corefile, or TOML if the name ends in `.toml` [default: the file that `serve` loads]
     file: Option<String>,
     /// Print errors and warnings as JSON, for editors
@@ -23,7 +24,7 @@ pub(super) struct CheckArgs {
 
 /// Checks `file`, or by default the configuration that would be served. Prints the warnings and the
 /// order of stages, or all errors. With `json`, prints the findings as JSON.
-pub(super) fn run(options: &ServerOptions, args: &CheckArgs) -> ExitCode {
+pub(super) fn run(options: &ServerOptions, args: &CheckConfigArgs) -> ExitCode {
     let origin = match &args.file {
         Some(file) => Ok(ConfigOrigin::from_path(file)),
         None => ConfigOrigin::find(options),
@@ -31,7 +32,7 @@ pub(super) fn run(options: &ServerOptions, args: &CheckArgs) -> ExitCode {
     let loaded = origin.and_then(|origin| Ok((origin.load(options.port)?, origin)));
     let findings = match &loaded {
         Ok((loaded, _)) => check(loaded),
-        Err(error) => CheckFinding::from_load_error(error),
+        Err(error) => ConfigCheckFinding::from_load_error(error),
     };
     let is_valid = !findings.iter().any(|finding| finding.is_error);
     if args.json {
@@ -48,8 +49,8 @@ pub(super) fn run(options: &ServerOptions, args: &CheckArgs) -> ExitCode {
 
 /// Prints the findings as text, followed by the stages if the configuration is valid.
 fn print_report(
-    loaded: &Result<(LoadedConfig, ConfigOrigin), LoadError>,
-    findings: &[CheckFinding],
+    loaded: &Result<(LoadedConfig, ConfigOrigin), ConfigLoadError>,
+    findings: &[ConfigCheckFinding],
     is_valid: bool,
 ) {
     match loaded {
@@ -116,7 +117,7 @@ fn format_stages(config: &ValidatedConfig) -> String {
 }
 
 /// Formats findings as a JSON array with one object per line.
-fn to_json(findings: &[CheckFinding]) -> String {
+fn to_json(findings: &[ConfigCheckFinding]) -> String {
     let objects = findings
         .iter()
         .map(|finding| to_json_object(finding).to_string());
@@ -125,7 +126,7 @@ fn to_json(findings: &[CheckFinding]) -> String {
 }
 
 /// Returns a finding as a JSON object for editors.
-fn to_json_object(finding: &CheckFinding) -> Value {
+fn to_json_object(finding: &ConfigCheckFinding) -> Value {
     json!({
         "file": &*finding.position.file,
         "line": finding.position.line,

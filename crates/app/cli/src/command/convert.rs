@@ -8,13 +8,13 @@ use crate::terminal::{print_error, print_verbatim};
 
 /// The arguments of `portolan convert`.
 #[derive(Debug, clap::Args)]
-pub(super) struct ConvertArgs {
+pub(super) struct ConvertConfigArgs {
     /// Corefile, or TOML if the name ends in `.toml` [default: the file that `serve` loads]
     file: Option<String>,
 }
 
 /// Prints the given configuration file, or the default one, in the other format.
-pub(super) fn run(options: &ServerOptions, args: &ConvertArgs) -> ExitCode {
+pub(super) fn run(options: &ServerOptions, args: &ConvertConfigArgs) -> ExitCode {
     let origin = match &args.file {
         Some(file) => Ok(ConfigOrigin::from_path(file)),
         None => ConfigOrigin::find(options),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
-use portolan_authority::dnssec::{KeyFiles, now};
+use portolan_authority::dnssec::{LoadedDnssecKey, now};
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 use portolan_proto::Name;
 use portolan_zone::dnssec::entry_keys;
@@ -43,7 +43,7 @@ fn ds(options: &ServerOptions, zone: &str) -> anyhow::Result<String> {
     for dnssec in directives.filter(|dnssec| dnssec.covers(&apex)) {
         let mut keys = Vec::new();
         for source in &dnssec.keys {
-            keys.push(KeyFiles::read(source, dnssec)?.key);
+            keys.push(LoadedDnssecKey::read(source, dnssec)?.key);
         }
         let keys = entry_keys(&apex, &keys, now());
         ensure!(

@@ -2,15 +2,15 @@
 
 use std::net::IpAddr;
 
-use portolan_console::{Explanation, show_explanation};
+use portolan_console::{QueryExplanation, show_explanation};
 use portolan_daemon::ServerOptions;
 
-use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
+use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;
 
 /// The arguments of `portolan explain`.
 #[derive(Debug, clap::Args)]
-pub(super) struct ExplainArgs {
+pub(super) struct ExplainQueryArgs {
     /// Domain name or URL; an IP address is looked up in reverse
     name: String,
     /// Record type [default: A]
@@ -26,11 +26,11 @@ pub(super) struct ExplainArgs {
     #[arg(long)]
     resolve: bool,
     #[command(flatten)]
-    server: ServerArgs,
+    server: ServerConnectionArgs,
 }
 
 /// Runs `portolan explain`.
-pub(super) fn run(options: &ServerOptions, args: &ExplainArgs) -> anyhow::Result<u8> {
+pub(super) fn run(options: &ServerOptions, args: &ExplainQueryArgs) -> anyhow::Result<u8> {
     let client = args.client.map(|client| client.to_string());
     let path = api_path(
         "explain",
@@ -43,7 +43,7 @@ pub(super) fn run(options: &ServerOptions, args: &ExplainArgs) -> anyhow::Result
         ],
     );
     let body = fetch(options, &args.server, &path)?;
-    let explanation: Explanation = parse_response(&body)?;
+    let explanation: QueryExplanation = parse_response(&body)?;
     show(&args.server, &body, show_explanation(&explanation));
     let has_records = !explanation.records.is_empty() || explanation.pending;
     Ok(if has_records { 0 } else { EXIT_NO_RECORDS })

@@ -1,7 +1,7 @@
 //! `portolan flush`: removes entries from a running server's cache.
 
 use anyhow::Context as _;
-use portolan_console::{FlushReport, flush_path};
+use portolan_console::{CacheFlushReport, flush_path};
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 
@@ -10,7 +10,7 @@ use crate::terminal::print;
 
 /// The arguments of `portolan flush`.
 #[derive(Debug, clap::Args)]
-pub(super) struct FlushArgs {
+pub(super) struct FlushCacheArgs {
     /// Name to remove; `.` with `--below` empties the cache
     name: String,
     #[command(flatten)]
@@ -27,7 +27,7 @@ pub(super) struct FlushArgs {
 }
 
 /// Runs `portolan flush`.
-pub(super) fn run(options: &ServerOptions, args: &FlushArgs) -> anyhow::Result<()> {
+pub(super) fn run(options: &ServerOptions, args: &FlushCacheArgs) -> anyhow::Result<()> {
     let path =
         flush_path(&args.name, args.qtype.as_deref(), args.below).map_err(anyhow::Error::msg)?;
     let body =
@@ -38,7 +38,7 @@ pub(super) fn run(options: &ServerOptions, args: &FlushArgs) -> anyhow::Result<(
 
 /// Formats the server's response for the user: the JSON itself, or a sentence.
 fn format_report(document: String, json: bool) -> anyhow::Result<String> {
-    let FlushReport { flushed, .. } = serde_json::from_str(&document)
+    let CacheFlushReport { flushed, .. } = serde_json::from_str(&document)
         .context("cannot parse the server's response to the flush request")?;
     Ok(match flushed {
         _ if json => document,

@@ -5,8 +5,8 @@ mod external_dns;
 
 use clap::Subcommand;
 
-use self::a_healthy_dns::AHealthyDnsArgs;
-use self::external_dns::ExternalDnsArgs;
+use self::a_healthy_dns::ImportAHealthyDnsArgs;
+use self::external_dns::ImportExternalDnsArgs;
 use crate::terminal::print_verbatim;
 
 /// The subcommands of `portolan import`.
@@ -14,10 +14,10 @@ use crate::terminal::print_verbatim;
 pub(super) enum ImportCommand {
     /// Import the flags of a-healthy-dns
     #[command(name = "a-healthy-dns")]
-    AHealthyDns(AHealthyDnsArgs),
+    AHealthyDns(ImportAHealthyDnsArgs),
     /// Import the flags, the Helm values or the Deployment of external-dns
     #[command(name = "external-dns")]
-    ExternalDns(ExternalDnsArgs),
+    ExternalDns(ImportExternalDnsArgs),
 }
 
 /// Runs `portolan import`.

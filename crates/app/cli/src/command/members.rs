@@ -11,7 +11,7 @@ use crate::terminal::print;
 
 /// The arguments of `portolan members`.
 #[derive(Debug, clap::Args)]
-pub(super) struct MembersArgs {
+pub(super) struct ClusterMembersArgs {
     #[command(flatten)]
     address: HealthAddressArgs,
     /// Print JSON
@@ -20,7 +20,7 @@ pub(super) struct MembersArgs {
 }
 
 /// Runs `portolan members`.
-pub(super) fn run(options: &ServerOptions, args: &MembersArgs) -> anyhow::Result<()> {
+pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow::Result<()> {
     let body = send_request_with_fallback(
         options,
         args.address.explicit(),

@@ -1,17 +1,17 @@
 //! `portolan pools`: lists the targets of pools and their health.
 
-use portolan_console::{ListPage, PoolItem, escaped, show_pools};
+use portolan_console::{AddressPoolItem, ListPage, escaped, show_pools};
 use portolan_daemon::ServerOptions;
 
-use crate::admin_client::AdminTarget;
-use crate::api::{ServerArgs, parse_response, show};
+use crate::admin_client::AdminApiAddress;
+use crate::api::{ServerConnectionArgs, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// Runs `portolan pools`.
-pub(super) fn run(options: &ServerOptions, args: &ServerArgs) -> anyhow::Result<u8> {
-    let server = AdminTarget::find(options, args.at.as_deref())?;
+pub(super) fn run(options: &ServerOptions, args: &ServerConnectionArgs) -> anyhow::Result<u8> {
+    let server = AdminApiAddress::find(options, args.at.as_deref())?;
     let page = |after: &str| {
-        parse_response::<ListPage<PoolItem>>(
+        parse_response::<ListPage<AddressPoolItem>>(
             &server.get(&format!("/api/v1/pools?limit=20{after}"))?,
         )
     };
@@ -26,7 +26,7 @@ pub(super) fn run(options: &ServerOptions, args: &ServerArgs) -> anyhow::Result<
         &serde_json::to_string(&list)?,
         show_pools(&list.items),
     );
-    Ok(if list.items.iter().any(PoolItem::is_degraded) {
+    Ok(if list.items.iter().any(AddressPoolItem::is_degraded) {
         EXIT_DEGRADED
     } else {
         0

@@ -4,12 +4,12 @@
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use portolan_console::{ListPage, escaped};
-use portolan_daemon::{PublishOnce, ServerOptions, names_to_take_over};
-use portolan_publish::{PublicationItem, RunResult, ZoneReport};
+use portolan_daemon::{PublishOnceOptions, ServerOptions, names_to_take_over};
+use portolan_publish::{NamePublishExplanation, PublishRunResult, PublishedZoneReport};
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::admin_client::{AdminTarget, send_request_with_fallback};
-use crate::api::{ServerArgs, parse_response, show};
+use crate::admin_client::{AdminApiAddress, send_request_with_fallback};
+use crate::api::{ServerConnectionArgs, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// The exit code when changes remain unapplied, or when this configuration owns no record.
@@ -36,7 +36,7 @@ pub(super) struct PublishArgs {
     #[command(subcommand)]
     action: Option<PublishAction>,
     #[command(flatten)]
-    server: ServerArgs,
+    server: ServerConnectionArgs,
 }
 
 /// The subcommands of `portolan publish`.
@@ -47,7 +47,7 @@ enum PublishAction {
         /// Name of the publisher
         name: String,
         #[command(flatten)]
-        server: ServerArgs,
+        server: ServerConnectionArgs,
     },
 }
 
@@ -85,16 +85,16 @@ fn once(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> {
         args.action.is_none(),
         "'confirm' needs a running server: remove --once and --withdraw"
     );
-    let request = PublishOnce {
+    let request = PublishOnceOptions {
         withdraw: args.withdraw,
         dry_run: args.dry_run,
         take_over: &args.take_over,
         publisher: args.publisher.as_deref(),
     };
     Ok(match portolan_daemon::publish_once(options, &request)? {
-        RunResult::Done => 0,
-        RunResult::Incomplete | RunResult::Empty => EXIT_INCOMPLETE,
-        RunResult::Failed => 1,
+        PublishRunResult::Done => 0,
+        PublishRunResult::Incomplete | PublishRunResult::Empty => EXIT_INCOMPLETE,
+        PublishRunResult::Failed => 1,
     })
 }
 
@@ -111,7 +111,7 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
         let path = format!("/api/v1/publish/take-over?name={}{only}", escaped(name));
         let body = post(options, args.server.at.as_deref(), &path)?;
         let mut lines = Vec::new();
-        for publication in parse_response::<ListPage<PublicationItem>>(&body)?.items {
+        for publication in parse_response::<ListPage<NamePublishExplanation>>(&body)?.items {
             lines.push(format!("{name}: {}", publication.text));
             lines.extend(publication.remedy.map(|remedy| format!("  {remedy}")));
             if publication.state != "published" {
@@ -125,19 +125,19 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
 
 /// Sends a POST request. Without `at`, only the server of this configuration may receive it.
 fn post(options: &ServerOptions, at: Option<&str>, path: &str) -> anyhow::Result<String> {
-    match AdminTarget::named(at) {
+    match AdminApiAddress::named(at) {
         Some(server) => server.request(RouteMethod::Post, path),
         None => send_request_with_fallback(options, None, RouteMethod::Post, path),
     }
 }
 
 /// Prints the names of all publishers, and returns the exit code.
-fn list(options: &ServerOptions, server: &ServerArgs) -> anyhow::Result<u8> {
+fn list(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Result<u8> {
     let body =
-        AdminTarget::find(options, server.at.as_deref())?.get("/api/v1/publish?limit=1000")?;
-    let zones = parse_response::<ListPage<ZoneReport>>(&body)?.items;
+        AdminApiAddress::find(options, server.at.as_deref())?.get("/api/v1/publish?limit=1000")?;
+    let zones = parse_response::<ListPage<PublishedZoneReport>>(&body)?.items;
     show(server, &body, format_zones(&zones));
-    let is_stuck = |zone: &ZoneReport| {
+    let is_stuck = |zone: &PublishedZoneReport| {
         zone.failure.is_some() || zone.names.iter().any(|name| name.state == "held")
     };
     Ok(if zones.iter().any(is_stuck) {
@@ -148,7 +148,7 @@ fn list(options: &ServerOptions, server: &ServerArgs) -> anyhow::Result<u8> {
 }
 
 /// Formats zone reports as lines of text.
-fn format_zones(zones: &[ZoneReport]) -> Vec<String> {
+fn format_zones(zones: &[PublishedZoneReport]) -> Vec<String> {
     if zones.is_empty() {
         let text = "nothing is published yet: no 'publish' is in effect, or the publisher waits for a \
              source of names (see portolan status)";
@@ -194,20 +194,20 @@ fn format_zones(zones: &[ZoneReport]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_publish::NameReport;
+    use portolan_publish::PublishedNameReport;
 
     use super::*;
 
     #[test]
     fn each_name_is_shown_with_its_state_and_reason() {
-        let report = ZoneReport {
+        let report = PublishedZoneReport {
             publisher: "rfc2136".to_owned(),
             zone: "example.org.".to_owned(),
             success: Some("2026-01-01T00:00:00Z".to_owned()),
             failure: Some("no answer within 10s".to_owned()),
             hint: None,
             elsewhere: None,
-            names: vec![NameReport {
+            names: vec![PublishedNameReport {
                 name: "app.example.org.".to_owned(),
                 state: "manual".to_owned(),
                 since: "2026-01-01T00:00:00Z".to_owned(),

@@ -3,7 +3,7 @@
 use portolan_console::{ListPage, RecordItem, show_records};
 use portolan_daemon::ServerOptions;
 
-use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
+use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;
 use crate::terminal::print_error;
 
@@ -25,7 +25,7 @@ pub(super) struct RecordsArgs {
     #[arg(long, value_name = "NAME")]
     after: Option<String>,
     #[command(flatten)]
-    server: ServerArgs,
+    server: ServerConnectionArgs,
 }
 
 /// Runs `portolan records`.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use portolan_console::{ServerStatus, show_status};
 use portolan_daemon::ServerOptions;
 
-use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
+use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// The polling interval of `status --wait`.
@@ -19,7 +19,7 @@ pub(super) struct StatusArgs {
     #[arg(long, value_name = "DURATION")]
     wait: Option<humantime::Duration>,
     #[command(flatten)]
-    server: ServerArgs,
+    server: ServerConnectionArgs,
 }
 
 /// Runs `portolan status`.

@@ -5,13 +5,13 @@ mod screen;
 use std::time::Duration;
 
 use portolan_console::{
-    ListPage, NameChangeItem, ServerStatus, TopName, UpstreamItem, show_status, table,
+    ListPage, NameChangeItem, ServerStatus, TopQueriedName, UpstreamItem, show_status, table,
 };
 use portolan_daemon::ServerOptions;
 
 use self::screen::TerminalScreen;
 use super::upstreams::show_upstreams;
-use crate::admin_client::AdminTarget;
+use crate::admin_client::AdminApiAddress;
 use crate::api::parse_response;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ const MAX_CHANGES: usize = 10;
 
 /// The arguments of `portolan top`.
 #[derive(Debug, clap::Args)]
-pub(super) struct TopArgs {
+pub(super) struct TopCommandArgs {
     /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
     /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
     #[arg(long, value_name = "SERVER")]
@@ -29,8 +29,8 @@ pub(super) struct TopArgs {
 }
 
 /// Runs `portolan top`.
-pub(super) fn run(options: &ServerOptions, args: &TopArgs) -> anyhow::Result<()> {
-    let server = AdminTarget::find(options, args.at.as_deref())?;
+pub(super) fn run(options: &ServerOptions, args: &TopCommandArgs) -> anyhow::Result<()> {
+    let server = AdminApiAddress::find(options, args.at.as_deref())?;
     // Fetch before switching screens, so that an initial error stays visible.
     let mut lines = fetch_lines(&server)?;
     let screen = TerminalScreen::open()?;
@@ -44,7 +44,7 @@ pub(super) fn run(options: &ServerOptions, args: &TopArgs) -> anyhow::Result<()>
 }
 
 /// Fetches the server's current state and formats it as lines.
-fn fetch_lines(server: &AdminTarget) -> anyhow::Result<Vec<String>> {
+fn fetch_lines(server: &AdminApiAddress) -> anyhow::Result<Vec<String>> {
     let status: ServerStatus = parse_response(&server.get("/api/v1/status")?)?;
     let upstreams: ListPage<UpstreamItem> = parse_response(&server.get("/api/v1/upstreams")?)?;
     let path = format!("/api/v1/changes?limit={MAX_CHANGES}");
@@ -60,7 +60,7 @@ fn fetch_lines(server: &AdminTarget) -> anyhow::Result<Vec<String>> {
         lines.extend(show_changes(&changes));
     }
     lines.push(String::new());
-    match top_names.and_then(|body| parse_response::<ListPage<TopName>>(&body)) {
+    match top_names.and_then(|body| parse_response::<ListPage<TopQueriedName>>(&body)) {
         Ok(top_names) => lines.extend(show_top_names(&top_names)),
         // Other users may read the server's status, but not the queried names.
         Err(error) => lines.push(format!("Cannot list the most queried names: {error:#}")),
@@ -69,7 +69,7 @@ fn fetch_lines(server: &AdminTarget) -> anyhow::Result<Vec<String>> {
 }
 
 /// Formats the most queried names as a table.
-fn show_top_names(list: &ListPage<TopName>) -> Vec<String> {
+fn show_top_names(list: &ListPage<TopQueriedName>) -> Vec<String> {
     let head = ["MOST QUERIED", "SAMPLED QUERIES"].map(str::to_owned);
     let rows = list.items.iter();
     let rows = rows.map(|top_name| {

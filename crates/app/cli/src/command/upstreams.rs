@@ -3,11 +3,11 @@
 use portolan_console::{ListPage, UpstreamItem, table};
 use portolan_daemon::ServerOptions;
 
-use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
+use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// Runs `portolan upstreams`.
-pub(super) fn run(options: &ServerOptions, server: &ServerArgs) -> anyhow::Result<u8> {
+pub(super) fn run(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Result<u8> {
     let limit = "1000".to_owned();
     let path = api_path("upstreams", &[("limit", Some(&limit))]);
     let body = fetch(options, server, &path)?;

@@ -3,13 +3,13 @@
 use portolan_daemon::ServerOptions;
 use serde_json::Value;
 
-use crate::admin_client::AdminTarget;
-use crate::api::{ServerArgs, parse_response, show};
+use crate::admin_client::AdminApiAddress;
+use crate::api::{ServerConnectionArgs, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// Prints the public addresses and the answer of each lookup server.
-pub(super) fn run(options: &ServerOptions, args: &ServerArgs) -> anyhow::Result<u8> {
-    let server = AdminTarget::find(options, args.at.as_deref())?;
+pub(super) fn run(options: &ServerOptions, args: &ServerConnectionArgs) -> anyhow::Result<u8> {
+    let server = AdminApiAddress::find(options, args.at.as_deref())?;
     let body = server.get("/api/v1/wan")?;
     let document: Value = parse_response(&body)?;
     let families = ["wan4", "wan6"].map(|name| (name, &document[name]));

@@ -1,14 +1,14 @@
 //! Writes parsed server blocks as Corefile text.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::token::{RawBlock, RawDirective, Token};
+use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
 
 /// Formats server blocks as a Corefile.
 ///
 /// # Errors
 ///
 /// Fails on the first word that cannot be written in a Corefile.
-pub(super) fn write(blocks: &[RawBlock]) -> Result<String, ConfigError> {
+pub(super) fn write(blocks: &[RawServerBlock]) -> Result<String, ConfigError> {
     let mut text = String::new();
     for block in blocks {
         if !text.is_empty() {

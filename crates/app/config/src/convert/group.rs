@@ -7,16 +7,16 @@
 use std::sync::Arc;
 
 use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
-use portolan_corefile::form::{DirectiveForm, TomlShape};
+use portolan_corefile::form::{DirectiveSyntax, DirectiveTomlShape};
 use portolan_corefile::key::DEFAULT_PORT;
 use portolan_corefile::position::Located;
-use portolan_corefile::token::{RawBlock, RawDirective};
-use portolan_server::bind::{Bind, BindTarget};
+use portolan_corefile::token::{RawDirective, RawServerBlock};
+use portolan_server::bind::{BindDirective, BindTarget};
 use portolan_server::view;
 
 use crate::build::build;
-use crate::convert::table::RepeatPolicy;
-use crate::convert::toml::{TomlEntry, TomlServer};
+use crate::convert::table::RepeatedPropertyPolicy;
+use crate::convert::toml::{TomlDirective, TomlServerBlock};
 use crate::convert::{table, toml};
 use crate::directive::{ServerBlock, form_of, root};
 use crate::lint;
@@ -29,7 +29,7 @@ pub(super) struct DirectiveGroup<'a> {
     /// The occurrences with environment references expanded.
     replaced: Vec<&'a RawDirective>,
     /// The enclosing block, with environment references expanded.
-    block: &'a RawBlock,
+    block: &'a RawServerBlock,
     /// The default port and the environment.
     options: &'a LoadOptions<'a>,
 }
@@ -37,8 +37,8 @@ pub(super) struct DirectiveGroup<'a> {
 impl<'a> DirectiveGroup<'a> {
     /// Groups the directives of a block by name, in order of first occurrence.
     pub(super) fn from_block(
-        written: &'a RawBlock,
-        replaced: &'a RawBlock,
+        written: &'a RawServerBlock,
+        replaced: &'a RawServerBlock,
         options: &'a LoadOptions<'a>,
     ) -> Vec<Self> {
         let mut groups: Vec<Self> = Vec::new();
@@ -65,7 +65,7 @@ impl<'a> DirectiveGroup<'a> {
 
     /// Returns the first candidate TOML encoding that parses back to the same settings as the
     /// Corefile directive, or an error if none does.
-    pub(super) fn entry(&self) -> Result<TomlEntry, ConfigError> {
+    pub(super) fn entry(&self) -> Result<TomlDirective, ConfigError> {
         let meant = self.evaluate(self.replaced.iter().copied().cloned().collect());
         let form = self
             .written
@@ -90,23 +90,26 @@ impl<'a> DirectiveGroup<'a> {
     }
 
     /// Returns the candidate TOML encodings, most likely first.
-    fn candidates(&self, form: &'static DirectiveForm) -> Vec<TomlEntry> {
+    fn candidates(&self, form: &'static DirectiveSyntax) -> Vec<TomlDirective> {
         let env = self.options.env;
         let candidate = |written: &[&RawDirective], repeated| {
             let tables = written.iter();
             let tables = tables.map(|written| table::from_directive(form, written, repeated, env));
             let tables = tables.collect::<Option<Vec<_>>>()?;
-            Some(TomlEntry { form, tables })
+            Some(TomlDirective { form, tables })
         };
         let merged = merge_occurrences(&self.written);
         let merged: Vec<&RawDirective> = merged.iter().collect();
         let last: Vec<&RawDirective> = self.written.last().copied().into_iter().collect();
         let counted = match form.shape {
-            TomlShape::Tables | TomlShape::Lines => vec![self.written.clone()],
-            TomlShape::Arguments => vec![merged],
-            TomlShape::Table | TomlShape::Process => vec![last, merged],
+            DirectiveTomlShape::Tables | DirectiveTomlShape::Lines => vec![self.written.clone()],
+            DirectiveTomlShape::Arguments => vec![merged],
+            DirectiveTomlShape::Table | DirectiveTomlShape::Process => vec![last, merged],
         };
-        let repeated = [RepeatPolicy::Combine, RepeatPolicy::LastWins];
+        let repeated = [
+            RepeatedPropertyPolicy::Combine,
+            RepeatedPropertyPolicy::LastWins,
+        ];
         counted
             .iter()
             .flat_map(|written| repeated.map(|repeated| candidate(written, repeated)))
@@ -126,7 +129,7 @@ impl<'a> DirectiveGroup<'a> {
             all.extend(written.filter(|written| written.name.text == name).cloned());
         }
         all.extend(directives);
-        let block = RawBlock {
+        let block = RawServerBlock {
             keys: self.block.keys.clone(),
             directives: all,
             position: self.block.position.clone(),
@@ -140,8 +143,8 @@ impl<'a> DirectiveGroup<'a> {
     }
 
     /// Writes `entry` as TOML, parses it again and evaluates the result. Returns `None` on errors.
-    fn evaluate_entry(&self, entry: &TomlEntry) -> Option<ServerBlock> {
-        let mut server = TomlServer::new(&self.block.keys);
+    fn evaluate_entry(&self, entry: &TomlDirective) -> Option<ServerBlock> {
+        let mut server = TomlServerBlock::new(&self.block.keys);
         let mut process = Vec::new();
         if entry.is_for_process() {
             process.push(entry.clone());
@@ -212,9 +215,9 @@ pub(super) fn comparable(block: &ServerBlock) -> ServerBlock {
 
 /// Merges several `bind` directives into one. Returns `None` if there are none, or if one's
 /// `except` could exclude an address of another.
-fn merge_binds(written: &[Located<Bind>]) -> Option<Located<Bind>> {
+fn merge_binds(written: &[Located<BindDirective>]) -> Option<Located<BindDirective>> {
     let mut all = written.first()?.clone();
-    all.value = Bind {
+    all.value = BindDirective {
         addresses: written
             .iter()
             .flat_map(|bind| bind.addresses.clone())
@@ -224,7 +227,7 @@ fn merge_binds(written: &[Located<Bind>]) -> Option<Located<Bind>> {
             .flat_map(|bind| bind.except.clone())
             .collect(),
     };
-    let is_clear = |bind: &Located<Bind>, out: &BindTarget| {
+    let is_clear = |bind: &Located<BindDirective>, out: &BindTarget| {
         let is_other = |own: &BindTarget| matches!(own, BindTarget::Address { .. }) && own != out;
         bind.except.contains(out) || bind.addresses.iter().all(is_other)
     };

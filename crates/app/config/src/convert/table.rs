@@ -5,8 +5,8 @@ use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::env::expand_all;
 use portolan_corefile::environment::Env;
 use portolan_corefile::form::{
-    ArgumentFallback, ArgumentForm, ArgumentKind, DirectiveForm, PropertyForm, TomlShape,
-    TomlValueKind as Kind,
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax, TomlArgumentFallback,
+    TomlArgumentKind, TomlValueKind as Kind,
 };
 use portolan_corefile::token::{RawDirective, RawProperty as Line, Token};
 use portolan_files::hosts::directive as hosts;
@@ -36,7 +36,7 @@ pub(super) enum TomlValue {
 
 /// The interpretation of a property that occurs more than once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RepeatPolicy {
+pub(super) enum RepeatedPropertyPolicy {
     /// The words of all occurrences are combined.
     Combine,
     /// The last occurrence replaces the earlier ones.
@@ -46,8 +46,8 @@ pub(super) enum RepeatPolicy {
 /// Builds the TOML table of one directive.
 struct TomlTableBuilder<'a> {
     /// The syntax description of the directive.
-    form: &'static DirectiveForm,
-    repeated: RepeatPolicy,
+    form: &'static DirectiveSyntax,
+    repeated: RepeatedPropertyPolicy,
     env: Env<'a>,
     table: TomlTable,
 }
@@ -55,9 +55,9 @@ struct TomlTableBuilder<'a> {
 /// Converts a Corefile directive to a TOML table. Returns `None` if its words do not match the
 /// directive's syntax description.
 pub(super) fn from_directive(
-    form: &'static DirectiveForm,
+    form: &'static DirectiveSyntax,
     written: &RawDirective,
-    repeated: RepeatPolicy,
+    repeated: RepeatedPropertyPolicy,
     env: Env<'_>,
 ) -> Option<TomlTable> {
     let mut builder = TomlTableBuilder {
@@ -67,7 +67,7 @@ pub(super) fn from_directive(
         table: Vec::new(),
     };
     let lines = written.block.iter().flatten();
-    if form.shape == TomlShape::Lines {
+    if form.shape == DirectiveTomlShape::Lines {
         let words = lines.flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
         let line = line_of(written.arguments.iter().chain(words))?;
         return Some(vec![(form.name().to_owned(), TomlValue::Word(line))]);
@@ -149,7 +149,7 @@ impl TomlTableBuilder<'_> {
     /// were not consumed.
     fn other<'w>(
         &mut self,
-        found: Option<&PropertyForm>,
+        found: Option<&PropertySyntax>,
         name: &Token,
         rest: &'w [Token],
     ) -> Option<&'w [Token]> {
@@ -160,7 +160,7 @@ impl TomlTableBuilder<'_> {
             return Some(&[]);
         }
         let mut arguments = self.form.arguments.iter();
-        let argument = arguments.find(|part| Some(part.key) == found.map(PropertyForm::name));
+        let argument = arguments.find(|part| Some(part.key) == found.map(PropertySyntax::name));
         // A line that is accepted but matches no key has no effect.
         if let Some(argument) = argument {
             // The property is an alternative spelling of the argument with the same name.
@@ -172,7 +172,11 @@ impl TomlTableBuilder<'_> {
     }
 
     /// Adds a property, and returns the words that follow its values.
-    fn property<'w>(&mut self, property: &PropertyForm, words: &'w [Token]) -> Option<&'w [Token]> {
+    fn property<'w>(
+        &mut self,
+        property: &PropertySyntax,
+        words: &'w [Token],
+    ) -> Option<&'w [Token]> {
         let keys = property_keys(property);
         let key = keys.first()?;
         let all = || texts(words);
@@ -224,24 +228,25 @@ impl TomlTableBuilder<'_> {
 
     /// Matches `words` to the named and positional arguments described by `parts`, and returns them
     /// as a TOML table.
-    fn parts(&self, parts: &[ArgumentForm], words: &[Token]) -> Option<TomlTable> {
+    fn parts(&self, parts: &[ArgumentSyntax], words: &[Token]) -> Option<TomlTable> {
         let named = |word: &Token| {
             let mut parts = parts.iter();
             parts.find(|part| {
-                matches!(part.word, ArgumentKind::Named | ArgumentKind::Flag)
+                matches!(part.word, TomlArgumentKind::Named | TomlArgumentKind::Flag)
                     && !word.literal
                     && part.key.replace('-', "_") == word.text
             })
         };
-        let is_positional =
-            |part: &&ArgumentForm| matches!(part.word, ArgumentKind::One | ArgumentKind::Several);
+        let is_positional = |part: &&ArgumentSyntax| {
+            matches!(part.word, TomlArgumentKind::One | TomlArgumentKind::Several)
+        };
         let mut positional = parts.iter().filter(is_positional);
         let mut table = TomlTable::new();
         let (mut before, mut rest) = ("", words);
         while let Some((word, others)) = rest.split_first() {
             let (part, value) = if let Some(part) = named(word) {
                 rest = others;
-                if part.word == ArgumentKind::Flag {
+                if part.word == TomlArgumentKind::Flag {
                     (part, TomlValue::Flag(true))
                 } else {
                     let (word, others) = rest.split_first()?;
@@ -254,7 +259,7 @@ impl TomlTableBuilder<'_> {
                 let Some(part) = positional.find(|part| self.accepts(part, word, before)) else {
                     break;
                 };
-                if part.word == ArgumentKind::One {
+                if part.word == TomlArgumentKind::One {
                     rest = others;
                     (part, TomlValue::Word(word.text.clone()))
                 } else {
@@ -272,17 +277,17 @@ impl TomlTableBuilder<'_> {
 
     /// Returns whether `word` is the value of the possibly optional argument `part`. `before` is
     /// the preceding word.
-    fn accepts(&self, part: &ArgumentForm, word: &Token, before: &str) -> bool {
+    fn accepts(&self, part: &ArgumentSyntax, word: &Token, before: &str) -> bool {
         match (self.form.name(), part.key) {
             // The TTL is a number or a duration, not a zone.
             ("cache", "ttl")
-                if self.table.is_empty() && part.missing == ArgumentFallback::Nothing =>
+                if self.table.is_empty() && part.missing == TomlArgumentFallback::Nothing =>
             {
                 cache::is_ttl(&self.expanded(word))
             }
             ("cache", "duration") => !matches!(word.text.as_str(), "immediate" | "verify"),
             _ => match part.missing {
-                ArgumentFallback::After(other, _) => before == other,
+                TomlArgumentFallback::After(other, _) => before == other,
                 _ => true,
             },
         }
@@ -305,7 +310,7 @@ impl TomlTableBuilder<'_> {
             (TomlValue::Lines(there), TomlValue::Lines(more)) => there.extend(more),
             (TomlValue::Tables(there), TomlValue::Tables(more)) => there.extend(more),
             (TomlValue::Words(there), TomlValue::Words(more))
-                if self.repeated == RepeatPolicy::Combine =>
+                if self.repeated == RepeatedPropertyPolicy::Combine =>
             {
                 there.extend(more);
             }

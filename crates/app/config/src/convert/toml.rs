@@ -2,28 +2,28 @@
 
 use std::fmt::Write as _;
 
-use portolan_corefile::form::{DirectiveForm, TomlShape};
+use portolan_corefile::form::{DirectiveSyntax, DirectiveTomlShape};
 use portolan_corefile::token::Token;
 
 use crate::convert::table::{TomlTable, TomlValue};
 
 /// A `[[server]]` table of the TOML output.
 #[derive(Clone, Debug)]
-pub(super) struct TomlServer {
+pub(super) struct TomlServerBlock {
     /// The server's zones, with their ports.
     zones: Vec<String>,
-    pub(super) entries: Vec<TomlEntry>,
+    pub(super) entries: Vec<TomlDirective>,
 }
 
 /// A directive in the TOML output, with one table for each occurrence.
 #[derive(Clone, Debug)]
-pub(super) struct TomlEntry {
+pub(super) struct TomlDirective {
     /// The syntax description of the directive.
-    pub(super) form: &'static DirectiveForm,
+    pub(super) form: &'static DirectiveSyntax,
     pub(super) tables: Vec<TomlTable>,
 }
 
-impl TomlServer {
+impl TomlServerBlock {
     pub(super) fn new(keys: &[Token]) -> Self {
         Self {
             zones: keys.iter().map(|key| key.text.clone()).collect(),
@@ -32,7 +32,7 @@ impl TomlServer {
     }
 }
 
-impl TomlEntry {
+impl TomlDirective {
     pub(super) fn name(&self) -> &'static str {
         self.form.name()
     }
@@ -40,7 +40,7 @@ impl TomlEntry {
     /// Returns whether the directive is process-wide, and so is written outside the `[[server]]`
     /// tables.
     pub(super) fn is_for_process(&self) -> bool {
-        self.form.shape == TomlShape::Process
+        self.form.shape == DirectiveTomlShape::Process
     }
 
     /// Returns whether the directive is written under its own table header.
@@ -52,12 +52,12 @@ impl TomlEntry {
             values.any(is_list) || inline(table).len() > MAX_WIDTH - self.form.name().len()
         };
         match self.form.shape {
-            TomlShape::Table | TomlShape::Process => self
+            DirectiveTomlShape::Table | DirectiveTomlShape::Process => self
                 .tables
                 .iter()
                 .any(|table| table.len() > 1 || is_long(table)),
-            TomlShape::Tables => true,
-            TomlShape::Lines | TomlShape::Arguments => false,
+            DirectiveTomlShape::Tables => true,
+            DirectiveTomlShape::Lines | DirectiveTomlShape::Arguments => false,
         }
     }
 
@@ -65,7 +65,7 @@ impl TomlEntry {
     fn write_keys(&self, into: &mut String) {
         let name = self.form.name();
         match self.form.shape {
-            TomlShape::Lines => {
+            DirectiveTomlShape::Lines => {
                 let lines = self.tables.iter().flatten();
                 let lines = lines.filter_map(|(_, value)| match value {
                     TomlValue::Word(line) => Some(line.clone()),
@@ -73,7 +73,7 @@ impl TomlEntry {
                 });
                 key(name, &TomlValue::Lines(lines.collect()), into);
             }
-            TomlShape::Arguments => {
+            DirectiveTomlShape::Arguments => {
                 for (own, value) in self.tables.iter().flatten() {
                     let own = match own == name {
                         true => own.clone(),
@@ -99,7 +99,7 @@ impl TomlEntry {
         let name = self.form.name();
         for table in &self.tables {
             let heading = match self.form.shape {
-                TomlShape::Tables => format!("[[{path}{name}]]"),
+                DirectiveTomlShape::Tables => format!("[[{path}{name}]]"),
                 _ => format!("[{path}{name}]"),
             };
             into.push_str(&format!("\n{heading}\n"));
@@ -111,7 +111,7 @@ impl TomlEntry {
 }
 
 /// Formats the process-wide directives and the servers as a TOML file.
-pub(super) fn write(process: &[TomlEntry], servers: &[TomlServer]) -> String {
+pub(super) fn write(process: &[TomlDirective], servers: &[TomlServerBlock]) -> String {
     let mut text = String::new();
     write_section(process, "", &mut text);
     for server in servers {
@@ -126,8 +126,8 @@ pub(super) fn write(process: &[TomlEntry], servers: &[TomlServer]) -> String {
 }
 
 /// Writes directives, with key-value pairs first because TOML requires them before any table.
-fn write_section(entries: &[TomlEntry], path: &str, into: &mut String) {
-    let (tables, keys): (Vec<&TomlEntry>, Vec<&TomlEntry>) =
+fn write_section(entries: &[TomlDirective], path: &str, into: &mut String) {
+    let (tables, keys): (Vec<&TomlDirective>, Vec<&TomlDirective>) =
         entries.iter().partition(|entry| entry.has_heading());
     for entry in keys {
         entry.write_keys(into);

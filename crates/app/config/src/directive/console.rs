@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::secret_file::read_file;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_address;
@@ -17,14 +19,14 @@ use portolan_forward::AllowFrom;
 use portolan_forward::forward_setup::read_allow_from;
 use portolan_proto::Name;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("console [ADDRESS|off]")
-    .shaped(TomlShape::Process)
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("console [ADDRESS|off]")
+    .shaped(DirectiveTomlShape::Process)
     .negated(OFF)
-    .arguments(&[ArgumentForm::word("address")])
+    .arguments(&[ArgumentSyntax::word("address")])
     .properties(&[
-        PropertyForm::words("allow_from any | [local] RANGE..."),
-        PropertyForm::words("host NAME..."),
-        PropertyForm::word("token_file PATH"),
+        PropertySyntax::words("allow_from any | [local] RANGE..."),
+        PropertySyntax::words("host NAME..."),
+        PropertySyntax::word("token_file PATH"),
     ]);
 
 /// The settings of the web console and the API. One directive in any block applies to the whole
@@ -59,7 +61,7 @@ pub enum ConsoleEndpoint {
 pub struct ConsoleToken(pub Arc<[u8]>);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<ConsoleSettings>> {
     let directive = scope.last(written)?;

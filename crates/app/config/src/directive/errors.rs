@@ -3,53 +3,53 @@
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::pattern;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("errors [stdout]").properties(&[
-    PropertyForm::flag("stacktrace"),
-    PropertyForm::tables(
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("errors [stdout]").properties(&[
+    PropertySyntax::flag("stacktrace"),
+    PropertySyntax::tables(
         "consolidate DURATION REGEXP [warning|error|info|debug] [show_first]",
         &[
-            ArgumentForm::word("period"),
-            ArgumentForm::word("pattern"),
-            ArgumentForm::word("level"),
-            ArgumentForm::flag("show-first"),
+            ArgumentSyntax::word("period"),
+            ArgumentSyntax::word("pattern"),
+            ArgumentSyntax::word("level"),
+            ArgumentSyntax::flag("show-first"),
         ],
     ),
 ]);
 
 /// The settings of the `errors` directive, which logs failed queries.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct ErrorLog {
+pub struct ErrorLogSettings {
     /// Whether a panic is logged with its stack.
     pub stacktrace: bool,
     /// The rules for errors that are counted instead of logged individually. The first one whose
     /// pattern matches applies.
-    pub consolidate: Vec<Located<ConsolidateRule>>,
+    pub consolidate: Vec<Located<ErrorConsolidationRule>>,
 }
 
 /// A `consolidate` rule: matching errors are counted and logged as one report per period.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConsolidateRule {
+pub struct ErrorConsolidationRule {
     /// The time over which errors are counted before they are reported.
     pub period: Duration,
     /// The regular expression that selects the errors: already validated, and at most 10000
     /// characters.
     pub pattern: String,
     /// The log level of the report. Default error.
-    pub level: ReportLevel,
+    pub level: ConfiguredLogLevel,
     /// Whether the first error of a period is logged as well.
     pub show_first: bool,
 }
 
 /// A log level, as written in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum ReportLevel {
+pub enum ConfiguredLogLevel {
     /// The level for failures: something is broken.
     #[default]
     Error,
@@ -61,18 +61,18 @@ pub enum ReportLevel {
     Debug,
 }
 
-pub(crate) fn note(_: &ErrorLog) -> String {
+pub(crate) fn note(_: &ErrorLogSettings) -> String {
     "logs failed queries".to_owned()
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<ErrorLog>> {
+) -> Option<Located<ErrorLogSettings>> {
     let directive = scope.once(written)?;
     let arguments = read_arguments(&mut ArgumentCursor::arguments(scope.plugin, directive));
     scope.sink.ok_or_record(arguments);
-    let mut log = ErrorLog::default();
+    let mut log = ErrorLogSettings::default();
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "stacktrace" => {
@@ -105,24 +105,24 @@ fn read_arguments(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
 /// Parses `DURATION REGEXP [LEVEL] [show_first]`.
 fn read_consolidate(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
-) -> Result<ConsolidateRule, ConfigError> {
+    scope: &mut DirectiveParseContext<'_>,
+) -> Result<ErrorConsolidationRule, ConfigError> {
     let [period, pattern, options @ ..] = words.rest() else {
         return Err(words.argument_error());
     };
-    let mut consolidate = ConsolidateRule {
+    let mut consolidate = ErrorConsolidationRule {
         period: scope.duration_or_zero(words, period)?,
         pattern: read_pattern(words, pattern)?,
-        level: ReportLevel::default(),
+        level: ConfiguredLogLevel::default(),
         show_first: false,
     };
     let mut has_level = false;
     for option in options {
         let level = match option.text.as_str() {
-            "warning" => ReportLevel::Warning,
-            "error" => ReportLevel::Error,
-            "info" => ReportLevel::Info,
-            "debug" => ReportLevel::Debug,
+            "warning" => ConfiguredLogLevel::Warning,
+            "error" => ConfiguredLogLevel::Error,
+            "info" => ConfiguredLogLevel::Info,
+            "debug" => ConfiguredLogLevel::Debug,
             "show_first" if consolidate.show_first => return Err(words.argument_error()),
             "show_first" => {
                 consolidate.show_first = true;

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use portolan_corefile::address::ListenAddress;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_endpoint;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("health [ADDRESS]")
-    .arguments(&[ArgumentForm::word("address")])
-    .properties(&[PropertyForm::word("lameduck DURATION")]);
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("health [ADDRESS]")
+    .arguments(&[ArgumentSyntax::word("address")])
+    .properties(&[PropertySyntax::word("lameduck DURATION")]);
 
 /// The settings of the HTTP health endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct HealthSettings {
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<HealthSettings>> {
     let directive = scope.last(written)?;

@@ -4,27 +4,27 @@ use std::collections::BTreeSet;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::form::{
-    ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm, TomlShape,
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax, TomlArgumentFallback,
 };
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::{list, parse_zones};
 use portolan_proto::Name;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("log [NAMES...] [FORMAT]")
-    .shaped(TomlShape::Tables)
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("log [NAMES...] [FORMAT]")
+    .shaped(DirectiveTomlShape::Tables)
     .arguments(&[
-        ArgumentForm::words("names").or(ArgumentFallback::Default(".")),
-        ArgumentForm::word("format"),
+        ArgumentSyntax::words("names").or(TomlArgumentFallback::Default(".")),
+        ArgumentSyntax::word("format"),
     ])
-    .properties(&[PropertyForm::words("class CLASSES...")]);
+    .properties(&[PropertySyntax::words("class CLASSES...")]);
 
 /// A rule for logging queries. The first rule of a block that matches the name applies, even if its
 /// classes then suppress the line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogRule {
+pub struct QueryLoggingRule {
     /// The names that the rule applies to, including their subdomains.
     pub names: Vec<Name>,
     /// The format of the log line, with placeholders. Default `{common}`.
@@ -58,14 +58,14 @@ impl ResponseClass {
     }
 }
 
-pub(crate) fn note(rule: &LogRule) -> String {
+pub(crate) fn note(rule: &QueryLoggingRule) -> String {
     format!("logs queries within {}", list(&rule.names))
 }
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Vec<Located<LogRule>> {
+) -> Vec<Located<QueryLoggingRule>> {
     let mut rules = Vec::with_capacity(written.len());
     for directive in written {
         let (names, format) = read_arguments(
@@ -77,7 +77,7 @@ pub(crate) fn setup(
             "class" => read_classes(words, &mut classes),
             _ => Err(words.unknown_property()),
         });
-        let rule = LogRule {
+        let rule = QueryLoggingRule {
             names,
             format,
             classes,
@@ -88,8 +88,8 @@ pub(crate) fn setup(
 }
 
 /// Returns the rule that logs every query in the default format.
-pub(crate) fn everything() -> LogRule {
-    LogRule {
+pub(crate) fn everything() -> QueryLoggingRule {
+    QueryLoggingRule {
         names: vec![Name::root()],
         format: DEFAULT_FORMAT.to_owned(),
         classes: BTreeSet::new(),
@@ -99,7 +99,7 @@ pub(crate) fn everything() -> LogRule {
 /// Parses `[NAMES…] [FORMAT]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> (Vec<Name>, String) {
     let tokens = words.rest();
     let format_at = tokens.iter().position(|token| token.text.contains('{'));
@@ -119,7 +119,7 @@ fn read_arguments(
 }
 
 /// Warns about names that no query to this block can match.
-fn warn_about_names(names: &[Token], scope: &mut DirectiveScope<'_>) {
+fn warn_about_names(names: &[Token], scope: &mut DirectiveParseContext<'_>) {
     for token in names {
         let text = token.text.as_str();
         if STREAMS.contains(&text) {
@@ -144,7 +144,7 @@ fn warn_about_names(names: &[Token], scope: &mut DirectiveScope<'_>) {
 
 /// Joins words into a log format, so that quotes are optional, and warns about unknown
 /// placeholders.
-fn read_format(words: &[Token], scope: &mut DirectiveScope<'_>) -> String {
+fn read_format(words: &[Token], scope: &mut DirectiveParseContext<'_>) -> String {
     let Some(first) = words.first() else {
         return DEFAULT_FORMAT.to_owned();
     };

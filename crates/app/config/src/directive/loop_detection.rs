@@ -2,16 +2,16 @@
 //!
 //! It is accepted for compatibility; loops are always detected.
 
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_flag;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("loop");
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("loop");
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<()>> {
     read_flag(scope, written)

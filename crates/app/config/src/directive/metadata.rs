@@ -2,16 +2,16 @@
 //!
 //! It is accepted for compatibility; the metadata is always available.
 
-use portolan_corefile::form::{ArgumentForm, DirectiveForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 
-pub(crate) const FORM: DirectiveForm =
-    DirectiveForm::new("metadata [ZONES...]").arguments(&[ArgumentForm::words("zones")]);
+pub(crate) const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("metadata [ZONES...]").arguments(&[ArgumentSyntax::words("zones")]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<()>> {
     for directive in written {

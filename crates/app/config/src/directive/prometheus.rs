@@ -1,20 +1,20 @@
 //! `prometheus`: an HTTP endpoint with the metrics.
 
 use portolan_corefile::address::ListenAddress;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_endpoint;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("prometheus [ADDRESS]")
-    .arguments(&[ArgumentForm::word("address")])
-    .properties(&[PropertyForm::flag("runtime_metrics")]);
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("prometheus [ADDRESS]")
+    .arguments(&[ArgumentSyntax::word("address")])
+    .properties(&[PropertySyntax::flag("runtime_metrics")]);
 
 /// The settings of the `prometheus` directive, which serves metrics over HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Prometheus {
+pub struct PrometheusSettings {
     /// The listen address. Defaults to `localhost:9153`; in a container, use `:9153`.
     pub address: ListenAddress,
     /// Whether `runtime_metrics` is set. It enables Go runtime metrics in CoreDNS and has no effect
@@ -22,15 +22,15 @@ pub struct Prometheus {
     pub runtime_metrics: bool,
 }
 
-pub(crate) fn note(prometheus: &Prometheus) -> String {
+pub(crate) fn note(prometheus: &PrometheusSettings) -> String {
     format!("counts queries for {}", prometheus.address)
 }
 
 /// Parses the `prometheus` directive of a server block.
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<Prometheus>> {
+) -> Option<Located<PrometheusSettings>> {
     let directive = scope.once(written)?;
     let address = read_endpoint(directive, scope);
     let address = scope
@@ -41,7 +41,7 @@ pub(crate) fn setup(
             host: "localhost".to_owned(),
             port: 9153,
         });
-    let mut prometheus = Prometheus {
+    let mut prometheus = PrometheusSettings {
         address,
         runtime_metrics: false,
     };

@@ -1,28 +1,28 @@
 //! `ready`: an HTTP endpoint that reports whether every stage is ready to answer queries.
 
 use portolan_corefile::address::ListenAddress;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_endpoint;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("ready [ADDRESS]")
-    .arguments(&[ArgumentForm::word("address")])
-    .properties(&[PropertyForm::word("monitor until-ready|continuously")]);
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("ready [ADDRESS]")
+    .arguments(&[ArgumentSyntax::word("address")])
+    .properties(&[PropertySyntax::word("monitor until-ready|continuously")]);
 
 /// The settings of the `ready` directive, which serves the readiness endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ready {
+pub struct ReadinessSettings {
     /// The listen address. Defaults to `:8181`.
     pub address: ListenAddress,
     /// Whether the endpoint keeps checking a directive's readiness after it has been ready once.
-    pub monitor: ReadyMonitor,
+    pub monitor: ReadinessMonitorMode,
 }
 
 /// The policy for how long the `ready` endpoint keeps checking the readiness of directives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum ReadyMonitor {
+pub enum ReadinessMonitorMode {
     /// Checks only until every directive has been ready once. The default.
     #[default]
     UntilReady,
@@ -32,9 +32,9 @@ pub enum ReadyMonitor {
 
 /// Parses the `ready` directive of a server block.
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<Ready>> {
+) -> Option<Located<ReadinessSettings>> {
     let directive = scope.once(written)?;
     let address = read_endpoint(directive, scope);
     let address = scope
@@ -42,17 +42,17 @@ pub(crate) fn setup(
         .ok_or_record(address)
         .flatten()
         .unwrap_or_else(|| ListenAddress::any(8181));
-    let mut ready = Ready {
+    let mut ready = ReadinessSettings {
         address,
-        monitor: ReadyMonitor::default(),
+        monitor: ReadinessMonitorMode::default(),
     };
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "monitor" => {
                 let token = words.expect()?;
                 ready.monitor = match token.text.as_str() {
-                    "until-ready" => ReadyMonitor::UntilReady,
-                    "continuously" => ReadyMonitor::Continuously,
+                    "until-ready" => ReadinessMonitorMode::UntilReady,
+                    "continuously" => ReadinessMonitorMode::Continuously,
                     other => {
                         return Err(words.error(format!(
                         "monitor type '{other}' not supported (valid: until-ready, continuously)"

@@ -3,23 +3,25 @@
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, TomlArgumentFallback,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("reload [INTERVAL] [JITTER]")
-    .shaped(TomlShape::Process)
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("reload [INTERVAL] [JITTER]")
+    .shaped(DirectiveTomlShape::Process)
     .arguments(&[
-        ArgumentForm::word("interval").or(ArgumentFallback::Default("30s")),
-        ArgumentForm::word("jitter"),
+        ArgumentSyntax::word("interval").or(TomlArgumentFallback::Default("30s")),
+        ArgumentSyntax::word("jitter"),
     ]);
 
 /// The schedule for checking the configuration for changes. A `reload` in any server block applies
 /// to the whole process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reload {
+pub struct ReloadSettings {
     /// The time between checks, at least 2 s. Defaults to 30 s.
     pub interval: Duration,
     /// The random variation of the interval, half in each direction. Either zero or at least 1 s,
@@ -29,9 +31,9 @@ pub struct Reload {
 
 /// Parses the last `reload` directive of a server block.
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<Reload>> {
+) -> Option<Located<ReloadSettings>> {
     let directive = scope.last(written)?;
     let reload = read(&mut ArgumentCursor::arguments(scope.plugin, directive));
     scope.ignore_properties(directive);
@@ -42,7 +44,7 @@ pub(crate) fn setup(
 }
 
 /// Reads `[INTERVAL] [JITTER]`.
-fn read(words: &mut ArgumentCursor<'_>) -> Result<Reload, ConfigError> {
+fn read(words: &mut ArgumentCursor<'_>) -> Result<ReloadSettings, ConfigError> {
     let mut interval = Duration::from_secs(30);
     let mut jitter = Duration::from_secs(15);
     if words.peek().is_some() {
@@ -58,7 +60,7 @@ fn read(words: &mut ArgumentCursor<'_>) -> Result<Reload, ConfigError> {
         }
     }
     words.end()?;
-    Ok(Reload {
+    Ok(ReloadSettings {
         interval,
         jitter: jitter.min(interval / 2),
     })

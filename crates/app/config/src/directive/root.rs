@@ -3,19 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, TomlShape};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("root DIRECTORY")
-    .shaped(TomlShape::Arguments)
-    .arguments(&[ArgumentForm::word("root")]);
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("root DIRECTORY")
+    .shaped(DirectiveTomlShape::Arguments)
+    .arguments(&[ArgumentSyntax::word("root")]);
 
 /// Parses the last `root` directive of a server block, and warns if the directory does not exist.
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<PathBuf>> {
     let directive = scope.last(written)?;

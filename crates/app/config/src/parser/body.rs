@@ -1,7 +1,7 @@
 //! Parses the body of a server block: directives and their properties.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::token::{RawDirective, RawProperty, Token};
 
@@ -139,7 +139,7 @@ impl CorefileParser<'_> {
         let plugin = previous
             .as_ref()
             .and_then(|d| form_of(&d.name.text))
-            .map(DirectiveForm::name);
+            .map(DirectiveSyntax::name);
         self.sink.error(match plugin {
             Some(plugin) => ConfigError::plugin(plugin, &brace.position, message),
             None => ConfigError::parsing(&brace.position, message),

@@ -25,7 +25,7 @@ fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
         .join(" ")
 }
 
-fn format_block(block: &RawBlock) -> String {
+fn format_block(block: &RawServerBlock) -> String {
     let directives: Vec<String> = block
         .directives
         .iter()

@@ -17,7 +17,7 @@ use portolan_corefile::zone::{ancestors, list};
 use portolan_forward::ForwardConfig;
 use portolan_proto::{Class, Name};
 
-use super::{StageInfo, has_traefik, reached};
+use super::{StageReachability, has_traefik, reached};
 use crate::directive::{DirectiveOccurrence, ServerBlock};
 
 /// The number of zones and directives above which a server block is too large to check reachability
@@ -25,10 +25,10 @@ use crate::directive::{DirectiveOccurrence, ServerBlock};
 const MAX_SAMPLED: usize = 500;
 
 /// A model of how far queries get through the stages of a server block.
-pub(super) struct ReachabilityModel<'a> {
+pub(super) struct StageReachabilityModel<'a> {
     block: &'a ServerBlock,
     /// The stages that answer from local data, in order.
-    pub(super) locals: Vec<LocalStage<'a>>,
+    pub(super) locals: Vec<LocalDataStage<'a>>,
     /// The sample query names used to test which directives are reachable. Queries for each of them
     /// can arrive at the server block.
     samples: BTreeSet<Name>,
@@ -38,7 +38,7 @@ pub(super) struct ReachabilityModel<'a> {
 }
 
 /// A stage that answers from local data, such as `hosts` or `file`.
-pub(super) struct LocalStage<'a> {
+pub(super) struct LocalDataStage<'a> {
     name: &'static str,
     position: &'a SourcePosition,
     /// The zones that the stage is responsible for.
@@ -61,7 +61,7 @@ enum ImplicitFallthrough {
     OutsideLoadedZones,
 }
 
-impl<'a> ReachabilityModel<'a> {
+impl<'a> StageReachabilityModel<'a> {
     /// Builds the model of a server block from its directives that answer from local data and from
     /// sample query names. `everywhere` holds just the root zone.
     pub(super) fn new(block: &'a ServerBlock, everywhere: &'a [Name]) -> Self {
@@ -108,7 +108,7 @@ impl<'a> ReachabilityModel<'a> {
     }
 
     /// Determines whether queries can reach a local stage.
-    pub(super) fn check_local(&self, local: &LocalStage<'_>) -> StageInfo {
+    pub(super) fn check_local(&self, local: &LocalDataStage<'_>) -> StageReachability {
         let stage = reached(local.name, local.position, local.describe(&self.samples));
         // Sources also feed zones, publishers, other members and CNAME targets, so they can be
         // useful even if no query for their names arrives. Only zone directives are checked.
@@ -130,7 +130,7 @@ impl<'a> ReachabilityModel<'a> {
         position: &SourcePosition,
         note: String,
         handles: impl Fn(&Name) -> bool,
-    ) -> StageInfo {
+    ) -> StageReachability {
         if self.large.is_some() {
             return reached(name, position, note);
         }
@@ -173,7 +173,7 @@ impl<'a> ReachabilityModel<'a> {
             self.fallthrough_remedy(name, taken.iter().find(|it| !is_in_zone(it)).copied());
         if is_held_only_by(ImplicitFallthrough::Reverse) {
             let is_intended = taken.iter().all(|name| is_reverse(name));
-            return StageInfo {
+            return StageReachability {
                 remedy: (!is_intended).then_some(remedy),
                 ..reached(
                     name,
@@ -193,7 +193,7 @@ impl<'a> ReachabilityModel<'a> {
         &self,
         forward: &Located<ForwardConfig>,
         earlier: &[Located<ForwardConfig>],
-    ) -> StageInfo {
+    ) -> StageReachability {
         let keeps =
             |other: &ForwardConfig, name: &Name| other.covers(name) && !may_try_next_forward(other);
         let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
@@ -234,7 +234,7 @@ impl<'a> ReachabilityModel<'a> {
     }
 
     /// Determines whether queries can reach a stage that runs after all `forward` directives.
-    pub(super) fn check_last(&self, found: &DirectiveOccurrence<'_>) -> StageInfo {
+    pub(super) fn check_last(&self, found: &DirectiveOccurrence<'_>) -> StageReachability {
         let forwards = &self.block.forward;
         let is_left = |name: &Name| !forwards.iter().any(|forward| forward.covers(name));
         let stage = self.check_stage(found.name, found.position, found.note.clone(), is_left);
@@ -255,7 +255,11 @@ impl<'a> ReachabilityModel<'a> {
 
     /// Marks `stage` as unreachable if every name that it handles is routed to another server block
     /// or answered by a `template` directive first.
-    fn check_arrival(&self, stage: StageInfo, handles: &dyn Fn(&Name) -> bool) -> StageInfo {
+    fn check_arrival(
+        &self,
+        stage: StageReachability,
+        handles: &dyn Fn(&Name) -> bool,
+    ) -> StageReachability {
         let name = stage.name;
         let taken = || self.samples.iter().filter(|name| handles(name));
         if taken().any(|name| self.final_template(name).is_none()) {
@@ -302,7 +306,7 @@ impl<'a> ReachabilityModel<'a> {
 
     /// Returns the directives with local data that end a query for `name`, instead of falling
     /// through, if they have no record for it.
-    fn blockers(&self, name: &Name) -> impl Iterator<Item = &LocalStage<'a>> {
+    fn blockers(&self, name: &Name) -> impl Iterator<Item = &LocalDataStage<'a>> {
         // Of nested zones only the closest answers.
         let zones = self.locals.iter().filter(|local| local.is_zone());
         let closest = zones.filter_map(|local| local.depth(name)).max();
@@ -323,7 +327,7 @@ impl<'a> ReachabilityModel<'a> {
     }
 }
 
-impl LocalStage<'_> {
+impl LocalDataStage<'_> {
     /// Returns whether this stage is responsible for a name.
     fn covers(&self, name: &Name) -> bool {
         self.depth(name).is_some()
@@ -372,10 +376,10 @@ impl LocalStage<'_> {
     }
 }
 
-fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<LocalStage<'a>> {
+fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<LocalDataStage<'a>> {
     let mut locals = Vec::new();
     if let Some(hosts) = &block.hosts {
-        locals.push(LocalStage {
+        locals.push(LocalDataStage {
             name: "hosts",
             position: &hosts.position,
             zones: &hosts.zones,
@@ -383,42 +387,42 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
             passes: ImplicitFallthrough::Reverse,
         });
     }
-    locals.extend(block.pool.first().map(|pool| LocalStage {
+    locals.extend(block.pool.first().map(|pool| LocalDataStage {
         name: "pool",
         position: &pool.position,
         zones: &[],
         fallthrough: None,
         passes: ImplicitFallthrough::Nothing,
     }));
-    locals.extend(block.answering_gateways().map(|gateway| LocalStage {
+    locals.extend(block.answering_gateways().map(|gateway| LocalDataStage {
         name: "k8s_gateway",
         position: &gateway.position,
         zones: &gateway.zones,
         fallthrough: gateway.fallthrough.as_ref(),
         passes: ImplicitFallthrough::Chase,
     }));
-    locals.extend(block.file.iter().map(|file| LocalStage {
+    locals.extend(block.file.iter().map(|file| LocalDataStage {
         name: "file",
         position: &file.position,
         zones: &file.zones,
         fallthrough: file.fallthrough.as_ref(),
         passes: ImplicitFallthrough::Chase,
     }));
-    locals.extend(block.secondary.iter().map(|secondary| LocalStage {
+    locals.extend(block.secondary.iter().map(|secondary| LocalDataStage {
         name: "secondary",
         position: &secondary.position,
         zones: &secondary.zones,
         fallthrough: secondary.fallthrough.as_ref(),
         passes: ImplicitFallthrough::Chase,
     }));
-    locals.extend(block.auto.iter().map(|auto| LocalStage {
+    locals.extend(block.auto.iter().map(|auto| LocalDataStage {
         name: "auto",
         position: &auto.position,
         zones: &auto.zones,
         fallthrough: None,
         passes: ImplicitFallthrough::OutsideLoadedZones,
     }));
-    locals.extend(block.zone.iter().map(|zone| LocalStage {
+    locals.extend(block.zone.iter().map(|zone| LocalDataStage {
         name: "zone",
         position: &zone.position,
         zones: &zone.zones,
@@ -426,7 +430,7 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
         passes: ImplicitFallthrough::Chase,
     }));
     if let Some(directive) = &block.docker_cluster {
-        locals.push(LocalStage {
+        locals.push(LocalDataStage {
             name: "docker-cluster",
             position: &directive.position,
             zones: everywhere,
@@ -437,7 +441,7 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
     if let Some(traefik) = &block.traefik_externals
         && has_traefik(block)
     {
-        locals.push(LocalStage {
+        locals.push(LocalDataStage {
             name: "traefik-externals",
             position: &traefik.position,
             zones: everywhere,
@@ -471,8 +475,8 @@ fn is_reverse(name: &Name) -> bool {
     name.labels().last() == Some(b"arpa") && !name.as_wire().ends_with(b"\x04home\x04arpa\0")
 }
 
-fn never_reached(stage: StageInfo, cause: String, remedy: String) -> StageInfo {
-    StageInfo {
+fn never_reached(stage: StageReachability, cause: String, remedy: String) -> StageReachability {
+    StageReachability {
         note: cause,
         reached: false,
         remedy: Some(remedy),

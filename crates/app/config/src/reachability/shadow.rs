@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_corefile::key::Scheme;
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::zone::ancestors;
 use portolan_proto::Name;
@@ -35,12 +35,14 @@ pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {
 }
 
 /// The schemes and ports of each zone of a block.
-type ListenersByZone<'a> = BTreeMap<&'a Name, BTreeSet<(Scheme, u16)>>;
+type ListenersByZone<'a> = BTreeMap<&'a Name, BTreeSet<(ServerBlockScheme, u16)>>;
 
-type IndexedBlocks<'a> = Vec<(usize, &'a Located<ServerBlock>)>;
+type IndexedServerBlocks<'a> = Vec<(usize, &'a Located<ServerBlock>)>;
 
 /// The blocks without view conditions, by zone and then by scheme and port.
-struct BlockRoutingTable<'a>(BTreeMap<&'a Name, BTreeMap<(Scheme, u16), IndexedBlocks<'a>>>);
+struct BlockRoutingTable<'a>(
+    BTreeMap<&'a Name, BTreeMap<(ServerBlockScheme, u16), IndexedServerBlocks<'a>>>,
+);
 
 impl<'a> BlockRoutingTable<'a> {
     fn new(blocks: &'a [Located<ServerBlock>]) -> Self {

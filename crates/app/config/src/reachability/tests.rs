@@ -19,7 +19,7 @@ fn load(text: &str) -> LoadedConfig {
 fn stages(text: &str) -> Vec<String> {
     let loaded = load(text);
     let block = loaded.config.blocks.first().expect("a block");
-    let mark = |stage: StageInfo| {
+    let mark = |stage: StageReachability| {
         if stage.reached {
             stage.name.to_owned()
         } else {

@@ -2,7 +2,8 @@
 //! syntax.
 
 use portolan_corefile::form::{
-    ArgumentFallback, ArgumentForm, ArgumentKind, DirectiveForm, PropertyForm, TomlValueKind,
+    ArgumentSyntax, DirectiveSyntax, PropertySyntax, TomlArgumentFallback, TomlArgumentKind,
+    TomlValueKind,
 };
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::{RawDirective, RawProperty as Line, Token};
@@ -19,7 +20,7 @@ struct DirectiveBuilder<'d, 's, 'a> {
 
 /// Translates a TOML table into a directive. `offset` is the table's byte offset in the file.
 pub(super) fn translate<'d>(
-    form: &'d DirectiveForm,
+    form: &'d DirectiveSyntax,
     table: &'d DeTable<'d>,
     offset: usize,
     source: &mut TomlSource<'_>,
@@ -43,7 +44,7 @@ pub(super) fn translate<'d>(
 }
 
 /// Returns the keys that are valid in a directive's table. A dot selects a nested table.
-fn keys(form: &DirectiveForm) -> Vec<String> {
+fn keys(form: &DirectiveSyntax) -> Vec<String> {
     let mut keys: Vec<String> = form
         .arguments
         .iter()
@@ -54,7 +55,7 @@ fn keys(form: &DirectiveForm) -> Vec<String> {
 }
 
 /// Returns the TOML keys of a property.
-pub(crate) fn property_keys(property: &PropertyForm) -> Vec<String> {
+pub(crate) fn property_keys(property: &PropertySyntax) -> Vec<String> {
     let name = || property.name().replace('_', "-");
     match property.value {
         TomlValueKind::None => Vec::new(),
@@ -116,7 +117,7 @@ fn find<'t, 'i>(table: &'t DeTable<'i>, key: &str) -> Option<&'t TomlNode<'i>> {
 
 impl DirectiveBuilder<'_, '_, '_> {
     /// Appends a property to the directive if the table contains its key.
-    fn property(&mut self, property: &PropertyForm) {
+    fn property(&mut self, property: &PropertySyntax) {
         let name = property.name();
         let mut choices = property.choices();
         for key in property_keys(property) {
@@ -178,7 +179,7 @@ impl DirectiveBuilder<'_, '_, '_> {
 
     /// Returns the arguments of a property whose value is a table or a boolean, or `None` if it is
     /// `false` or invalid.
-    fn table(&mut self, parts: &[ArgumentForm], node: &TomlNode<'_>) -> Option<Vec<Token>> {
+    fn table(&mut self, parts: &[ArgumentSyntax], node: &TomlNode<'_>) -> Option<Vec<Token>> {
         match node.get_ref() {
             DeValue::Boolean(yes) => yes.then(Vec::new),
             DeValue::Table(table) => {
@@ -195,7 +196,7 @@ impl DirectiveBuilder<'_, '_, '_> {
     }
 
     /// Appends one property for each table of an array.
-    fn tables(&mut self, name: &str, parts: &[ArgumentForm], node: &TomlNode<'_>) {
+    fn tables(&mut self, name: &str, parts: &[ArgumentSyntax], node: &TomlNode<'_>) {
         let Some(nodes) = node.get_ref().as_array() else {
             return self.source.report_type_error(node, "an array of tables");
         };
@@ -218,7 +219,12 @@ impl DirectiveBuilder<'_, '_, '_> {
     /// Returns the Corefile tokens for the arguments `parts`, each read from its own key of the
     /// TOML table. An absent argument that precedes a present one is replaced by its fallback
     /// value.
-    fn parts(&mut self, parts: &[ArgumentForm], table: &DeTable<'_>, offset: usize) -> Vec<Token> {
+    fn parts(
+        &mut self,
+        parts: &[ArgumentSyntax],
+        table: &DeTable<'_>,
+        offset: usize,
+    ) -> Vec<Token> {
         let given = parts
             .iter()
             .rposition(|part| table.contains_key(part.key))
@@ -231,18 +237,18 @@ impl DirectiveBuilder<'_, '_, '_> {
             }
             let is_skipped = index < given;
             let word = match part.missing {
-                ArgumentFallback::Always(word) => Some(word.to_owned()),
-                ArgumentFallback::Default(word) if is_skipped => Some(word.to_owned()),
-                ArgumentFallback::Argument(key, word) if is_skipped => {
+                TomlArgumentFallback::Always(word) => Some(word.to_owned()),
+                TomlArgumentFallback::Default(word) if is_skipped => Some(word.to_owned()),
+                TomlArgumentFallback::Argument(key, word) if is_skipped => {
                     let argument = self.table.get(key);
                     let argument = argument.and_then(|node| self.source.scalar_token(node));
                     Some(argument.map_or_else(|| word.to_owned(), |word| word.text))
                 }
-                ArgumentFallback::After(before, word) if is_skipped => {
+                TomlArgumentFallback::After(before, word) if is_skipped => {
                     let is_before = words.last().is_some_and(|last| last.text == before);
                     is_before.then(|| word.to_owned())
                 }
-                ArgumentFallback::Warn(word) if is_skipped => {
+                TomlArgumentFallback::Warn(word) if is_skipped => {
                     self.warn_missing_argument(part, parts.get(index + 1), word, offset);
                     None
                 }
@@ -254,18 +260,18 @@ impl DirectiveBuilder<'_, '_, '_> {
     }
 
     /// Converts the TOML value `node` into the Corefile tokens for the argument `part`.
-    fn part(&mut self, part: &ArgumentForm, node: &TomlNode<'_>) -> Vec<Token> {
+    fn part(&mut self, part: &ArgumentSyntax, node: &TomlNode<'_>) -> Vec<Token> {
         let offset = node.span().start;
         let own = part.key.replace('-', "_");
         match part.word {
-            ArgumentKind::One => self.source.scalar_token(node).into_iter().collect(),
-            ArgumentKind::Several => self.source.token_list(node),
-            ArgumentKind::Named => {
+            TomlArgumentKind::One => self.source.scalar_token(node).into_iter().collect(),
+            TomlArgumentKind::Several => self.source.token_list(node),
+            TomlArgumentKind::Named => {
                 let name = self.source.word(&own, offset);
                 let word = self.source.scalar_token(node);
                 word.map_or_else(Vec::new, |word| vec![name, word])
             }
-            ArgumentKind::Flag => {
+            TomlArgumentKind::Flag => {
                 let is_set = self.source.flag(node) == Some(true);
                 let word = is_set.then(|| self.source.word(&own, offset));
                 word.into_iter().collect()
@@ -277,8 +283,8 @@ impl DirectiveBuilder<'_, '_, '_> {
     /// in its place.
     fn warn_missing_argument(
         &mut self,
-        part: &ArgumentForm,
-        next: Option<&ArgumentForm>,
+        part: &ArgumentSyntax,
+        next: Option<&ArgumentSyntax>,
         word: &str,
         offset: usize,
     ) {
@@ -305,7 +311,7 @@ impl DirectiveBuilder<'_, '_, '_> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_corefile::form::TomlShape;
+    use portolan_corefile::form::DirectiveTomlShape;
 
     use super::*;
     use crate::directive::FORMS;
@@ -324,7 +330,7 @@ mod tests {
                 });
             let parts = parts.map(|part| part.key.to_owned());
             let keys = match form.shape {
-                TomlShape::Arguments => crate::toml::shape::keys(),
+                DirectiveTomlShape::Arguments => crate::toml::shape::keys(),
                 _ => keys(form),
             };
             for key in keys.into_iter().chain(parts) {

@@ -1,7 +1,7 @@
 //! Translates the `[[server]]` tables of a TOML file to Corefile server blocks.
 
-use portolan_corefile::form::{DirectiveForm, TomlShape};
-use portolan_corefile::token::{RawBlock, RawDirective, Token};
+use portolan_corefile::form::{DirectiveSyntax, DirectiveTomlShape};
+use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
 use portolan_corefile::zone::ZoneSpec;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -12,7 +12,7 @@ use crate::toml::source::{TomlNode, TomlSource};
 use crate::toml::{directive, shape};
 
 /// Translates one `[[server]]` table. Returns `None` if it is not a table or has no `zones` key.
-pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<RawBlock> {
+pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<RawServerBlock> {
     let Some(server) = node.get_ref().as_table() else {
         source.report_type_error(node, "a table");
         return None;
@@ -20,10 +20,10 @@ pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<
     directive::check_keys(&shape::keys(), server, source);
     let mut directives = Vec::new();
     for form in FORMS.iter() {
-        if form.shape == TomlShape::Arguments {
+        if form.shape == DirectiveTomlShape::Arguments {
             directives.extend(arguments(form, server, source));
         } else if let Some((key, node)) = server.get_key_value(form.name())
-            && form.shape != TomlShape::Process
+            && form.shape != DirectiveTomlShape::Process
         {
             directives.extend(occurrences(form, node, key.span().start, source));
         }
@@ -32,7 +32,7 @@ pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<
     if !server.contains_key("zones") {
         source.error(offset, "missing field `zones`");
     }
-    Some(RawBlock {
+    Some(RawServerBlock {
         keys: zones(server, source)?,
         directives,
         position: source.position(offset),
@@ -42,20 +42,20 @@ pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<
 /// Translates the value of a directive's key into zero or more directives. `at` is the key's byte
 /// offset.
 pub(super) fn occurrences(
-    form: &DirectiveForm,
+    form: &DirectiveSyntax,
     node: &TomlNode<'_>,
     at: usize,
     source: &mut TomlSource<'_>,
 ) -> Vec<RawDirective> {
     let offset = node.span().start;
     match (form.shape, node.get_ref()) {
-        (TomlShape::Lines, _) => {
+        (DirectiveTomlShape::Lines, _) => {
             let lines = source.token_list(node).into_iter();
             lines
                 .map(|line| directive_from_line(form, &line, source))
                 .collect()
         }
-        (TomlShape::Tables, DeValue::Array(nodes))
+        (DirectiveTomlShape::Tables, DeValue::Array(nodes))
             if nodes.iter().all(|n| n.get_ref().is_table()) =>
         {
             nodes
@@ -63,7 +63,7 @@ pub(super) fn occurrences(
                 .flat_map(|node| occurrences_of_table(form, node, source))
                 .collect()
         }
-        (TomlShape::Tables, _) => {
+        (DirectiveTomlShape::Tables, _) => {
             shape::explain_tables(form, node, at, source);
             Vec::new()
         }
@@ -89,7 +89,7 @@ pub(super) fn occurrences(
 
 /// Translates a directive whose value is a table.
 fn occurrences_of_table(
-    form: &DirectiveForm,
+    form: &DirectiveSyntax,
     node: &TomlNode<'_>,
     source: &mut TomlSource<'_>,
 ) -> Vec<RawDirective> {
@@ -102,7 +102,7 @@ fn occurrences_of_table(
 
 /// Translates a directive whose arguments are a list directly in the server table.
 fn arguments(
-    form: &DirectiveForm,
+    form: &DirectiveSyntax,
     server: &DeTable<'_>,
     source: &mut TomlSource<'_>,
 ) -> Option<RawDirective> {
@@ -131,7 +131,7 @@ fn arguments(
 
 /// Builds a directive from a string that contains its arguments.
 fn directive_from_line(
-    form: &DirectiveForm,
+    form: &DirectiveSyntax,
     line: &Token,
     source: &TomlSource<'_>,
 ) -> RawDirective {

@@ -1,7 +1,7 @@
 //! Error messages with hints for TOML tables that are misplaced or have the wrong shape.
 
 use portolan_corefile::form::{
-    ArgumentFallback, ArgumentKind, DirectiveForm, TomlShape, TomlValueKind,
+    DirectiveSyntax, DirectiveTomlShape, TomlArgumentFallback, TomlArgumentKind, TomlValueKind,
 };
 use toml::de::DeValue;
 
@@ -10,13 +10,13 @@ use crate::toml::source::{TomlNode, TomlSource};
 
 /// Reports a directive that should be a table, with the correct syntax.
 pub(super) fn explain_table(
-    form: &DirectiveForm,
+    form: &DirectiveSyntax,
     node: &TomlNode<'_>,
     source: &mut TomlSource<'_>,
 ) {
     let is_array = node.get_ref().is_array();
     let first = form.arguments.first();
-    match first.filter(|first| !is_array || first.word == ArgumentKind::Several) {
+    match first.filter(|first| !is_array || first.word == TomlArgumentKind::Several) {
         Some(first) => {
             let (name, key, written) = (form.name(), first.key, source.source_text(node));
             let message = format!("write {name} = {{ {key} = {written} }}");
@@ -28,7 +28,7 @@ pub(super) fn explain_table(
 
 /// Reports a repeatable directive that should be an array of tables, with the correct syntax.
 pub(super) fn explain_tables(
-    form: &DirectiveForm,
+    form: &DirectiveSyntax,
     node: &TomlNode<'_>,
     at: usize,
     source: &mut TomlSource<'_>,
@@ -44,7 +44,7 @@ pub(super) fn explain_tables(
         DeValue::Boolean(true) if is_valid_when_empty(form) => format!("write {name} = [{{}}]"),
         DeValue::Array(_) | DeValue::String(_) if likely_list_key(form).is_some() => {
             let before = form.arguments.iter().filter_map(|part| match part.missing {
-                ArgumentFallback::Warn(word) => Some(format!("{} = \"{word}\", ", part.key)),
+                TomlArgumentFallback::Warn(word) => Some(format!("{} = \"{word}\", ", part.key)),
                 _ => None,
             });
             let (before, key) = (
@@ -66,7 +66,7 @@ pub(super) fn explain_key(name: &str, node: &TomlNode<'_>, at: usize, source: &m
         format!("unknown field `{name}`, expected `server`, `console` or `reload`")
     } else if is_table && is_heading(source, at) {
         let (open, close) = match form_of(name).map(|form| form.shape) {
-            Some(TomlShape::Tables) => ("[[", "]]"),
+            Some(DirectiveTomlShape::Tables) => ("[[", "]]"),
             _ => ("[", "]"),
         };
         format!("write {open}server.{name}{close} below [[server]]")
@@ -79,9 +79,12 @@ pub(super) fn explain_key(name: &str, node: &TomlNode<'_>, at: usize, source: &m
 /// Returns the keys that are valid in a `[[server]]` table.
 pub(super) fn keys() -> Vec<String> {
     let mut keys = vec!["zones".to_owned(), "port".to_owned()];
-    for form in FORMS.iter().filter(|form| form.shape != TomlShape::Process) {
+    for form in FORMS
+        .iter()
+        .filter(|form| form.shape != DirectiveTomlShape::Process)
+    {
         keys.push(form.name().to_owned());
-        if form.shape == TomlShape::Arguments {
+        if form.shape == DirectiveTomlShape::Arguments {
             let properties = form.properties.iter();
             keys.extend(properties.map(|property| format!("{}-{}", form.name(), property.name())));
         }
@@ -91,11 +94,11 @@ pub(super) fn keys() -> Vec<String> {
 
 /// Returns the TOML key that the user probably meant when assigning a list directly to the
 /// directive.
-fn likely_list_key(form: &DirectiveForm) -> Option<&'static str> {
+fn likely_list_key(form: &DirectiveSyntax) -> Option<&'static str> {
     let lines = form.properties.iter();
     let lines = lines.filter(|property| matches!(property.value, TomlValueKind::Lines));
     let arguments = form.arguments.iter();
-    let arguments = arguments.filter(|part| part.word == ArgumentKind::Several);
+    let arguments = arguments.filter(|part| part.word == TomlArgumentKind::Several);
     lines
         .filter_map(|property| property.key)
         .chain(arguments.map(|part| part.key))
@@ -103,7 +106,7 @@ fn likely_list_key(form: &DirectiveForm) -> Option<&'static str> {
 }
 
 /// Returns whether a directive is valid without arguments or properties.
-fn is_valid_when_empty(form: &DirectiveForm) -> bool {
+fn is_valid_when_empty(form: &DirectiveSyntax) -> bool {
     let is_optional = |word: &str| word.starts_with('[');
     let is_line = |value| matches!(value, TomlValueKind::Lines | TomlValueKind::None);
     form.syntax.split(' ').skip(1).all(is_optional)

@@ -8,13 +8,13 @@ use portolan_corefile::environment::Env;
 use portolan_corefile::position::Located;
 
 use crate::directive::ServerBlock;
-use crate::directive::errors::ReportLevel;
+use crate::directive::errors::ConfiguredLogLevel;
 
 /// Process-wide settings from the environment variables of external-dns-docker.
 #[derive(Default)]
 pub(crate) struct ProcessSettings {
     /// The least severe level that is logged.
-    pub(crate) log_level: Option<ReportLevel>,
+    pub(crate) log_level: Option<ConfiguredLogLevel>,
     /// The time allowed for a graceful shutdown.
     pub(crate) shutdown_timeout: Option<Duration>,
 }
@@ -60,12 +60,12 @@ pub(crate) fn process_settings(
     settings
 }
 
-fn level(text: &str) -> Option<ReportLevel> {
+fn level(text: &str) -> Option<ConfiguredLogLevel> {
     match text.to_ascii_lowercase().as_str() {
-        "debug" => Some(ReportLevel::Debug),
-        "info" => Some(ReportLevel::Info),
-        "warn" | "warning" => Some(ReportLevel::Warning),
-        "error" => Some(ReportLevel::Error),
+        "debug" => Some(ConfiguredLogLevel::Debug),
+        "info" => Some(ConfiguredLogLevel::Info),
+        "warn" | "warning" => Some(ConfiguredLogLevel::Warning),
+        "error" => Some(ConfiguredLogLevel::Error),
         _ => None,
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use portolan_corefile::diagnostic::{Diagnostics, IgnoredExtent};
-use portolan_corefile::key::Scheme;
+use portolan_corefile::diagnostic::{Diagnostics, IgnoredDirectiveExtent};
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::position::Located;
 
 use crate::directive::ServerBlock;
@@ -15,15 +15,27 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     compare("proxyproto", None, |it| &it.proxyproto, blocks, sink);
     compare("timeouts", None, |it| &it.timeouts, blocks, sink);
     compare("multisocket", None, |it| &it.multisocket, blocks, sink);
-    compare("https", Some(Scheme::Https), |it| &it.https, blocks, sink);
-    compare("quic", Some(Scheme::Quic), |it| &it.quic, blocks, sink);
+    compare(
+        "https",
+        Some(ServerBlockScheme::Https),
+        |it| &it.https,
+        blocks,
+        sink,
+    );
+    compare(
+        "quic",
+        Some(ServerBlockScheme::Quic),
+        |it| &it.quic,
+        blocks,
+        sink,
+    );
 }
 
 /// Compares one directive across the server blocks that share a listener, and warns if it differs.
 /// `scheme` limits the check to listeners of that transport.
 fn compare<T: PartialEq>(
     name: &'static str,
-    scheme: Option<Scheme>,
+    scheme: Option<ServerBlockScheme>,
     directive: fn(&ServerBlock) -> &Option<Located<T>>,
     blocks: &[Located<ServerBlock>],
     sink: &mut Diagnostics,
@@ -45,7 +57,7 @@ fn compare<T: PartialEq>(
                          blocks of the listener; make the two equal, or use another port",
                         key.port, first.position
                     );
-                    sink.warn_ignored(name, IgnoredExtent::Whole, &own.position, message);
+                    sink.warn_ignored(name, IgnoredDirectiveExtent::Whole, &own.position, message);
                 }
             }
         }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_corefile::diagnostic::{ConfigError, Diagnostics, IgnoredExtent};
-use portolan_corefile::key::{Scheme, ServerBlockKey};
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics, IgnoredDirectiveExtent};
+use portolan_corefile::key::{ServerBlockKey, ServerBlockScheme};
 use portolan_corefile::position::Located;
 use portolan_server::tls::{ClientAuth, USAGE};
 
@@ -15,7 +15,11 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     check_directives(blocks, sink);
     let mut listeners = BTreeMap::new();
     for block in blocks {
-        for key in block.keys.iter().filter(|key| key.scheme != Scheme::Dns) {
+        for key in block
+            .keys
+            .iter()
+            .filter(|key| key.scheme != ServerBlockScheme::Dns)
+        {
             let entry = listeners.entry((key.scheme, key.port));
             let (_, sharing) = entry.or_insert((key, Vec::<&ServerBlock>::new()));
             if !sharing
@@ -37,7 +41,10 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mut unused = Vec::new();
     for block in blocks {
         let has = |scheme| block.keys.iter().any(|key| key.scheme == scheme);
-        let is_encrypted = block.keys.iter().any(|key| key.scheme != Scheme::Dns);
+        let is_encrypted = block
+            .keys
+            .iter()
+            .any(|key| key.scheme != ServerBlockScheme::Dns);
         for (name, written, is_used) in [
             (
                 "tls",
@@ -47,12 +54,12 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
             (
                 "https",
                 block.https.as_ref().map(|it| &it.position),
-                has(Scheme::Https),
+                has(ServerBlockScheme::Https),
             ),
             (
                 "quic",
                 block.quic.as_ref().map(|it| &it.position),
-                has(Scheme::Quic),
+                has(ServerBlockScheme::Quic),
             ),
         ] {
             match is_used {
@@ -69,7 +76,7 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
         // A line from a snippet may take effect in another block that imports it.
         match used.contains(position) {
             true => sink.warn(position, message),
-            false => sink.warn_ignored(name, IgnoredExtent::Whole, position, message),
+            false => sink.warn_ignored(name, IgnoredDirectiveExtent::Whole, position, message),
         }
     }
 }
@@ -84,7 +91,7 @@ fn check_listener(key: &Located<ServerBlockKey>, blocks: &[&ServerBlock], sink: 
     };
     for block in sharing() {
         let Some(own) = &block.tls else { continue };
-        if own.is_off() && key.scheme == Scheme::Quic {
+        if own.is_off() && key.scheme == ServerBlockScheme::Quic {
             let message = "QUIC requires TLS: put 'quic://' in a block with a certificate";
             sink.error(ConfigError::plugin("tls", &own.position, message));
         } else if own.value != tls.value && share_an_address(block, first) {
@@ -98,7 +105,9 @@ fn check_listener(key: &Located<ServerBlockKey>, blocks: &[&ServerBlock], sink: 
                 && (own.client_auth, &own.authorities) != (tls.client_auth, &tls.authorities);
             match has_own_clients {
                 true => sink.error(ConfigError::plugin("tls", &own.position, message)),
-                false => sink.warn_ignored("tls", IgnoredExtent::Whole, &own.position, message),
+                false => {
+                    sink.warn_ignored("tls", IgnoredDirectiveExtent::Whole, &own.position, message);
+                }
             }
         }
     }

@@ -1,6 +1,8 @@
 //! Tests of the built-in configuration and of real-world Corefiles.
 
-use portolan_config::{BUILTIN_COREFILE, LoadOptions, UnknownAction, load_builtin, load_corefile};
+use portolan_config::{
+    BUILTIN_COREFILE, LoadOptions, UnknownNameAction, load_builtin, load_corefile,
+};
 
 use crate::support::load;
 
@@ -99,7 +101,7 @@ fn joyride_corefile_loads_unchanged() {
     let docker = &directive.docker;
     assert_eq!(
         (docker.unknown_action, docker.host.detect),
-        (UnknownAction::Drop, true)
+        (UnknownNameAction::Drop, true)
     );
     assert_eq!(directive.position.to_string(), "Corefile:7:5");
     assert!(block.traefik_externals.is_some());

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use portolan_config::{ReadyMonitor, ReportLevel, ResponseClass, UnknownAction};
-use portolan_forward::StaleMode;
+use portolan_config::{ConfiguredLogLevel, ReadinessMonitorMode, ResponseClass, UnknownNameAction};
+use portolan_forward::ServeStaleMode;
 
 use crate::support::{assert_refused, assert_warned, in_root, load, stanza};
 
@@ -320,7 +320,7 @@ fn health_ready_and_prometheus_have_addresses() {
         .expect("ready");
     assert_eq!(
         (ready.address.port, ready.monitor),
-        (8181, ReadyMonitor::Continuously)
+        (8181, ReadinessMonitorMode::Continuously)
     );
     let prometheus = stanza("prometheus").prometheus.expect("prometheus");
     assert_eq!(prometheus.address.to_string(), "localhost:9153");
@@ -333,10 +333,13 @@ fn errors_are_consolidated_in_order() {
     let [first, second] = errors.consolidate.as_slice() else {
         panic!("{errors:?}")
     };
-    assert_eq!((first.level, first.show_first), (ReportLevel::Error, false));
+    assert_eq!(
+        (first.level, first.show_first),
+        (ConfiguredLogLevel::Error, false)
+    );
     assert_eq!(
         (second.level, second.show_first),
-        (ReportLevel::Warning, true)
+        (ConfiguredLogLevel::Warning, true)
     );
     assert_eq!(second.period, Duration::from_secs(30));
     let long = format!("errors {{ consolidate 5m {} }}", "a".repeat(10_001));
@@ -377,7 +380,7 @@ fn hosts_accepts_files_zones_and_inline_entries() {
     assert_eq!(hosts.files, [std::path::PathBuf::from("/etc/hosts")]);
     assert_eq!(
         (hosts.ttl, hosts.unknown_action),
-        (3600, UnknownAction::ServFail)
+        (3600, UnknownNameAction::ServFail)
     );
     assert!(hosts.reverse && hosts.fallthrough.is_none());
     let hosts = stanza(
@@ -409,7 +412,7 @@ fn hosts_accepts_files_zones_and_inline_entries() {
     );
     assert_eq!(
         (hosts.unknown_action, hosts.negative_ttl),
-        (UnknownAction::NxDomain, 5)
+        (UnknownNameAction::NxDomain, 5)
     );
     assert_eq!((hosts.reload, hosts.reverse), (None, false));
 }
@@ -497,7 +500,7 @@ fn cache_reads_prefetch_and_stale() {
     let plain = stale("cache { serve_stale }").expect("serve_stale");
     assert_eq!(
         (plain.duration.as_secs(), plain.mode, plain.reply_ttl),
-        (3600, StaleMode::Immediate, None)
+        (3600, ServeStaleMode::Immediate, None)
     );
     let auto = stale("cache { serve_stale 1h immediate auto 30s }").expect("serve_stale");
     assert_eq!(
@@ -510,7 +513,7 @@ fn cache_reads_prefetch_and_stale() {
     let timeout = Duration::from_millis(100);
     assert_eq!(
         (verify.mode, verify.reply_ttl),
-        (StaleMode::Verify { timeout }, Some(30))
+        (ServeStaleMode::Verify { timeout }, Some(30))
     );
     assert_eq!(
         (verify.recheck, verify.prefer_positive),

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use portolan_config::{DockerCluster, UnknownAction};
+use portolan_config::{DockerClusterSettings, UnknownNameAction};
 
 use crate::support::{assert_refused, assert_warned, in_root, load, load_with, stanza};
 
 /// Loads a `docker-cluster` without properties, using these environment variables.
-fn in_environment(variables: &[(&str, &str)]) -> Result<DockerCluster, String> {
+fn in_environment(variables: &[(&str, &str)]) -> Result<DockerClusterSettings, String> {
     let loaded = load_with(". {\n docker-cluster\n}", variables)?;
     let block = loaded
         .config
@@ -21,7 +21,7 @@ fn in_environment(variables: &[(&str, &str)]) -> Result<DockerCluster, String> {
 
 #[test]
 fn an_empty_block_has_every_default() {
-    let DockerCluster { docker, cluster } = in_environment(&[]).expect("accepted");
+    let DockerClusterSettings { docker, cluster } = in_environment(&[]).expect("accepted");
     assert!(docker.endpoints.is_empty() && docker.host.addresses.is_empty());
     assert!(docker.host.detect && docker.reverse);
     assert!(!docker.healthy_only && !docker.traefik_labels);
@@ -32,7 +32,7 @@ fn an_empty_block_has_every_default() {
     );
     assert_eq!(
         (docker.unknown_action, docker.fallthrough),
-        (UnknownAction::Drop, None)
+        (UnknownNameAction::Drop, None)
     );
     assert_eq!(docker.linger, Duration::from_secs(5));
     assert!(!cluster.enabled);
@@ -49,7 +49,8 @@ fn every_property_is_kept() {
          max_names 10000 ; cluster_enabled no ; cluster_port 7 ; cluster_seeds x:1,y ; \
          node_name n ; cluster_bind_addr 192.0.2.3 ; discovery_port 0 }",
     );
-    let DockerCluster { docker, cluster } = block.docker_cluster.expect("docker-cluster").value;
+    let DockerClusterSettings { docker, cluster } =
+        block.docker_cluster.expect("docker-cluster").value;
     let endpoints: Vec<&str> = docker.endpoints.iter().map(|e| e.as_str()).collect();
     assert_eq!(
         endpoints,
@@ -64,7 +65,7 @@ fn every_property_is_kept() {
         (docker.ttl, docker.negative_ttl, docker.max_names),
         (0, 5, 10_000)
     );
-    assert_eq!(docker.unknown_action, UnknownAction::Refused);
+    assert_eq!(docker.unknown_action, UnknownNameAction::Refused);
     assert!(docker.healthy_only && docker.traefik_labels && !docker.reverse);
     assert_eq!((cluster.port, cluster.discovery_port), (7, 8889));
     assert_eq!(cluster.seeds.len(), 2);
@@ -193,12 +194,12 @@ fn the_docker_plugin_directive_is_rejected_with_its_translation() {
 #[test]
 fn unknown_actions_have_joyride_names() {
     for (name, action) in [
-        ("drop", UnknownAction::Drop),
-        ("timeout", UnknownAction::Drop),
-        ("none", UnknownAction::Drop),
-        ("NXDOMAIN", UnknownAction::NxDomain),
-        ("nodata", UnknownAction::NoData),
-        ("servfail", UnknownAction::ServFail),
+        ("drop", UnknownNameAction::Drop),
+        ("timeout", UnknownNameAction::Drop),
+        ("none", UnknownNameAction::Drop),
+        ("NXDOMAIN", UnknownNameAction::NxDomain),
+        ("nodata", UnknownNameAction::NoData),
+        ("servfail", UnknownNameAction::ServFail),
     ] {
         let docker = stanza(&format!("docker-cluster {{ unknown_action {name} }}"));
         assert_eq!(

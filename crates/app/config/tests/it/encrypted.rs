@@ -1,6 +1,6 @@
 //! Tests of the directives for encrypted listeners, the PROXY protocol and dnstap.
 
-use portolan_config::Scheme;
+use portolan_config::ServerBlockScheme;
 
 use crate::support::{assert_refused, assert_warned, load};
 
@@ -12,9 +12,9 @@ fn tls_and_quic_share_their_port() {
     assert_eq!(
         ports,
         [
-            (Scheme::Tls, 853),
-            (Scheme::Quic, 853),
-            (Scheme::Https, 443)
+            (ServerBlockScheme::Tls, 853),
+            (ServerBlockScheme::Quic, 853),
+            (ServerBlockScheme::Https, 443)
         ]
     );
     assert_eq!(loaded.warnings, []);

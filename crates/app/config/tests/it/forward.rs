@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_forward::{AllowFrom, DohMethod, SelectionPolicy, UpstreamConfig};
+use portolan_forward::{AllowFrom, DohMethod, UpstreamConfig, UpstreamSelectionPolicy};
 use portolan_proto::Rcode;
 
 use crate::support::{assert_refused, assert_warned, in_root, load, stanza};
@@ -187,7 +187,7 @@ fn a_stanza_has_coredns_defaults() {
     assert_eq!(forward.expire, Duration::from_secs(10));
     assert_eq!(forward.read_timeout, Duration::from_secs(2));
     assert_eq!((forward.max_fails, forward.max_connect_attempts), (2, None));
-    assert_eq!(forward.policy, SelectionPolicy::Random);
+    assert_eq!(forward.policy, UpstreamSelectionPolicy::Random);
     assert_eq!(forward.health_check.interval, Duration::from_millis(500));
     assert!(!forward.health_check.no_rec && forward.health_check.domain.is_root());
     assert_eq!(
@@ -224,7 +224,7 @@ fn every_property_is_kept() {
         (forward.max_idle_conns, forward.max_connect_attempts),
         (5, Some(0))
     );
-    assert_eq!(forward.policy, SelectionPolicy::Sequential);
+    assert_eq!(forward.policy, UpstreamSelectionPolicy::Sequential);
     assert!(forward.health_check.no_rec);
     assert_eq!(forward.next, [Rcode::SERVFAIL, Rcode::NXDOMAIN]);
     assert_eq!(forward.doh_method, DohMethod::Get);

@@ -1,12 +1,12 @@
 //! Tests that settings without effect are listed as ignored.
 
-use portolan_config::{BUILTIN_COREFILE, IgnoredExtent};
+use portolan_config::{BUILTIN_COREFILE, IgnoredDirectiveExtent};
 
 use crate::support::{in_root, load};
 
 /// Returns the directive, extent and line of each ignored setting, and asserts that each has a
 /// warning.
-fn ignored(text: &str) -> Vec<(&'static str, IgnoredExtent, u32)> {
+fn ignored(text: &str) -> Vec<(&'static str, IgnoredDirectiveExtent, u32)> {
     let loaded = load(text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
     let marks = loaded.ignored.iter().map(|mark| {
         assert!(
@@ -43,7 +43,7 @@ fn a_later_setting_of_a_listener_is_ignored_if_it_differs() {
         let after_first = |second: String| ignored(&(block("a", 853, 1, "2") + &second));
         assert_eq!(
             after_first(block("b", 853, 1, "3")),
-            [(name, IgnoredExtent::Whole, 7)]
+            [(name, IgnoredDirectiveExtent::Whole, 7)]
         );
         assert_eq!(after_first(block("b", 853, 1, "2")), []);
         assert_eq!(after_first(block("b", 854, 1, "3")), []);
@@ -54,20 +54,28 @@ fn a_later_setting_of_a_listener_is_ignored_if_it_differs() {
 #[test]
 fn directives_and_parts_without_effect_are_marked() {
     for (text, name, extent) in [
-        ("auto", "auto", IgnoredExtent::Whole),
-        ("dnssec", "dnssec", IgnoredExtent::Whole),
-        ("dnstap listen :6000", "dnstap", IgnoredExtent::Whole),
-        ("quic", "quic", IgnoredExtent::Whole),
-        ("console :1 ; console :2", "console", IgnoredExtent::Whole),
+        ("auto", "auto", IgnoredDirectiveExtent::Whole),
+        ("dnssec", "dnssec", IgnoredDirectiveExtent::Whole),
+        (
+            "dnstap listen :6000",
+            "dnstap",
+            IgnoredDirectiveExtent::Whole,
+        ),
+        ("quic", "quic", IgnoredDirectiveExtent::Whole),
+        (
+            "console :1 ; console :2",
+            "console",
+            IgnoredDirectiveExtent::Whole,
+        ),
         (
             "hosts /dev/null { 192.0.2.1 }",
             "hosts",
-            IgnoredExtent::Part,
+            IgnoredDirectiveExtent::Part,
         ),
         (
             "forward . 192.0.2.1 { tls_servername a }",
             "forward",
-            IgnoredExtent::Part,
+            IgnoredDirectiveExtent::Part,
         ),
     ] {
         let marks = ignored(&in_root(text));
@@ -77,7 +85,7 @@ fn directives_and_parts_without_effect_are_marked() {
         );
     }
     let marks = ignored("a {\nreload 10s\n}\nb {\nreload 20s\n}");
-    assert_eq!(marks, [("reload", IgnoredExtent::Whole, 5)]);
+    assert_eq!(marks, [("reload", IgnoredDirectiveExtent::Whole, 5)]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests of server block keys: zones, ports, schemes and conflicts between blocks.
 
-use portolan_config::{LoadOptions, Scheme, load_corefile};
+use portolan_config::{LoadOptions, ServerBlockScheme, load_corefile};
 use portolan_server::bind::BindTarget;
 
 use crate::support::{assert_refused, assert_warned, block, load};
@@ -102,7 +102,10 @@ fn tls_has_a_port_and_needs_a_certificate() {
     let both = load(". tls://. {\n tls self\n whoami\n}").unwrap();
     let keys = &both.config.blocks[0].keys;
     let ports: Vec<_> = keys.iter().map(|key| (key.scheme, key.port)).collect();
-    assert_eq!(ports, [(Scheme::Dns, 53), (Scheme::Tls, 853)]);
+    assert_eq!(
+        ports,
+        [(ServerBlockScheme::Dns, 53), (ServerBlockScheme::Tls, 853)]
+    );
     for (text, remedy) in [
         (
             "TLS://.:8853 {\n whoami\n}",

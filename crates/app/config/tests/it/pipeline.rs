@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_forward::SelectionPolicy;
+use portolan_forward::UpstreamSelectionPolicy;
 
 use crate::support::{assert_refused, assert_warned, config, in_root, load, stanza};
 
@@ -84,7 +84,7 @@ fn proxy_is_read_as_forward_with_a_warning() {
     let block = stanza(text);
     let forward = &block.forward.first().expect("a forward").value;
     assert_eq!(forward.upstreams.len(), 2);
-    assert_eq!(forward.policy, SelectionPolicy::Sequential);
+    assert_eq!(forward.policy, UpstreamSelectionPolicy::Sequential);
     assert!(forward.force_tcp && forward.max_fails == 1 && forward.except.len() == 1);
     let expected = [
         "Corefile:2:1 - Warning: 'proxy' is read as 'forward', its successor: write 'forward . 192.0.2.1",

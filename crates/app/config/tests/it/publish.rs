@@ -5,9 +5,9 @@ use std::fs;
 use std::time::Duration;
 
 use portolan_config::LoadedConfig;
-use portolan_publish::Publish;
-use portolan_publish::ownership::{AdoptionRule, ForeignPublisher, OwnershipAffixes};
-use portolan_publish::plan::{DeletionLimit, SubstituteTarget};
+use portolan_publish::PublisherConfig;
+use portolan_publish::ownership::{ForeignPublisher, OwnershipNameAffixes, RecordAdoptionRule};
+use portolan_publish::plan::{RrsetDeletionLimit, SubstituteTarget};
 
 use crate::support::{assert_refused, load_with};
 
@@ -21,7 +21,7 @@ fn corefile_with(lines: &str) -> String {
     format!(". {{\n docker-cluster\n publish rfc2136 192.0.2.53 {{\n{lines}\n }}\n}}\n")
 }
 
-fn publishers(loaded: &LoadedConfig) -> Vec<&Publish> {
+fn publishers(loaded: &LoadedConfig) -> Vec<&PublisherConfig> {
     let blocks = loaded.config.blocks.iter();
     blocks
         .flat_map(|block| &block.publish)
@@ -85,18 +85,18 @@ fn properties_are_read() {
     };
     assert_eq!(publish.plan.owner, "home");
     assert_eq!(publish.zones.len(), 2);
-    assert_eq!(publish.plan.max_delete, DeletionLimit::Count(10));
+    assert_eq!(publish.plan.max_delete, RrsetDeletionLimit::Count(10));
     assert_eq!(publish.linger, Duration::ZERO);
     let gateway = SubstituteTarget::Alias("gw.example.org".parse().unwrap());
     assert_eq!(publish.plan.target, Some(gateway));
-    let old = AdoptionRule {
+    let old = RecordAdoptionRule {
         owner: "old".to_owned(),
-        program: ForeignPublisher::ExternalDns(OwnershipAffixes {
+        program: ForeignPublisher::ExternalDns(OwnershipNameAffixes {
             prefix: "txt.".to_owned(),
-            ..OwnershipAffixes::default()
+            ..OwnershipNameAffixes::default()
         }),
     };
-    let docker = AdoptionRule {
+    let docker = RecordAdoptionRule {
         program: ForeignPublisher::ExternalDnsDocker,
         owner: "dock".to_owned(),
     };
@@ -239,7 +239,7 @@ fn the_environment_of_external_dns_docker_creates_publishers() {
         (publish.plan.owner.as_str(), publish.linger),
         ("my-host", Duration::ZERO)
     );
-    let before = AdoptionRule {
+    let before = RecordAdoptionRule {
         program: ForeignPublisher::ExternalDnsDocker,
         owner: "My Host".to_owned(),
     };

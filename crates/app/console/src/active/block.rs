@@ -9,17 +9,17 @@ use portolan_forward::Resolver;
 use portolan_problems::Problem;
 use portolan_proto::{Name, Opcode, Rtype};
 use portolan_server::tsig::TsigRequirement;
-use portolan_server::{LocalLayer, RuntimeBlock};
-use portolan_table::LayerId;
+use portolan_server::{LocalRecordLayer, RuntimeServerBlock};
+use portolan_table::TableLayerId;
 
 use super::problems;
 use super::rewrites::NameRewrites;
 
 /// A server block of the active configuration, with the details and configuration locations that
 /// the console shows.
-pub struct ActiveBlock {
+pub struct ActiveServerBlock {
     /// The running instance of the block for each listener.
-    pub(super) instances: Vec<Arc<RuntimeBlock>>,
+    pub(super) instances: Vec<Arc<RuntimeServerBlock>>,
     /// The `rewrite` rules that change the query name.
     rewrites: Option<NameRewrites>,
     /// The domain names in the server block's configuration, such as its zones, at or below which
@@ -41,7 +41,7 @@ pub struct ActiveBlock {
     /// The directives that queries pass through, in order, each with its file and line.
     pub(crate) stages: Vec<(&'static str, String)>,
     /// The record table layers that the server block answers from, in lookup order.
-    pub layers: Vec<LocalLayer>,
+    pub layers: Vec<LocalRecordLayer>,
     pub(crate) zones: ActiveZones,
     /// The directive, apex and location of each zone that the configuration names.
     zone_locations: Vec<(&'static str, Name, String)>,
@@ -60,14 +60,14 @@ pub struct ActiveBlock {
 /// names.
 const UNUSED_LABEL: &[u8] = b"\x0f_portolan-probe";
 
-impl ActiveBlock {
+impl ActiveServerBlock {
     /// Collects the details of a configured server block and its running instances.
     pub fn new(
         block: &ServerBlock,
-        layers: &[LocalLayer],
+        layers: &[LocalRecordLayer],
         zones: ActiveZones,
         resolver: Option<Resolver>,
-        instances: Vec<Arc<RuntimeBlock>>,
+        instances: Vec<Arc<RuntimeServerBlock>>,
     ) -> Self {
         let stages = block.stages();
         let rewrites = NameRewrites::from_block(block);
@@ -126,7 +126,7 @@ impl ActiveBlock {
 
     /// Returns the server block's running instance on one listener, or `None` if it has none. The
     /// instances on other listeners run the same directives.
-    pub(crate) fn running(&self) -> Option<&RuntimeBlock> {
+    pub(crate) fn running(&self) -> Option<&RuntimeServerBlock> {
         self.instances.first().map(|block| &**block)
     }
 
@@ -180,7 +180,7 @@ impl ActiveBlock {
     }
 
     /// Returns whether the record table layer `layer` belongs to this server block.
-    pub(crate) fn has_layer(&self, layer: LayerId) -> bool {
+    pub(crate) fn has_layer(&self, layer: TableLayerId) -> bool {
         self.layers.iter().any(|it| it.layer == layer)
     }
 

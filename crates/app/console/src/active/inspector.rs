@@ -6,8 +6,8 @@ use std::time::SystemTime;
 use portolan_docker as docker;
 use portolan_files as files;
 use portolan_kubernetes::KubernetesHandle;
-use portolan_pool::PoolGroup;
-use portolan_table::LayerId;
+use portolan_pool::ServerBlockPools;
+use portolan_table::TableLayerId;
 use portolan_table::change_history::now;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -16,59 +16,59 @@ use tokio_util::task::TaskTracker;
 /// A description of a running source of DNS records, such as a `hosts` or `docker-cluster`
 /// directive.
 #[derive(Clone)]
-pub struct SourceInfo {
+pub struct RecordSourceInfo {
     /// The name of the source's directive.
     pub plugin: &'static str,
     /// The record table layer that holds the source's records. [`derived`] returns the layer for
     /// the names that it generates from patterns.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The handle for looking up which container, file line or object provides a name.
-    pub inspector: SourceInspector,
+    pub inspector: RecordSourceInspector,
 }
 
 /// A handle for looking up details about a source's names. Nothing is cached: files are read and
 /// engines are queried on demand.
 #[derive(Clone, Default)]
-pub enum SourceInspector {
+pub enum RecordSourceInspector {
     /// The source provides no details.
     #[default]
     None,
     /// The engines of a `docker-cluster` directive.
-    Engines(Vec<EngineHandle>),
+    Engines(Vec<ContainerEngineHandle>),
     /// The files of a `hosts` directive.
-    Hosts(Arc<files::Hosts>),
+    Hosts(Arc<files::HostsFileConfig>),
     /// The objects of a `k8s_gateway` directive.
     Kubernetes(Arc<KubernetesHandle>),
     /// The `pool` directives of a server block, whose answers follow health checks.
-    Pools(Arc<PoolGroup>),
+    Pools(Arc<ServerBlockPools>),
     /// The files of a `traefik-externals` directive, and the task that watches them.
     Traefik(Arc<files::traefik::TraefikExternals>, files::FileTaskHandle),
 }
 
 /// The console's handle to one watched container engine.
 #[derive(Clone)]
-pub struct EngineHandle {
+pub struct ContainerEngineHandle {
     /// The engine's URL.
     pub(crate) name: Arc<str>,
     /// Explains why a container does or does not provide a name.
     pub(crate) explainer: docker::DockerExplainer,
     /// The failing health checks of the engine's containers.
-    failing: watch::Receiver<Vec<docker::FailingCheck>>,
+    failing: watch::Receiver<Vec<docker::FailingContainerCheck>>,
     /// The time since which the engine has been unreachable, or `None` while it is connected.
     pub(crate) unreachable_since: watch::Receiver<Option<SystemTime>>,
 }
 
-impl SourceInfo {
+impl RecordSourceInfo {
     /// Returns whether the record table layer `layer` holds this source's own records or the names
     /// that it generates from patterns.
-    pub(crate) fn owns_layer(&self, layer: LayerId) -> bool {
+    pub(crate) fn owns_layer(&self, layer: TableLayerId) -> bool {
         layer == self.layer || layer == derived(self.layer)
     }
 }
 
-impl SourceInspector {
+impl RecordSourceInspector {
     /// Returns the failing health checks of containers.
-    pub(crate) fn failing_checks(&self) -> Vec<docker::FailingCheck> {
+    pub(crate) fn failing_checks(&self) -> Vec<docker::FailingContainerCheck> {
         match self {
             Self::Engines(engines) => engines
                 .iter()
@@ -88,7 +88,7 @@ impl SourceInspector {
 
     /// Returns the health-checked address pools, or `None` unless this source stands for `pool`
     /// directives.
-    pub fn pools(&self) -> Option<&Arc<PoolGroup>> {
+    pub fn pools(&self) -> Option<&Arc<ServerBlockPools>> {
         match self {
             Self::Pools(group) => Some(group),
             _ => None,
@@ -96,12 +96,12 @@ impl SourceInspector {
     }
 }
 
-impl EngineHandle {
+impl ContainerEngineHandle {
     /// Creates the handle, and spawns a task that tracks the engine's connection state.
     pub fn new(
         name: Arc<str>,
         explainer: docker::DockerExplainer,
-        failing: watch::Receiver<Vec<docker::FailingCheck>>,
+        failing: watch::Receiver<Vec<docker::FailingContainerCheck>>,
         connected: watch::Receiver<bool>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
@@ -120,8 +120,8 @@ impl EngineHandle {
 
 /// Returns the record table layer for the names that the source in `layer` generates from name
 /// patterns.
-pub fn derived(layer: LayerId) -> LayerId {
-    LayerId(layer.0 | 1)
+pub fn derived(layer: TableLayerId) -> TableLayerId {
+    TableLayerId(layer.0 | 1)
 }
 
 /// Records the time at which an engine becomes unreachable, and clears it on reconnection.

@@ -1,6 +1,6 @@
 //! Problems for the parts of a configuration that no query reaches.
 
-use portolan_config::{ServerBlock, StageInfo};
+use portolan_config::{ServerBlock, StageReachability};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 
 const UNREACHABLE_BLOCK: ProblemKind = ProblemKind::warning("unreachable_block");
@@ -8,7 +8,7 @@ const UNREACHABLE_DIRECTIVE: ProblemKind = ProblemKind::warning("unreachable_dir
 
 /// Returns a problem report for each part of a server block that no query can reach, given the
 /// reachability of its directives in `stages`.
-pub(super) fn for_block(block: &ServerBlock, stages: &[StageInfo]) -> Vec<Problem> {
+pub(super) fn for_block(block: &ServerBlock, stages: &[StageReachability]) -> Vec<Problem> {
     let shadowed = block.shadowed_zones().map(|(zone, key, other)| {
         let title = format!("The server block at {key} gets no queries for \"{zone}\".");
         Problem::new(UNREACHABLE_BLOCK, format!("{key} {zone}"), title)
@@ -39,8 +39,8 @@ pub(super) fn replace<'p>(
     }
 }
 
-fn unreachable_directive(stage: &StageInfo) -> Option<Problem> {
-    let StageInfo {
+fn unreachable_directive(stage: &StageReachability) -> Option<Problem> {
+    let StageReachability {
         name,
         position,
         note,

@@ -5,15 +5,16 @@ mod split;
 mod zone;
 
 use super::facts::{
-    ClientResult, ConfigRef, FormerOwner, LocalData, NearMiss, NearMissReason, QueryFacts,
+    ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence, QueryFacts,
+    UnservedNameReason, UnservedNameSource,
 };
-use crate::api::{RecordOwner, SecondaryCause};
+use crate::api::{RecordProvenance, SecondaryAnswerCause};
 use crate::text::age::age;
 use crate::text::{capitalize, join_abridged, join_list};
 
 /// The cause of a query's answer, described for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Diagnosis {
+pub(crate) struct QueryDiagnosis {
     /// The stable identifier of the cause, such as `stopped`.
     pub(crate) cause: &'static str,
     /// The one-sentence headline of the diagnosis.
@@ -26,7 +27,7 @@ pub(crate) struct Diagnosis {
 
 /// Determines the cause of an answer: the first that applies, in a fixed order. Also returns
 /// secondary causes and hints.
-pub(crate) fn diagnose(facts: &QueryFacts) -> (Diagnosis, Vec<SecondaryCause>) {
+pub(crate) fn diagnose(facts: &QueryFacts) -> (QueryDiagnosis, Vec<SecondaryAnswerCause>) {
     let found = facts
         .diagnose_before_lookup()
         .or_else(|| facts.diagnose_zone())
@@ -38,7 +39,7 @@ pub(crate) fn diagnose(facts: &QueryFacts) -> (Diagnosis, Vec<SecondaryCause>) {
     (found, near)
 }
 
-impl Diagnosis {
+impl QueryDiagnosis {
     /// Creates a diagnosis without a remedy.
     fn new(cause: &'static str, title: impl Into<String>, text: impl Into<String>) -> Self {
         Self {
@@ -60,30 +61,30 @@ impl Diagnosis {
 impl QueryFacts {
     /// Diagnoses a query whose outcome is settled before any records are looked up. Returns `None`
     /// for other queries.
-    fn diagnose_before_lookup(&self) -> Option<Diagnosis> {
+    fn diagnose_before_lookup(&self) -> Option<QueryDiagnosis> {
         let name = &self.name;
         if self.block.is_none() {
             let title = format!("No server block matches {name}.");
             if let Some(near_miss) = self.main_near_miss() {
                 let (_, text, remedy) = self.describe_near_miss(near_miss);
                 let text = format!("{text} {}", self.effect());
-                return Some(Diagnosis::new("no_block", title, text).with_remedy(remedy));
+                return Some(QueryDiagnosis::new("no_block", title, text).with_remedy(remedy));
             }
             let remedy = "Add a server block for the zone of this name, or for \".\".";
-            return Some(Diagnosis::new("no_block", title, self.effect()).with_remedy(remedy));
+            return Some(QueryDiagnosis::new("no_block", title, self.effect()).with_remedy(remedy));
         }
         if matches!(&*self.rtype, "AXFR" | "IXFR") && self.decider.is_none() {
             let title = format!("{name} is not transferred.");
-            return Some(Diagnosis::new("transfer", title, self.effect()));
+            return Some(QueryDiagnosis::new("transfer", title, self.effect()));
         }
         if self.awaits_kubernetes {
             let text = format!(
                 "Kubernetes has not listed its objects yet. {}",
                 self.effect()
             );
-            return Some(Diagnosis {
+            return Some(QueryDiagnosis {
                 remedy: self.kubernetes.as_ref().map(|failure| failure.describe().2),
-                ..Diagnosis::new("kubernetes_away", self.answer_title(), text)
+                ..QueryDiagnosis::new("kubernetes_away", self.answer_title(), text)
             });
         }
         // Directives that answer by themselves do not use the record table.
@@ -93,15 +94,15 @@ impl QueryFacts {
             return None;
         }
         let text = format!("The answer comes from {}.", decider.phrase());
-        Some(Diagnosis::new("directive", self.answer_title(), text))
+        Some(QueryDiagnosis::new("directive", self.answer_title(), text))
     }
 
     /// Diagnoses a query for a local name. Returns `None` if the name is not local.
-    fn diagnose_local(&self) -> Option<Diagnosis> {
+    fn diagnose_local(&self) -> Option<QueryDiagnosis> {
         let name = &self.name;
         match &self.known {
-            LocalData::Nothing => None,
-            LocalData::Loop => {
+            LocalRecordPresence::Nothing => None,
+            LocalRecordPresence::Loop => {
                 let mut chain = vec![name.clone()];
                 for alias in &self.aliases {
                     if chain.contains(alias) {
@@ -111,7 +112,7 @@ impl QueryFacts {
                 }
                 let title = format!("{name} is an alias that leads back to itself.");
                 let text = format!("The CNAME chain is {}. {}", chain.join(", "), self.effect());
-                let found = Diagnosis::new("alias_loop", title, text);
+                let found = QueryDiagnosis::new("alias_loop", title, text);
                 Some(match self.owners.first() {
                     Some(owner) => {
                         found.with_remedy(format!("Change portolan.target of {}.", owner.short()))
@@ -122,33 +123,35 @@ impl QueryFacts {
             _ if let Some(alias) = self.aliases.first() => {
                 let title = format!("{name} is an alias of {alias}.");
                 let text = format!("{} {}", self.attribution(""), self.effect());
-                Some(Diagnosis::new("alias", title, text))
+                Some(QueryDiagnosis::new("alias", title, text))
             }
-            LocalData::OtherTypes(types) if types.is_empty() => Some(Diagnosis::new(
-                "other_type",
-                self.answer_title(),
-                "The name exists, but currently has no address.",
-            )),
-            LocalData::OtherTypes(types) => {
+            LocalRecordPresence::OtherTypes(types) if types.is_empty() => {
+                Some(QueryDiagnosis::new(
+                    "other_type",
+                    self.answer_title(),
+                    "The name exists, but currently has no address.",
+                ))
+            }
+            LocalRecordPresence::OtherTypes(types) => {
                 let title = format!("{name} has no {} record.", self.rtype);
                 let text = format!(
                     "The name has only {} records, so the answer is empty.",
                     join_list(types)
                 );
-                Some(Diagnosis::new("other_type", title, text))
+                Some(QueryDiagnosis::new("other_type", title, text))
             }
-            LocalData::Records => Some(self.diagnose_local_records()),
+            LocalRecordPresence::Records => Some(self.diagnose_local_records()),
         }
     }
 
     /// Diagnoses a query that is answered with local records.
-    fn diagnose_local_records(&self) -> Diagnosis {
+    fn diagnose_local_records(&self) -> QueryDiagnosis {
         let title = self.answer_title();
         if let (Some(left), [owner]) = (self.lingers, &self.owners[..]) {
             let seconds = left.as_secs().max(1);
             let title = format!("{} for another {seconds} s.", title.trim_end_matches('.'));
             let text = format!("{} has stopped.", capitalize(&owner.phrase()));
-            return Diagnosis::new("lingers", title, text);
+            return QueryDiagnosis::new("lingers", title, text);
         }
         if let Some((owner, before)) = &self.shadowed {
             let text = format!(
@@ -160,33 +163,33 @@ impl QueryFacts {
             let is_line = first.is_some_and(|owner| owner.line.is_some());
             let what = if is_line { "line" } else { "other record" };
             let remedy = format!("Remove the {what} if the {} should answer.", kind(owner));
-            return Diagnosis::new("covered", title, text).with_remedy(remedy);
+            return QueryDiagnosis::new("covered", title, text).with_remedy(remedy);
         }
         match &self.wildcard {
             Some(wildcard) => {
                 let by = format!(", through the wildcard {wildcard}");
-                Diagnosis::new("wildcard", title, self.attribution(&by))
+                QueryDiagnosis::new("wildcard", title, self.attribution(&by))
             }
-            None => Diagnosis::new("known", title, self.attribution("")),
+            None => QueryDiagnosis::new("known", title, self.attribution("")),
         }
     }
 
     /// Diagnoses a missing name that a container or file mentions without providing it, that was
     /// recently removed, that an unreachable source may have, or that looks misspelled. Returns
     /// `None` if none of these applies.
-    fn diagnose_near_miss(&self) -> Option<Diagnosis> {
+    fn diagnose_near_miss(&self) -> Option<QueryDiagnosis> {
         let effect = self.effect();
         let title = format!("{} is not a local name.", self.name);
         let found = |cause, text: String| {
             let text = format!("{text} {effect}");
-            Diagnosis::new(cause, title.clone(), text.trim())
+            QueryDiagnosis::new(cause, title.clone(), text.trim())
         };
         if let Some(near_miss) = self.main_near_miss() {
             let (cause, text, remedy) = self.describe_near_miss(near_miss);
             return Some(found(cause, text).with_remedy(remedy));
         }
         if let Some(former) = &self.former_owner {
-            let FormerOwner {
+            let FormerNameSource {
                 owner,
                 ago,
                 is_member_unreachable,
@@ -223,7 +226,7 @@ impl QueryFacts {
 
     /// Diagnoses a query for a name that no container, file or other local source provides or
     /// mentions.
-    fn diagnose_unknown(&self) -> Diagnosis {
+    fn diagnose_unknown(&self) -> QueryDiagnosis {
         let (name, effect) = (&self.name, self.effect());
         let not_local = format!("{name} is not a local name.");
         if let Some(decider) = self.decider.as_ref().filter(|it| is_catch_all(&it.name)) {
@@ -232,18 +235,18 @@ impl QueryFacts {
                 "{} answers queries for all unknown names.",
                 decider.phrase()
             );
-            return Diagnosis::new("whoami", title, text);
+            return QueryDiagnosis::new("whoami", title, text);
         }
         if self.is_refused {
             let client = &self.client;
             let text = format!("Queries from {client} are not forwarded, so it gets REFUSED.");
             let forward = config_ref("forward", &self.forward).phrase();
             let remedy = format!("Add the client's network to allow_from of {forward}.");
-            return Diagnosis::new("client_refused", not_local, text).with_remedy(remedy);
+            return QueryDiagnosis::new("client_refused", not_local, text).with_remedy(remedy);
         }
         if self.is_special {
             let (title, text) = special::reason(name);
-            return Diagnosis::new("special", title, format!("{text} {effect}"));
+            return QueryDiagnosis::new("special", title, format!("{text} {effect}"));
         }
         if let Some(cached) = self.cached {
             return self.diagnose_cached(cached.remaining, cached.is_failure);
@@ -255,21 +258,21 @@ impl QueryFacts {
             let text =
                 format!("It is not a local name, and no upstream is configured for it. {effect}");
             let remedy = "Add forward to the server block, or remove fallthrough.";
-            return Diagnosis::new("nowhere", self.answer_title(), text).with_remedy(remedy);
+            return QueryDiagnosis::new("nowhere", self.answer_title(), text).with_remedy(remedy);
         };
         let decides = format!("{} has no fallthrough for this name.", decider.phrase());
         let remedy = self.forwarding_remedy(decider);
-        if self.result == ClientResult::NoResponse {
+        if self.result == ClientQueryOutcome::NoResponse {
             let title = format!("{name} gets no answer.");
             let text = format!("It is not a local name, and {decides}");
-            return Diagnosis::new("dropped", title, text).with_remedy(remedy);
+            return QueryDiagnosis::new("dropped", title, text).with_remedy(remedy);
         }
-        Diagnosis::new("unknown", not_local, format!("{decides} {effect}")).with_remedy(remedy)
+        QueryDiagnosis::new("unknown", not_local, format!("{decides} {effect}")).with_remedy(remedy)
     }
 
     /// Returns a suggested fix that lists all configuration changes needed to forward a name whose
     /// query the directive `decider` ends.
-    fn forwarding_remedy(&self, decider: &ConfigRef) -> String {
+    fn forwarding_remedy(&self, decider: &ConfigDirectiveRef) -> String {
         // A pool has no `fallthrough` property: it passes names on whenever a stage follows it.
         if decider.name == "pool" && self.lacks_forward {
             return "Add forward to the server block to resolve unknown names upstream.".to_owned();
@@ -288,7 +291,7 @@ impl QueryFacts {
     }
 
     /// Diagnoses an answer from the cache.
-    fn diagnose_cached(&self, remaining: Option<u32>, is_failure: bool) -> Diagnosis {
+    fn diagnose_cached(&self, remaining: Option<u32>, is_failure: bool) -> QueryDiagnosis {
         let until = match remaining {
             Some(seconds) => format!("is cached for another {seconds} s."),
             None => {
@@ -298,23 +301,22 @@ impl QueryFacts {
         if is_failure {
             let title = format!("The lookup of {} fails.", self.name);
             let text = format!("No upstream answered. The failure {until}");
-            return Diagnosis::new("failed", title, text);
+            return QueryDiagnosis::new("failed", title, text);
         }
         let text = format!("The answer came from an upstream and {until}");
         let remedy = format!(
             "If the answer is out of date, run portolan flush {}",
             self.name
         );
-        let is_denied =
-            matches!(&self.result, ClientResult::Response { values, .. } if values.is_empty());
+        let is_denied = matches!(&self.result, ClientQueryOutcome::Response { values, .. } if values.is_empty());
         let cause = if is_denied { "denied" } else { "cached" };
-        Diagnosis::new(cause, self.answer_title(), text).with_remedy(remedy)
+        QueryDiagnosis::new(cause, self.answer_title(), text).with_remedy(remedy)
     }
 
     /// Diagnoses a query that is forwarded to upstreams.
-    fn diagnose_forwarded(&self) -> Diagnosis {
+    fn diagnose_forwarded(&self) -> QueryDiagnosis {
         let name = &self.name;
-        if let ClientResult::Response { code, .. } = &self.result {
+        if let ClientQueryOutcome::Response { code, .. } = &self.result {
             let text = match (&self.forward_failure, &**code) {
                 (Some(failure), _) => {
                     format!("No upstream answered: {failure}. {}", self.effect())
@@ -322,7 +324,7 @@ impl QueryFacts {
                 (None, "NOERROR" | "NXDOMAIN") => "The answer comes from an upstream.".to_owned(),
                 (None, code) => format!("An upstream answered {code}."),
             };
-            return Diagnosis::new("forwarded", self.answer_title(), text);
+            return QueryDiagnosis::new("forwarded", self.answer_title(), text);
         }
         let failures = self.upstreams.iter().map(|upstream| {
             let failure = upstream.failure.as_ref()?;
@@ -344,8 +346,12 @@ impl QueryFacts {
                 true => format!("Check that this host can reach the {many}."),
                 false => "Run portolan status to see the cause and the fix.".to_owned(),
             };
-            return Diagnosis::new("no_upstream", format!("The lookup of {name} fails."), text)
-                .with_remedy(remedy);
+            return QueryDiagnosis::new(
+                "no_upstream",
+                format!("The lookup of {name} fails."),
+                text,
+            )
+            .with_remedy(remedy);
         }
         let order: Vec<&str> = self.upstreams.iter().map(|it| &*it.address).collect();
         let text = match &order[..] {
@@ -356,32 +362,32 @@ impl QueryFacts {
                 then.join(", then to ")
             ),
         };
-        Diagnosis::new("forwarded", format!("{name} is looked up upstream."), text)
+        QueryDiagnosis::new("forwarded", format!("{name} is looked up upstream."), text)
     }
 
     /// Returns the cause identifier, a description and a suggested fix for a source that mentions
     /// the queried name but does not provide it.
-    fn describe_near_miss(&self, near_miss: &NearMiss) -> (&'static str, String, String) {
+    fn describe_near_miss(&self, near_miss: &UnservedNameSource) -> (&'static str, String, String) {
         let (who, name) = (near_miss.owner.short(), &self.name);
         let container = near_miss.owner.name.as_deref().unwrap_or_default();
         let has = format!("{} has", capitalize(&who));
         match &near_miss.why {
-            NearMissReason::Stopped if near_miss.owner.kind == "service" => (
+            UnservedNameReason::Stopped if near_miss.owner.kind == "service" => (
                 "stopped",
                 format!("{has} this name, but none of its tasks is running."),
                 format!("Run docker service ps {container} to see why."),
             ),
-            NearMissReason::Stopped => (
+            UnservedNameReason::Stopped => (
                 "stopped",
                 format!("{has} this name, but is stopped."),
                 format!("Run docker start {container}"),
             ),
-            NearMissReason::Unhealthy => (
+            UnservedNameReason::Unhealthy => (
                 "unhealthy",
                 format!("{has} this name, but is not healthy."),
                 format!("Run docker inspect {container} to see why."),
             ),
-            NearMissReason::WrongLabel { label, right } => (
+            UnservedNameReason::WrongLabel { label, right } => (
                 "wrong_label",
                 format!("{has} this name in {label}, a label that is not read."),
                 match &**label {
@@ -392,22 +398,22 @@ impl QueryFacts {
                     _ => format!("Add the label {right}={name}."),
                 },
             ),
-            NearMissReason::OnlyPublished { right } => (
+            UnservedNameReason::OnlyPublished { right } => (
                 "only_published",
                 format!("{has} this name in a label that only publishes it to other DNS servers."),
                 format!("To serve the name here too, add the label {right}={name}."),
             ),
-            NearMissReason::BadName { text } => (
+            UnservedNameReason::BadName { text } => (
                 "bad_name",
                 format!("{has} \"{text}\" in its label, which is not a valid DNS name."),
                 format!("Change the label to {name}."),
             ),
-            NearMissReason::RuleNotRead { written } => (
+            UnservedNameReason::RuleNotRead { written } => (
                 "rule_not_read",
                 format!("{has} this name in a Traefik rule, but Traefik labels are not read."),
                 format!("Add traefik_labels to docker-cluster ({written})."),
             ),
-            NearMissReason::NotSelected { written, labels } => (
+            UnservedNameReason::NotSelected { written, labels } => (
                 "not_selected",
                 format!(
                     "{} has this name, but the \"only\" filter excludes it.",
@@ -418,22 +424,22 @@ impl QueryFacts {
                     labels.join(" or ")
                 ),
             ),
-            NearMissReason::BadLine { error } => (
+            UnservedNameReason::BadLine { error } => (
                 "bad_line",
                 format!("{has} this name, but {error}."),
                 "Fix that line.".to_owned(),
             ),
-            NearMissReason::NoAddress => (
+            UnservedNameReason::NoAddress => (
                 "no_address",
                 format!("{has} this name, but the address of this host is unknown."),
                 "Set HOSTIP to the address of this host.".to_owned(),
             ),
-            NearMissReason::LeftOut { cause, why, remedy } => (
+            UnservedNameReason::LeftOut { cause, why, remedy } => (
                 cause,
                 format!("{has} this name, but {why}."),
                 (*remedy).to_owned(),
             ),
-            NearMissReason::OtherBlock(other) => self.other_block(&near_miss.owner, other),
+            UnservedNameReason::OtherBlock(other) => self.other_block(&near_miss.owner, other),
         }
     }
 
@@ -441,8 +447,8 @@ impl QueryFacts {
     /// `owner` provides only in another server block.
     fn other_block(
         &self,
-        owner: &RecordOwner,
-        other: &ConfigRef,
+        owner: &RecordProvenance,
+        other: &ConfigDirectiveRef,
     ) -> (&'static str, String, String) {
         let (who, other) = (capitalize(&owner.short()), quoted(other).phrase());
         let has = format!("{who} has this name in the server block {other}");
@@ -466,21 +472,23 @@ impl QueryFacts {
 
     /// Returns the source that mentions the queried name without providing it, if one qualifies as
     /// the main cause of the answer.
-    fn main_near_miss(&self) -> Option<&NearMiss> {
+    fn main_near_miss(&self) -> Option<&UnservedNameSource> {
         let first = self.near_misses.first();
-        first.filter(|it| self.block.is_some() || matches!(it.why, NearMissReason::OtherBlock(_)))
+        first.filter(|it| {
+            self.block.is_some() || matches!(it.why, UnservedNameReason::OtherBlock(_))
+        })
     }
 
     /// Returns the secondary causes and similar names to list in addition to the main `cause`.
-    fn secondary_causes(&self, cause: &str) -> Vec<SecondaryCause> {
-        let mut near: Vec<SecondaryCause> = Vec::new();
+    fn secondary_causes(&self, cause: &str) -> Vec<SecondaryAnswerCause> {
+        let mut near: Vec<SecondaryAnswerCause> = Vec::new();
         let is_cause = |what: &str, first: bool| {
             first && self.main_near_miss().is_some() && (what == cause || cause == "no_block")
         };
         for (index, near_miss) in self.near_misses.iter().enumerate() {
             let (what, text, remedy) = self.describe_near_miss(near_miss);
             if !is_cause(what, index == 0) {
-                near.push(SecondaryCause {
+                near.push(SecondaryAnswerCause {
                     cause: what.to_owned(),
                     text,
                     remedy: Some(remedy),
@@ -491,20 +499,21 @@ impl QueryFacts {
             cause,
             "not_in_zone" | "unknown" | "nowhere" | "dropped" | "special" | "forwarded" | "denied"
         ) {
-            near.extend(self.unread.iter().map(|text| SecondaryCause {
+            near.extend(self.unread.iter().map(|text| SecondaryAnswerCause {
                 cause: "not_read".to_owned(),
                 text: text.clone(),
                 remedy: None,
             }));
         }
         near.truncate(MAX_SECONDARY_CAUSES);
-        if self.known == LocalData::Nothing && !matches!(cause, "zone" | "hidden_by_zone") {
+        if self.known == LocalRecordPresence::Nothing && !matches!(cause, "zone" | "hidden_by_zone")
+        {
             // If the main cause is a typo, it already names the first suggestion.
             let is_cause = |(_, is_typo): &&(String, bool)| cause == "misspelled" && *is_typo;
             let main_index = self.similar.iter().position(|similar| is_cause(&similar));
             let others = self.similar.iter().enumerate();
             let others = others.filter(|(index, _)| Some(*index) != main_index);
-            near.extend(others.map(|(_, (name, _))| SecondaryCause {
+            near.extend(others.map(|(_, (name, _))| SecondaryAnswerCause {
                 cause: "misspelled".to_owned(),
                 text: name.clone(),
                 remedy: None,
@@ -517,56 +526,60 @@ impl QueryFacts {
     fn answer_title(&self) -> String {
         let name = &self.name;
         match &self.result {
-            ClientResult::Response { code, values } if code == "NOERROR" && values.is_empty() => {
+            ClientQueryOutcome::Response { code, values }
+                if code == "NOERROR" && values.is_empty() =>
+            {
                 format!("{name} has no {} record.", self.rtype)
             }
-            ClientResult::Response { code, values } if code == "NOERROR" => {
+            ClientQueryOutcome::Response { code, values } if code == "NOERROR" => {
                 format!("{name} is {}.", join_abridged(values, MAX_VALUES))
             }
-            ClientResult::Response { code, .. } if code == "NXDOMAIN" => {
+            ClientQueryOutcome::Response { code, .. } if code == "NXDOMAIN" => {
                 format!("{name} does not exist.")
             }
-            ClientResult::Response { code, .. } if code == "REFUSED" => {
+            ClientQueryOutcome::Response { code, .. } if code == "REFUSED" => {
                 format!("The query for {name} is refused.")
             }
-            ClientResult::Response { .. } => format!("The lookup of {name} fails."),
-            ClientResult::NoResponse => format!("{name} gets no answer."),
-            ClientResult::Upstreams => format!("{name} is looked up upstream."),
+            ClientQueryOutcome::Response { .. } => format!("The lookup of {name} fails."),
+            ClientQueryOutcome::NoResponse => format!("{name} gets no answer."),
+            ClientQueryOutcome::Upstreams => format!("{name} is looked up upstream."),
         }
     }
 
     /// Returns a sentence that describes what clients get when they query the name.
     fn effect(&self) -> String {
         match &self.result {
-            ClientResult::NoResponse => "Clients get no answer.".to_owned(),
-            ClientResult::Upstreams => "The query is forwarded upstream.".to_owned(),
-            ClientResult::Response { code, values } if code == "NOERROR" && values.is_empty() => {
+            ClientQueryOutcome::NoResponse => "Clients get no answer.".to_owned(),
+            ClientQueryOutcome::Upstreams => "The query is forwarded upstream.".to_owned(),
+            ClientQueryOutcome::Response { code, values }
+                if code == "NOERROR" && values.is_empty() =>
+            {
                 "Clients get an empty answer.".to_owned()
             }
-            ClientResult::Response { code, values } if code == "NOERROR" => {
+            ClientQueryOutcome::Response { code, values } if code == "NOERROR" => {
                 format!("Clients get {}.", join_abridged(values, MAX_VALUES))
             }
-            ClientResult::Response { code, .. } => format!("Clients get {code}."),
+            ClientQueryOutcome::Response { code, .. } => format!("Clients get {code}."),
         }
     }
 
     /// Returns the response code, if there is a response.
     fn code(&self) -> Option<&str> {
         match &self.result {
-            ClientResult::Response { code, .. } => Some(code),
-            ClientResult::NoResponse | ClientResult::Upstreams => None,
+            ClientQueryOutcome::Response { code, .. } => Some(code),
+            ClientQueryOutcome::NoResponse | ClientQueryOutcome::Upstreams => None,
         }
     }
 
     /// Returns sentences that name the sources of the answer, with `how` appended to the first.
     /// They also mention addresses that a source has lost but that are still served for a while.
     fn attribution(&self, how: &str) -> String {
-        let is_live = |owner: &&RecordOwner| self.held.iter().all(|(held, _)| held != *owner);
+        let is_live = |owner: &&RecordProvenance| self.held.iter().all(|(held, _)| held != *owner);
         let owners: Vec<String> = self
             .owners
             .iter()
             .filter(is_live)
-            .map(RecordOwner::phrase)
+            .map(RecordProvenance::phrase)
             .collect();
         let mut sentences = match owners.len() {
             0 => Vec::new(),
@@ -586,12 +599,12 @@ impl QueryFacts {
     }
 }
 
-fn quoted(block: &ConfigRef) -> ConfigRef {
+fn quoted(block: &ConfigDirectiveRef) -> ConfigDirectiveRef {
     config_ref(&format!("\"{}\"", block.name), &block.written)
 }
 
 /// Returns the English noun for the kind of a record's source, such as "container".
-fn kind(owner: &RecordOwner) -> &'static str {
+fn kind(owner: &RecordProvenance) -> &'static str {
     match &*owner.kind {
         "container" => "container",
         "service" => "service",
@@ -621,8 +634,8 @@ fn is_catch_all(directive: &str) -> bool {
     directive == "whoami"
 }
 
-fn config_ref(name: &str, written: &Option<String>) -> ConfigRef {
-    ConfigRef {
+fn config_ref(name: &str, written: &Option<String>) -> ConfigDirectiveRef {
+    ConfigDirectiveRef {
         name: name.to_owned(),
         written: written.clone(),
     }

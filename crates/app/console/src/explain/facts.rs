@@ -8,7 +8,7 @@ mod split;
 
 use std::time::Duration;
 
-use crate::api::RecordOwner;
+use crate::api::RecordProvenance;
 use crate::text::capitalize;
 
 /// Everything known about a query and about the sources that could have affected its answer. Names
@@ -22,28 +22,28 @@ pub(crate) struct QueryFacts {
     /// The client's address.
     pub(crate) client: String,
     /// The server block that handles the query, named by its zone; `None` if no block matches.
-    pub(crate) block: Option<ConfigRef>,
+    pub(crate) block: Option<ConfigDirectiveRef>,
     /// The directive that ends the query instead of passing it on, if one does.
-    pub(crate) decider: Option<ConfigRef>,
+    pub(crate) decider: Option<ConfigDirectiveRef>,
     /// The other directives that would also end the query, because they lack `fallthrough` for the
     /// name.
-    pub(crate) further_deciders: Vec<ConfigRef>,
+    pub(crate) further_deciders: Vec<ConfigDirectiveRef>,
     /// Whether the server block has no `forward`.
     pub(crate) lacks_forward: bool,
     /// The result that the client gets.
-    pub(crate) result: ClientResult,
+    pub(crate) result: ClientQueryOutcome,
     /// The local records of the name.
-    pub(crate) known: LocalData,
+    pub(crate) known: LocalRecordPresence,
     /// The targets of the CNAME chain, in order.
     pub(crate) aliases: Vec<String>,
     /// The sources of the records in the answer.
-    pub(crate) owners: Vec<RecordOwner>,
+    pub(crate) owners: Vec<RecordProvenance>,
     /// A source whose records for the name are shadowed, and the directive that shadows them.
-    pub(crate) shadowed: Option<(RecordOwner, String)>,
+    pub(crate) shadowed: Option<(RecordProvenance, String)>,
     /// The zone that answers, if one does.
     pub(crate) zone: Option<ZoneFacts>,
     /// A source whose records for the name the zone ignores.
-    pub(crate) hidden_by_zone: Option<RecordOwner>,
+    pub(crate) hidden_by_zone: Option<RecordProvenance>,
     /// The wildcard that answers for the name, if any.
     pub(crate) wildcard: Option<String>,
     /// The time for which the name is still served after its only container has stopped, or `None`
@@ -51,15 +51,15 @@ pub(crate) struct QueryFacts {
     pub(crate) lingers: Option<Duration>,
     /// The Kubernetes objects that have lost the addresses in the answer, each with the time for
     /// which those addresses are still served.
-    pub(crate) held: Vec<(RecordOwner, Duration)>,
+    pub(crate) held: Vec<(RecordProvenance, Duration)>,
     /// The sources that mention the queried name but do not provide it, such as a stopped
     /// container, most likely cause first.
-    pub(crate) near_misses: Vec<NearMiss>,
+    pub(crate) near_misses: Vec<UnservedNameSource>,
     /// Hints about places, such as container labels, that may define the queried name but that the
     /// server is not configured to read.
     pub(crate) unread: Vec<String>,
     /// The source that provided the name until recently.
-    pub(crate) former_owner: Option<FormerOwner>,
+    pub(crate) former_owner: Option<FormerNameSource>,
     /// The time for which Docker has been unreachable, if its containers could provide the name.
     pub(crate) docker_unreachable_for: Option<Duration>,
     /// The reason why a Kubernetes cluster that may provide the name is not being watched.
@@ -82,17 +82,17 @@ pub(crate) struct QueryFacts {
     /// The reason why this server itself failed the query after forwarding it.
     pub(crate) forward_failure: Option<String>,
     /// The setting that keeps queries for MX, TXT and similar types of the name from upstreams.
-    pub(crate) hidden_types: Option<HiddenTypes>,
+    pub(crate) hidden_types: Option<HiddenRecordTypes>,
     /// A local name in the upstream's CNAME chain whose local records differ.
     pub(crate) bypassed: Option<BypassedLocalName>,
     /// Another name in the zone whose existence causes the negative answer (RFC 4592 §2.2), if any.
-    pub(crate) deeper_name: Option<DeeperName>,
+    pub(crate) deeper_name: Option<BlockingZoneName>,
 }
 
 /// Details of a directive that has only addresses for a name but answers all query types for it,
 /// which hides the upstream's MX, TXT and other records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HiddenTypes {
+pub(crate) struct HiddenRecordTypes {
     /// The properties that the directive needs to let other types fall through. Empty if it does
     /// not support that.
     pub(crate) missing: Vec<&'static str>,
@@ -109,7 +109,7 @@ pub(crate) struct BypassedLocalName {
 
 /// A name in a zone whose existence changes the answer for another (RFC 4592 §2.2).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DeeperName {
+pub(crate) struct BlockingZoneName {
     /// The existing name in the zone that causes the negative answer for the queried name.
     pub(crate) name: String,
     /// The wildcard that would answer otherwise.
@@ -129,7 +129,7 @@ pub(crate) struct KubernetesFailure {
 
 /// A reference to a directive or server block, with its location in the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ConfigRef {
+pub(crate) struct ConfigDirectiveRef {
     /// The name of the directive, or the zone of the server block.
     pub(crate) name: String,
     /// The file and line, if known.
@@ -142,11 +142,11 @@ pub(crate) struct ZoneFacts {
     /// The name of the zone.
     pub(crate) apex: String,
     /// The directive that serves the zone.
-    pub(crate) directive: ConfigRef,
+    pub(crate) directive: ConfigDirectiveRef,
     /// The zone's state with respect to the queried name.
     pub(crate) state: ZoneState,
     /// The signing state, if this server signs the zone.
-    pub(crate) signing: Option<SigningFacts>,
+    pub(crate) signing: Option<ZoneSigningFacts>,
     /// Whether the zone contains the queried name with the zone's name appended again, which
     /// suggests a missing trailing dot.
     pub(crate) has_doubled_name: bool,
@@ -158,7 +158,7 @@ pub(crate) struct ZoneFacts {
 
 /// The state of the online DNSSEC signing of a zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SigningFacts {
+pub(crate) struct ZoneSigningFacts {
     /// The key tags of the active keys.
     pub(crate) keys: Vec<u16>,
     /// Whether the zone uses compact denial of existence.
@@ -199,7 +199,7 @@ pub(crate) enum ZoneState {
 
 /// The result that a client gets for an explained query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum ClientResult {
+pub(crate) enum ClientQueryOutcome {
     /// The server sends no response to the client.
     #[default]
     NoResponse,
@@ -216,7 +216,7 @@ pub(crate) enum ClientResult {
 
 /// The kind of local data that this server has for a queried name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum LocalData {
+pub(crate) enum LocalRecordPresence {
     /// The name is not local.
     #[default]
     Nothing,
@@ -231,17 +231,17 @@ pub(crate) enum LocalData {
 /// A source that mentions a queried name but does not provide it, such as a stopped container, with
 /// the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NearMiss {
+pub(crate) struct UnservedNameSource {
     /// The container, file or other source.
-    pub(crate) owner: RecordOwner,
+    pub(crate) owner: RecordProvenance,
     /// The reason why the source does not provide the name.
-    pub(crate) why: NearMissReason,
+    pub(crate) why: UnservedNameReason,
 }
 
 /// The reason why a source does not provide a name that it mentions. The most likely reasons come
 /// first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum NearMissReason {
+pub(crate) enum UnservedNameReason {
     /// The container is not running.
     Stopped,
     /// The container is not healthy.
@@ -284,7 +284,7 @@ pub(crate) enum NearMissReason {
     /// There is no address for the name.
     NoAddress,
     /// The source belongs to another server block.
-    OtherBlock(ConfigRef),
+    OtherBlock(ConfigDirectiveRef),
     /// The source is skipped for a reason that no other variant covers, as with an ignored
     /// Kubernetes object.
     LeftOut {
@@ -299,9 +299,9 @@ pub(crate) enum NearMissReason {
 
 /// A source that provided a name until recently.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FormerOwner {
+pub(crate) struct FormerNameSource {
     /// The container, file or other source.
-    pub(crate) owner: RecordOwner,
+    pub(crate) owner: RecordProvenance,
     /// The time since the name was removed.
     pub(crate) ago: Duration,
     /// Whether the cluster member that hosts the source is unreachable.
@@ -326,7 +326,7 @@ pub(crate) struct UpstreamFacts {
     pub(crate) failure: Option<String>,
 }
 
-impl NearMissReason {
+impl UnservedNameReason {
     /// Returns whether the name is in a container label that the server reads, which shows that the
     /// container was meant to provide it.
     pub(crate) fn is_in_read_label(&self) -> bool {
@@ -365,7 +365,7 @@ impl KubernetesFailure {
     }
 }
 
-impl ConfigRef {
+impl ConfigDirectiveRef {
     /// Formats the name, followed by its location in parentheses if known.
     pub(crate) fn phrase(&self) -> String {
         match &self.written {
@@ -378,7 +378,7 @@ impl ConfigRef {
 impl ZoneFacts {
     /// Formats the zone and its location for use in a sentence.
     pub(crate) fn phrase(&self) -> String {
-        ConfigRef {
+        ConfigDirectiveRef {
             name: format!("the zone {}", self.apex),
             ..self.directive.clone()
         }

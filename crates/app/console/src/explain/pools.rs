@@ -1,22 +1,22 @@
 //! Explains the effect of health checks and of the public address on an answer.
 
-use portolan_docker::FailingCheck;
+use portolan_docker::FailingContainerCheck;
 use portolan_server::QueryTrace;
-use portolan_table::{HiddenReason, RecordSource};
+use portolan_table::{HiddenRecordReason, RecordSource};
 
-use super::facts::collect::CollectedFacts;
-use crate::api::Explanation;
-use crate::status::pools::item::{MAX_NAMED, PoolItem};
+use super::facts::collect::CollectedQueryFacts;
+use crate::api::QueryExplanation;
+use crate::status::pools::item::{AddressPoolItem, MAX_NAMED};
 use crate::status::pools::{failing_checks, pool_item};
 use crate::text::join_abridged;
 
 /// Extends an explanation with the effect that health checks and the public address have on the
 /// answer.
 pub(crate) fn explain(
-    explanation: Explanation,
-    collected: &CollectedFacts,
+    explanation: QueryExplanation,
+    collected: &CollectedQueryFacts,
     trace: &QueryTrace,
-) -> Explanation {
+) -> QueryExplanation {
     let is_plain = matches!(
         &*explanation.cause,
         "known" | "wildcard" | "other_type" | "zone" | "not_in_zone"
@@ -46,7 +46,7 @@ pub(crate) fn explain(
             None => explanation,
         };
     }
-    if rows().all(|entry| entry.row.hidden == Some(HiddenReason::NoAddress)) {
+    if rows().all(|entry| entry.row.hidden == Some(HiddenRecordReason::NoAddress)) {
         return explanation.without_public_address();
     }
     let checks = failing_checks(&collected.layout);
@@ -55,10 +55,10 @@ pub(crate) fn explain(
         let check = checks
             .iter()
             .find(|it| it.source == entry.row.source && entry.row.rdata == it.address.into());
-        if let Some(cause) = check.and_then(FailingCheck::cause) {
+        if let Some(cause) = check.and_then(FailingContainerCheck::cause) {
             failing.push(format!("{} ({cause})", entry.owner.phrase()));
             is_served |= entry.row.hidden.is_none();
-        } else if entry.row.hidden == Some(HiddenReason::Down) {
+        } else if entry.row.hidden == Some(HiddenRecordReason::Down) {
             failing.push(entry.owner.phrase());
             is_elsewhere = true;
         }
@@ -72,9 +72,9 @@ pub(crate) fn explain(
     }
 }
 
-impl Explanation {
+impl QueryExplanation {
     /// Adapts the explanation to a name whose addresses `pool` selects.
-    fn for_pool(self, pool: &PoolItem) -> Self {
+    fn for_pool(self, pool: &AddressPoolItem) -> Self {
         let (name, unavailable) = (&pool.name, pool.unavailable_targets());
         let is_backup = pool
             .targets

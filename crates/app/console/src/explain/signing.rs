@@ -4,12 +4,14 @@ use portolan_authority::active_zones::ActiveZone;
 use portolan_proto::Rtype;
 use portolan_zone::dnssec::SignError;
 
-use super::facts::{ClientResult, QueryFacts, SigningError, SigningFacts, ZoneFacts, ZoneState};
-use crate::api::SecondaryCause;
+use super::facts::{
+    ClientQueryOutcome, QueryFacts, SigningError, ZoneFacts, ZoneSigningFacts, ZoneState,
+};
+use crate::api::SecondaryAnswerCause;
 use crate::text::join_list;
 
 /// Returns the signing state of a zone, or `None` if this server does not sign it.
-pub(crate) fn facts(zone: &ActiveZone) -> Option<SigningFacts> {
+pub(crate) fn facts(zone: &ActiveZone) -> Option<ZoneSigningFacts> {
     let signer = zone.content.as_ref().ok()?.signer()?;
     let mut keys = signer.tags(Rtype::DNSKEY);
     for tag in signer.tags(Rtype::SOA) {
@@ -26,7 +28,7 @@ pub(crate) fn facts(zone: &ActiveZone) -> Option<SigningFacts> {
         // This error affects individual signatures, not the whole zone.
         SignError::Random => None,
     });
-    Some(SigningFacts {
+    Some(ZoneSigningFacts {
         keys,
         is_compact: signer.is_compact(),
         error,
@@ -57,18 +59,18 @@ impl QueryFacts {
 
     /// Returns a note if clients that request signatures get a different result. The explained
     /// query itself requests none.
-    pub(crate) fn dnssec_note(&self) -> Option<SecondaryCause> {
+    pub(crate) fn dnssec_note(&self) -> Option<SecondaryAnswerCause> {
         let zone = self.zone.as_ref()?;
         if let Some((text, remedy)) = zone.describe_signing_error() {
-            return Some(SecondaryCause {
+            return Some(SecondaryAnswerCause {
                 cause: "cannot_sign".to_owned(),
                 text,
                 remedy: Some(remedy),
             });
         }
         let is_denied =
-            matches!(&self.result, ClientResult::Response { code, .. } if code == "NXDOMAIN");
-        (is_denied && zone.signing.as_ref()?.is_compact).then(|| SecondaryCause {
+            matches!(&self.result, ClientQueryOutcome::Response { code, .. } if code == "NXDOMAIN");
+        (is_denied && zone.signing.as_ref()?.is_compact).then(|| SecondaryAnswerCause {
             cause: "compact_denial".to_owned(),
             text: "The zone uses compact denial: most resolvers get NOERROR without records."
                 .to_owned(),

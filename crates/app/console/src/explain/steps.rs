@@ -3,24 +3,24 @@
 use portolan_authority::active_zones::has_zones;
 use portolan_forward::UpstreamStatus;
 use portolan_proto::Rtype;
-use portolan_server::{QueryTrace, StepOutcome};
-use portolan_table::{LayerId, RecordSource};
+use portolan_server::{QueryTrace, TraceStepOutcome};
+use portolan_table::{RecordSource, TableLayerId};
 
-use super::facts::collect::CollectedFacts;
-use super::facts::rows::AttributedRow;
-use crate::active::block::ActiveBlock;
+use super::facts::collect::CollectedQueryFacts;
+use super::facts::rows::RecordWithProvenance;
+use crate::active::block::ActiveServerBlock;
 use crate::api::{ExplanationStep, RecordItem};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::{api_row, type_and_value};
 use crate::status::upstreams::describe_state;
 
 /// The result code of an explanation step and its description.
-type StepSummary = (&'static str, String);
+type QueryStepSummary = (&'static str, String);
 
 /// The kind of a directive, which determines the part of the query trace that describes its effect
 /// on the query.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum StepKind {
+enum QueryStepKind {
     Layers,
     Zones,
     Signing,
@@ -34,7 +34,7 @@ enum StepKind {
 }
 
 /// Returns a step for each directive of the block that handles the query, in execution order.
-pub(crate) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<ExplanationStep> {
+pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<ExplanationStep> {
     let block = trace.block.as_ref();
     let Some(block) = block.and_then(|block| collected.layout.block(block)) else {
         return Vec::new();
@@ -58,23 +58,23 @@ pub(crate) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<Expla
     let mut is_answered = false;
     for (name, written) in &block.stages {
         let is_repeated = steps.last().is_some_and(|step| step.step == *name);
-        let kind = StepKind::classify(block, name);
+        let kind = QueryStepKind::classify(block, name);
         let summary = match kind {
-            StepKind::Layers if !is_repeated => {
+            QueryStepKind::Layers if !is_repeated => {
                 let (result, text) = local_summary(collected, trace, block, name, is_answered);
                 match &collected.facts.zone {
                     Some(zone) if zone.directive.name == *name => ("answers", text),
                     _ => (result, text),
                 }
             }
-            StepKind::Zones => zone(collected, trace, written, is_answered),
-            StepKind::Signing => ("passes", collected.facts.signing_step()),
-            StepKind::Cache => cache_summary(trace, is_over),
-            StepKind::Forward => {
+            QueryStepKind::Zones => zone(collected, trace, written, is_answered),
+            QueryStepKind::Signing => ("passes", collected.facts.signing_step()),
+            QueryStepKind::Cache => cache_summary(trace, is_over),
+            QueryStepKind::Forward => {
                 stanza += 1;
                 forward_summary(trace, stanza - 1, is_over)
             }
-            StepKind::Dns64
+            QueryStepKind::Dns64
                 if collected.facts.rtype == "AAAA" && trace.effective_type == Rtype::A =>
             {
                 (
@@ -93,12 +93,13 @@ pub(crate) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<Expla
             _ => match summary_from_notes(trace, name, kind) {
                 Some(summary) => summary,
                 None if *name == trace.plugin => ("answers", String::new()),
-                None if kind == StepKind::Last => not_reached(),
+                None if kind == QueryStepKind::Last => not_reached(),
                 None => continue,
             },
         };
         is_over |= matches!(summary.0, "answers" | "decides");
-        is_answered |= summary.0 == "answers" || summary.0 == "decides" && kind != StepKind::Layers;
+        is_answered |=
+            summary.0 == "answers" || summary.0 == "decides" && kind != QueryStepKind::Layers;
         steps.push(ExplanationStep {
             step: (*name).to_owned(),
             result: summary.0.to_owned(),
@@ -110,8 +111,8 @@ pub(crate) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<Expla
     steps
 }
 
-impl StepKind {
-    fn classify(block: &ActiveBlock, directive: &str) -> Self {
+impl QueryStepKind {
+    fn classify(block: &ActiveServerBlock, directive: &str) -> Self {
         match directive {
             // This directive has no layer if the environment disables it.
             "traefik-externals" => Self::Layers,
@@ -129,7 +130,11 @@ impl StepKind {
 
 /// Returns the file and line of the `pool` directive that contains the queried name, if the
 /// directive named `step` provides pools. An explanation shows all pools as one step.
-fn pool_location(collected: &CollectedFacts, block: &ActiveBlock, step: &str) -> Option<String> {
+fn pool_location(
+    collected: &CollectedQueryFacts,
+    block: &ActiveServerBlock,
+    step: &str,
+) -> Option<String> {
     let rows = collected.rows.iter();
     let mut rows = rows.filter(|it| layers(block, step).any(|layer| layer == it.row.layer));
     rows.find_map(|entry| match &entry.row.source {
@@ -138,34 +143,38 @@ fn pool_location(collected: &CollectedFacts, block: &ActiveBlock, step: &str) ->
     })
 }
 
-fn not_reached() -> StepSummary {
+fn not_reached() -> QueryStepSummary {
     ("not_reached", "not reached".to_owned())
 }
 
 /// Summarizes the notes that the directive `name` left in the query trace while filtering or
 /// answering the query. Returns `None` if it left none.
-fn summary_from_notes(trace: &QueryTrace, name: &str, kind: StepKind) -> Option<StepSummary> {
+fn summary_from_notes(
+    trace: &QueryTrace,
+    name: &str,
+    kind: QueryStepKind,
+) -> Option<QueryStepSummary> {
     let notes = trace.steps.iter().filter(|note| note.plugin == name);
-    let note = notes.min_by_key(|note| note.outcome == StepOutcome::Passes)?;
-    if kind == StepKind::Last {
+    let note = notes.min_by_key(|note| note.outcome == TraceStepOutcome::Passes)?;
+    if kind == QueryStepKind::Last {
         return Some(("answers", "answers every query that reaches it".to_owned()));
     }
     Some(match &note.outcome {
-        StepOutcome::Passes => ("passes", "passes the query on".to_owned()),
-        StepOutcome::Decides => ("answers", "answers the query".to_owned()),
-        StepOutcome::Denies => ("passes", "the name does not exist in its zones".to_owned()),
-        StepOutcome::Rewrites(name) => ("passes", format!("rewrites the name to {name}")),
-        StepOutcome::Chases(name) => ("answers", format!("answers with a CNAME to {name}")),
+        TraceStepOutcome::Passes => ("passes", "passes the query on".to_owned()),
+        TraceStepOutcome::Decides => ("answers", "answers the query".to_owned()),
+        TraceStepOutcome::Denies => ("passes", "the name does not exist in its zones".to_owned()),
+        TraceStepOutcome::Rewrites(name) => ("passes", format!("rewrites the name to {name}")),
+        TraceStepOutcome::Chases(name) => ("answers", format!("answers with a CNAME to {name}")),
     })
 }
 
 /// Summarizes what the zone directive at the file and line `written` did with the query.
 fn zone(
-    collected: &CollectedFacts,
+    collected: &CollectedQueryFacts,
     trace: &QueryTrace,
     written: &str,
     is_over: bool,
-) -> StepSummary {
+) -> QueryStepSummary {
     let zone = collected.facts.zone.as_ref();
     match zone.filter(|zone| zone.directive.written.as_deref() == Some(written)) {
         Some(zone) => match zone.state.unavailable_reason() {
@@ -181,20 +190,20 @@ fn zone(
 }
 
 /// Iterates over the record table layers of `block` that belong to the directive `name`.
-fn layers(block: &ActiveBlock, name: &str) -> impl Iterator<Item = LayerId> {
+fn layers(block: &ActiveServerBlock, name: &str) -> impl Iterator<Item = TableLayerId> {
     let layers = block.layers.iter().filter(move |it| it.plugin == name);
     layers.map(|it| it.layer)
 }
 
 /// Summarizes what a directive that provides local names, such as `hosts`, did with the query.
 fn local_summary(
-    collected: &CollectedFacts,
+    collected: &CollectedQueryFacts,
     trace: &QueryTrace,
-    block: &ActiveBlock,
+    block: &ActiveServerBlock,
     name: &str,
     is_over: bool,
-) -> StepSummary {
-    let mine: Vec<LayerId> = layers(block, name).collect();
+) -> QueryStepSummary {
+    let mine: Vec<TableLayerId> = layers(block, name).collect();
     let layer_traces = trace.local.layers.iter();
     let layer_traces: Vec<_> = layer_traces
         .filter(|layer_trace| mine.contains(&layer_trace.layer))
@@ -213,11 +222,11 @@ fn local_summary(
     let has = layer_traces.iter().any(|layer_trace| layer_trace.has_name);
     let decides = trace.local.decider.is_some_and(|it| mine.contains(&it));
     let is_in_zone = collected.facts.zone.is_some();
-    let is_served = |entry: &AttributedRow| {
+    let is_served = |entry: &RecordWithProvenance| {
         mine.contains(&entry.row.layer) && collected.facts.owners.contains(&entry.owner)
     };
     let is_hidden =
-        |entry: &AttributedRow| mine.contains(&entry.row.layer) && entry.reason.is_some();
+        |entry: &RecordWithProvenance| mine.contains(&entry.row.layer) && entry.reason.is_some();
     match (has, decides && trace.plugin == name) {
         _ if is_in_zone && collected.rows.iter().any(is_served) => (
             "passes",
@@ -238,9 +247,10 @@ fn local_summary(
 
 /// Lists the records that the record table layers `layers` serve for the queried name, each with
 /// its source, one per line.
-fn describe_answer(collected: &CollectedFacts, layers: &[LayerId]) -> String {
-    let is_served =
-        |entry: &&AttributedRow| layers.contains(&entry.row.layer) && entry.row.hidden.is_none();
+fn describe_answer(collected: &CollectedQueryFacts, layers: &[TableLayerId]) -> String {
+    let is_served = |entry: &&RecordWithProvenance| {
+        layers.contains(&entry.row.layer) && entry.row.hidden.is_none()
+    };
     let mut lines: Vec<String> = Vec::new();
     for entry in collected.rows.iter().filter(is_served).take(MAX_LINES) {
         let (rtype, value) = type_and_value(&entry.row.rdata);
@@ -257,7 +267,7 @@ fn describe_answer(collected: &CollectedFacts, layers: &[LayerId]) -> String {
     lines.join("\n")
 }
 
-fn cache_summary(trace: &QueryTrace, is_over: bool) -> StepSummary {
+fn cache_summary(trace: &QueryTrace, is_over: bool) -> QueryStepSummary {
     match &trace.cached {
         _ if is_over => not_reached(),
         Some(hit) => match hit.remaining {
@@ -270,7 +280,7 @@ fn cache_summary(trace: &QueryTrace, is_over: bool) -> StepSummary {
 }
 
 /// Summarizes what the `forward` directive with index `number` did with the query.
-fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> StepSummary {
+fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> QueryStepSummary {
     let order = trace
         .preview
         .as_ref()
@@ -300,17 +310,17 @@ fn upstreams(upstreams: &[UpstreamStatus]) -> String {
 
 /// Returns the rows that the directive `name` provides for the queried name.
 fn rows(
-    collected: &CollectedFacts,
+    collected: &CollectedQueryFacts,
     trace: &QueryTrace,
-    block: &ActiveBlock,
+    block: &ActiveServerBlock,
     name: &str,
 ) -> Vec<RecordItem> {
-    let mine: Vec<LayerId> = layers(block, name).collect();
+    let mine: Vec<TableLayerId> = layers(block, name).collect();
     let rows = collected
         .rows
         .iter()
         .filter(|it| mine.contains(&it.row.layer));
-    let to_api_row = |entry: &AttributedRow| {
+    let to_api_row = |entry: &RecordWithProvenance| {
         let is_served =
             collected.facts.zone.is_some() || trace.local.decider == Some(entry.row.layer);
         let reason = entry

@@ -1,8 +1,8 @@
 //! The explanation for queries that `tsig` requires to be signed.
 
-use crate::api::{Explanation, ExplanationStep};
+use crate::api::{ExplanationStep, QueryExplanation};
 
-impl Explanation {
+impl QueryExplanation {
     /// Adapts the explanation to a query that the `tsig` directive at `written` refuses as
     /// unsigned. No later directive is reached.
     pub(crate) fn unsigned(self, written: &str) -> Self {

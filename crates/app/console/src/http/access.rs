@@ -11,7 +11,7 @@ use portolan_forward::{AllowFrom, AllowedClients, NeighborNetworks};
 use portolan_proto::Name;
 use portolan_server::Server;
 use portolan_server::bind::interfaces;
-use portolan_telemetry::admin::AccessPolicy;
+use portolan_telemetry::admin::AdminAccessPolicy;
 
 /// The console's access rules from the active configuration. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -65,10 +65,10 @@ impl ConsoleAccess {
 
     /// Returns the access policy for the admin endpoints. The local names in `server` are accepted
     /// as host names if they point to this host.
-    pub fn policy(&self, server: &Arc<Server>) -> AccessPolicy {
+    pub fn policy(&self, server: &Arc<Server>) -> AdminAccessPolicy {
         let (networks, names, token) = (self.clone(), self.clone(), self.clone());
         let (acls, server) = (self.clone(), Arc::clone(server));
-        AccessPolicy {
+        AdminAccessPolicy {
             networks: Arc::new(move |client| networks.0.load().clients.contains(client)),
             is_restricted: Arc::new(move |client| acls.0.load().restricts(client)),
             names: Arc::new(move |name| {

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, StreamEvent};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse, ServerSentEvent};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
-use super::parameters::ParameterError;
+use super::parameters::UrlParameterError;
 use super::{json, parameters};
 use crate::Console;
 use crate::records::changes::change_item;
@@ -27,15 +27,18 @@ struct EventSubscriber {
     kinds: BTreeSet<&'static str>,
     /// The ID of the last name change (addition or removal) that was sent to the client.
     last_change_id: u64,
-    events: mpsc::Sender<StreamEvent>,
+    events: mpsc::Sender<ServerSentEvent>,
 }
 
 /// The error returned when the subscriber has disconnected.
-struct Disconnected;
+struct SubscriberDisconnected;
 
 impl Console {
     /// Starts an event stream, which resumes after the client's `Last-Event-ID` if it sent one.
-    pub(crate) fn events(&self, request: &AdminRequest) -> Result<AdminResponse, ParameterError> {
+    pub(crate) fn events(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<AdminResponse, UrlParameterError> {
         let kinds = parameters::event_kinds(&request.query)?;
         let count = *self.0.builder.change_log().count().borrow();
         let last = request.last_event.as_ref().and_then(|id| id.parse().ok());
@@ -64,7 +67,7 @@ impl EventSubscriber {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let sent = tokio::select! {
-                () = self.events.closed() => Err(Disconnected),
+                () = self.events.closed() => Err(SubscriberDisconnected),
                 _ = ticks.tick(), if self.kinds.contains("status") => self.send_status().await,
                 Ok(()) = count.changed(), if self.kinds.contains("change") => {
                     self.send_changes().await
@@ -76,13 +79,13 @@ impl EventSubscriber {
         }
     }
 
-    async fn send_status(&self) -> Result<(), Disconnected> {
+    async fn send_status(&self) -> Result<(), SubscriberDisconnected> {
         let status = self.console.status().await;
         self.send("status", None, &status).await
     }
 
     /// Sends an event for each change since the last one sent.
-    async fn send_changes(&mut self) -> Result<(), Disconnected> {
+    async fn send_changes(&mut self) -> Result<(), SubscriberDisconnected> {
         let host = self.console.host();
         for entry in self
             .console
@@ -104,9 +107,9 @@ impl EventSubscriber {
         kind: &'static str,
         id: Option<u64>,
         payload: &impl Serialize,
-    ) -> Result<(), Disconnected> {
+    ) -> Result<(), SubscriberDisconnected> {
         let data = json(payload);
-        let sent = self.events.send(StreamEvent { kind, id, data }).await;
-        sent.map_err(|_| Disconnected)
+        let sent = self.events.send(ServerSentEvent { kind, id, data }).await;
+        sent.map_err(|_| SubscriberDisconnected)
     }
 }

@@ -4,10 +4,10 @@ use std::future::ready;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_forward::{FlushSelector, ResponseCache};
+use portolan_forward::{CacheFlushSelector, ResponseCache};
 use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ pub struct ActiveCaches(Arc<ArcSwap<Vec<Arc<ResponseCache>>>>);
 
 /// The JSON response to a flush request.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct FlushReport {
+pub struct CacheFlushReport {
     name: String,
     /// The record type, or `None` for all types.
     #[serde(rename = "type")]
@@ -49,7 +49,7 @@ impl ActiveCaches {
         let is_many = names.len() > MAX_INDIVIDUAL_NAMES;
         let names = if is_many { &[zone] } else { names };
         for name in names {
-            let names = FlushSelector {
+            let names = CacheFlushSelector {
                 name: (*name).clone(),
                 qtype: None,
                 below: is_many,
@@ -74,7 +74,7 @@ impl ActiveCaches {
             entries = flushed,
             "names are flushed from the cache"
         );
-        let report = FlushReport {
+        let report = CacheFlushReport {
             name: names.name.to_string(),
             qtype: names.qtype.map(|qtype| qtype.to_string()),
             below: names.below,
@@ -94,7 +94,7 @@ pub fn flush_route(caches: ActiveCaches) -> AdminRoute {
         serves: EndpointKind::Health,
         path: PATH,
         method: RouteMethod::Post,
-        access: RouteAccess::Local,
+        access: RouteAccessLevel::Local,
         method_hint: None,
         handler: RouteHandler::new(move |query| ready(flush(query))),
     }
@@ -119,7 +119,7 @@ pub fn flush_path(name: &str, qtype: Option<&str>, below: bool) -> Result<String
 }
 
 /// Parses `name=NAME[&type=TYPE][&below=true|false]`.
-fn read(query: &str) -> Result<FlushSelector, String> {
+fn read(query: &str) -> Result<CacheFlushSelector, String> {
     let (mut name, mut qtype, mut below) = (None, None, None);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -151,7 +151,7 @@ fn read(query: &str) -> Result<FlushSelector, String> {
             return Err(format!("{key} is given twice"));
         }
     }
-    Ok(FlushSelector {
+    Ok(CacheFlushSelector {
         name: name.ok_or(
             "the name is missing: pass name=NAME, or name=. with below=true for all names",
         )?,
@@ -184,7 +184,7 @@ mod tests {
         ] {
             let names = read(query).unwrap();
             let name: Name = name.parse().unwrap();
-            assert_eq!(names, FlushSelector { name, qtype, below }, "{query}");
+            assert_eq!(names, CacheFlushSelector { name, qtype, below }, "{query}");
         }
     }
 

@@ -11,7 +11,7 @@ use crate::records::filter::RecordFilter;
 
 /// An invalid or missing parameter in a query string.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ParameterError {
+pub(crate) struct UrlParameterError {
     /// The name of the offending parameter, or `None` if no given parameter is at fault.
     pub(crate) parameter: Option<String>,
     /// The error message for the client.
@@ -20,7 +20,7 @@ pub(crate) struct ParameterError {
 
 /// The parameters of an `explain` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ExplainParams {
+pub(crate) struct ExplainQueryParams {
     pub(crate) name: Name,
     pub(crate) rtype: Rtype,
     /// The client address to simulate, or `None` for the requester's own.
@@ -44,7 +44,7 @@ const MAX_VALUE_LEN: usize = 1_100;
 /// The event kinds that a client can subscribe to.
 const EVENT_KINDS: [&str; 2] = ["status", "change"];
 
-impl ParameterError {
+impl UrlParameterError {
     pub(crate) fn new(parameter: &str, detail: impl Into<String>) -> Self {
         Self {
             parameter: Some(parameter.to_owned()),
@@ -54,12 +54,12 @@ impl ParameterError {
 }
 
 /// Rejects any parameter, for endpoints that accept none.
-pub(crate) fn expect_none(query: &str) -> Result<(), ParameterError> {
+pub(crate) fn expect_none(query: &str) -> Result<(), UrlParameterError> {
     for_each_parameter(query, &[], |_, _| Ok(()))
 }
 
 /// Parses the `name` parameter that selects a publisher.
-pub(crate) fn publisher(query: &str) -> Result<String, ParameterError> {
+pub(crate) fn publisher(query: &str) -> Result<String, UrlParameterError> {
     let mut name = String::new();
     for_each_parameter(query, &["name"], |_, value| {
         name = value;
@@ -69,7 +69,7 @@ pub(crate) fn publisher(query: &str) -> Result<String, ParameterError> {
 }
 
 /// Parses the pagination parameters `limit` and `after`.
-pub(crate) fn pagination(query: &str) -> Result<PageRequest, ParameterError> {
+pub(crate) fn pagination(query: &str) -> Result<PageRequest, UrlParameterError> {
     let mut page = PageRequest {
         after: None,
         limit: DEFAULT_LIMIT,
@@ -85,7 +85,7 @@ pub(crate) fn pagination(query: &str) -> Result<PageRequest, ParameterError> {
 }
 
 /// Parses the `only` parameter, which selects event kinds. The default is all kinds.
-pub(crate) fn event_kinds(query: &str) -> Result<BTreeSet<&'static str>, ParameterError> {
+pub(crate) fn event_kinds(query: &str) -> Result<BTreeSet<&'static str>, UrlParameterError> {
     let mut kinds = BTreeSet::from(EVENT_KINDS);
     for_each_parameter(query, &["only"], |_, value| {
         let named = value.split(',').map(|name| {
@@ -99,15 +99,15 @@ pub(crate) fn event_kinds(query: &str) -> Result<BTreeSet<&'static str>, Paramet
 }
 
 /// Returns the error for an `after` cursor whose item no longer exists.
-pub(crate) fn stale_cursor() -> ParameterError {
-    ParameterError::new(
+pub(crate) fn stale_cursor() -> UrlParameterError {
+    UrlParameterError::new(
         "after",
         "this item no longer exists; omit the parameter to start again",
     )
 }
 
 /// Parses the filter of a `records` request.
-pub(crate) fn record_filter(query: &str) -> Result<RecordFilter, ParameterError> {
+pub(crate) fn record_filter(query: &str) -> Result<RecordFilter, UrlParameterError> {
     let mut filter = RecordFilter {
         limit: DEFAULT_LIMIT,
         ..RecordFilter::default()
@@ -132,7 +132,7 @@ pub(crate) fn record_filter(query: &str) -> Result<RecordFilter, ParameterError>
 }
 
 /// Parses the parameters of an `explain` request.
-pub(crate) fn explain_params(query: &str) -> Result<ExplainParams, ParameterError> {
+pub(crate) fn explain_params(query: &str) -> Result<ExplainQueryParams, UrlParameterError> {
     let (mut target, mut kind, mut client, mut to, mut resolve) = (None, None, None, None, false);
     let known = ["name", "type", "client", "to", "resolve"];
     for_each_parameter(query, &known, |key, value| {
@@ -153,11 +153,11 @@ pub(crate) fn explain_params(query: &str) -> Result<ExplainParams, ParameterErro
         }
         Ok(())
     })?;
-    let (name, default_type) = target.ok_or_else(|| ParameterError {
+    let (name, default_type) = target.ok_or_else(|| UrlParameterError {
         parameter: None,
         detail: "the name is missing; add name=NAME".to_owned(),
     })?;
-    Ok(ExplainParams {
+    Ok(ExplainQueryParams {
         name,
         rtype: kind.unwrap_or(default_type),
         client,
@@ -204,7 +204,7 @@ pub(crate) fn for_each_parameter(
     query: &str,
     known: &[&str],
     mut visit: impl FnMut(&str, String) -> Result<(), String>,
-) -> Result<(), ParameterError> {
+) -> Result<(), UrlParameterError> {
     let mut seen: Vec<&str> = Vec::new();
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -214,17 +214,17 @@ pub(crate) fn for_each_parameter(
                 [] => "this endpoint takes no parameters".to_owned(),
                 _ => format!("is not one of {}", known.join(", ")),
             };
-            return Err(ParameterError::new(&shown, detail));
+            return Err(UrlParameterError::new(&shown, detail));
         };
         if seen.contains(key) {
-            return Err(ParameterError::new(key, "is given twice"));
+            return Err(UrlParameterError::new(key, "is given twice"));
         }
         seen.push(key);
         // HTML forms encode a space as `+`.
         let value = unescaped(&value.replace('+', " "));
         let value = value.filter(|value| value.len() <= MAX_VALUE_LEN);
-        let value = value.ok_or_else(|| ParameterError::new(key, "cannot be read"))?;
-        visit(key, value).map_err(|detail| ParameterError::new(key, detail))?;
+        let value = value.ok_or_else(|| UrlParameterError::new(key, "cannot be read"))?;
+        visit(key, value).map_err(|detail| UrlParameterError::new(key, detail))?;
     }
     Ok(())
 }

@@ -46,14 +46,14 @@ const MARKER_SPACING: f64 = 2.4;
 
 /// The bands of the stacked query chart, top first: for each query outcome, its CSS class and a
 /// function for the share of queries in that band and those below it.
-const BANDS: [(&str, ShareFn); 4] = [
+const BANDS: [(&str, QueryShareFn); 4] = [
     ("fail", |_| 1.0),
     ("deep", |sample| 1.0 - sample.failed),
     ("shoal", |sample| sample.known + sample.cached),
     ("land", |sample| sample.known),
 ];
 
-type ShareFn = fn(&ChartSample) -> f64;
+type QueryShareFn = fn(&ChartSample) -> f64;
 
 struct ChartPlot {
     /// Each sample with its distance from the left edge, newest first.

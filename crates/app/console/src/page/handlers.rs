@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use portolan_forward::UpstreamStatus;
-use portolan_table::{NameCounts, SourceGroup};
+use portolan_table::{NameCounts, RecordSourceGroup};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use super::chart::ChartMarker;
 use super::{
-    ChangeLine, HomePageData, MAX_CHANGES, UpstreamLine, explain_page, home_page, records_page,
+    HomePageData, MAX_CHANGES, NameChangeLine, UpstreamStatusLine, explain_page, home_page,
+    records_page,
 };
 use crate::Console;
-use crate::api::RecordOwner;
+use crate::api::RecordProvenance;
 use crate::http::parameters;
-use crate::http::parameters::ParameterError;
+use crate::http::parameters::UrlParameterError;
 use crate::records::owner::owner;
 use crate::sources::zones;
 use crate::status::members::is_member_unreachable;
@@ -66,7 +67,7 @@ impl Console {
                 continue;
             }
             // The page lists changes by host, so this host is shown by name too.
-            let owner = RecordOwner {
+            let owner = RecordProvenance {
                 here: false,
                 ..owner(&entry.change.source, host)
             };
@@ -79,7 +80,7 @@ impl Console {
                 false => "removed".to_owned(),
             };
             home.changes
-                .push(ChangeLine::new(&name, is_added, who, age(ago)));
+                .push(NameChangeLine::new(&name, is_added, who, age(ago)));
         }
         AdminResponse::Page(home_page(&status, &home))
     }
@@ -88,7 +89,7 @@ impl Console {
     pub(crate) async fn explain_page(&self, request: &AdminRequest) -> AdminResponse {
         match self.explain(request).await {
             Ok(explanation) => AdminResponse::Page(explain_page(&self.host(), &explanation)),
-            Err(ParameterError { detail, .. }) => AdminResponse::BadRequest(detail),
+            Err(UrlParameterError { detail, .. }) => AdminResponse::BadRequest(detail),
         }
     }
 
@@ -96,7 +97,7 @@ impl Console {
     pub(crate) async fn records_page(&self, request: &AdminRequest) -> AdminResponse {
         let mut filter = match parameters::record_filter(&request.query) {
             Ok(filter) => filter,
-            Err(ParameterError { detail, .. }) => return AdminResponse::BadRequest(detail),
+            Err(UrlParameterError { detail, .. }) => return AdminResponse::BadRequest(detail),
         };
         // Reverse records are listed only on request, because they may outnumber the forward names.
         filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
@@ -115,15 +116,15 @@ impl Console {
         for (origin, names) in &name_counts.origins {
             let mut add = |label: &str| others.push((label.to_owned(), count(*names, "name")));
             match origin {
-                SourceGroup::Engine(_) => here += names,
-                SourceGroup::Member(id) => *elsewhere.entry(id).or_default() += names,
-                SourceGroup::HostsFile(path) => add(&format!("File {path}")),
-                SourceGroup::TraefikFile(path) => add(&format!(
+                RecordSourceGroup::Engine(_) => here += names,
+                RecordSourceGroup::Member(id) => *elsewhere.entry(id).or_default() += names,
+                RecordSourceGroup::HostsFile(path) => add(&format!("File {path}")),
+                RecordSourceGroup::TraefikFile(path) => add(&format!(
                     "Traefik file {}",
                     path.rsplit('/').next().unwrap_or(path)
                 )),
-                SourceGroup::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
-                SourceGroup::Inline => add("Configuration"),
+                RecordSourceGroup::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
+                RecordSourceGroup::Inline => add("Configuration"),
             }
         }
         others.sort_unstable();
@@ -163,7 +164,7 @@ impl Console {
             let engines = name_counts
                 .origins
                 .keys()
-                .filter(|it| matches!(it, SourceGroup::Engine(_)));
+                .filter(|it| matches!(it, RecordSourceGroup::Engine(_)));
             match engines.count() {
                 1 => ("Containers".to_owned(), known),
                 hosts => (format!("Containers on {hosts} hosts"), known),
@@ -174,8 +175,8 @@ impl Console {
 }
 
 /// Converts an upstream's state to its line on the home page.
-fn upstream_line(upstream: &UpstreamStatus) -> UpstreamLine {
-    UpstreamLine {
+fn upstream_line(upstream: &UpstreamStatus) -> UpstreamStatusLine {
+    UpstreamStatusLine {
         address: upstream.address.trim_end_matches(":53").to_owned(),
         via: match upstream.via {
             "tls" => "TLS".to_owned(),

@@ -3,7 +3,7 @@
 use portolan_text::percent_encoded;
 
 use crate::api::{ExplanationStep, RecordItem};
-use crate::status::problems::item::ProblemItem;
+use crate::status::problems::item::ServerProblemItem;
 use crate::status::summary::ServerStatus;
 
 /// The values for the layout that all console pages share.
@@ -16,7 +16,7 @@ pub(super) struct PageLayout {
 }
 
 /// The large first sentence of a console page, with the text and remedies below it.
-pub(super) struct Headline {
+pub(super) struct PageHeadline {
     /// The words of the first sentence, each split where it may wrap on a narrow screen.
     pub(super) title: Vec<Vec<String>>,
     /// Whether the headline is long enough to need a smaller font.
@@ -45,7 +45,7 @@ pub(super) struct LegendEntry {
 
 /// A recently added or removed name, as shown on the home page.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ChangeLine {
+pub(crate) struct NameChangeLine {
     /// Whether the name was added rather than removed.
     pub(crate) came: bool,
     /// The name, without a trailing dot.
@@ -60,7 +60,7 @@ pub(crate) struct ChangeLine {
 
 /// An upstream, as shown on the home page.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct UpstreamLine {
+pub(crate) struct UpstreamStatusLine {
     /// The upstream's address.
     pub(crate) address: String,
     /// The encrypted protocol used to query it; empty for plain DNS.
@@ -70,7 +70,7 @@ pub(crate) struct UpstreamLine {
 }
 
 /// The result of one directive, as shown on the explain page.
-pub(super) struct StepLine {
+pub(super) struct ExplanationStepLine {
     /// The CSS classes for the kind of directive and for whether the query ends there.
     pub(super) class: String,
     pub(super) name: String,
@@ -105,7 +105,7 @@ impl PageLayout {
     }
 }
 
-impl Headline {
+impl PageHeadline {
     /// Creates a headline with an optional remedy.
     pub(super) fn new(title: &str, text: &str, remedy: Option<&str>) -> Self {
         let todo = remedy.map(|remedy| ("What to do:".to_owned(), remedy.to_owned()));
@@ -128,7 +128,7 @@ impl Headline {
     }
 
     /// Adds a paragraph for each problem.
-    pub(super) fn with_problems(mut self, problems: &[ProblemItem]) -> Self {
+    pub(super) fn with_problems(mut self, problems: &[ServerProblemItem]) -> Self {
         self.todo.extend(problems.iter().map(|problem| {
             let rest = format!("{} {}", problem.text, problem.remedy);
             (problem.heading(), rest.trim().to_owned())
@@ -199,7 +199,7 @@ impl LegendEntry {
     }
 }
 
-impl ChangeLine {
+impl NameChangeLine {
     /// Creates a line for a name that was added (`came`) or removed.
     pub(crate) fn new(name: &str, came: bool, who: String, age: String) -> Self {
         Self {
@@ -212,7 +212,7 @@ impl ChangeLine {
     }
 }
 
-impl StepLine {
+impl ExplanationStepLine {
     pub(super) fn new(step: &ExplanationStep) -> Self {
         let kind = match &*step.step {
             "cache" => "cache",

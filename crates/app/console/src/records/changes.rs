@@ -7,12 +7,15 @@ use crate::Console;
 use crate::api::NameChangeItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::ParameterError;
+use crate::http::parameters::UrlParameterError;
 use crate::text::format_timestamp;
 
 impl Console {
     /// Returns the requested page of recently added and removed names, newest first.
-    pub(crate) fn changes(&self, query: &str) -> Result<ListPage<NameChangeItem>, ParameterError> {
+    pub(crate) fn changes(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<NameChangeItem>, UrlParameterError> {
         let page = parameters::pagination(query)?;
         let changes = self.0.builder.change_log().last(usize::MAX);
         let list = ListPage::paginate(changes, &page, |entry| entry.id.to_string());

@@ -139,7 +139,7 @@ fn write_key(name: &[u8], key: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::RecordOwner;
+    use crate::api::RecordProvenance;
 
     fn row(name: &str, value: &str) -> RecordItem {
         RecordItem {
@@ -150,7 +150,7 @@ mod tests {
             stage: "hosts".to_owned(),
             state: "served".to_owned(),
             reason: None,
-            owner: RecordOwner::default(),
+            owner: RecordProvenance::default(),
         }
     }
 

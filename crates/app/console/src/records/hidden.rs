@@ -2,11 +2,11 @@
 
 use portolan_authority::active_zones::ActiveZone;
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
-use portolan_table::{HiddenReason, RowExplanation, TableSnapshot};
+use portolan_table::{HiddenRecordReason, RecordServingStatus, TableSnapshot};
 use portolan_zone::Zone;
 
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
 use crate::explain::facts::ZoneState;
 use crate::sources::zones::state_at;
 
@@ -15,18 +15,18 @@ pub(crate) const EARLIER_STAGE: &str = "earlier_stage";
 
 /// The rows of one name in the record table.
 #[derive(Clone, Copy)]
-pub(crate) struct RowsOfName<'a> {
+pub(crate) struct TableRecordsOfName<'a> {
     pub(crate) snapshot: &'a TableSnapshot,
     pub(crate) owner: &'a Name,
-    pub(crate) all: &'a [RowExplanation],
+    pub(crate) all: &'a [RecordServingStatus],
 }
 
-impl RowsOfName<'_> {
+impl TableRecordsOfName<'_> {
     /// Returns the reason why no server block answers with a row, or `None` if one does.
     pub(crate) fn for_all_blocks(
         self,
-        layout: &ConfigLayout,
-        row: &RowExplanation,
+        layout: &ActiveConfigSnapshot,
+        row: &RecordServingStatus,
     ) -> Option<&'static str> {
         let mut blocks = layout
             .blocks
@@ -46,9 +46,9 @@ impl RowsOfName<'_> {
     /// `None` if it does. `qname` is the record's owner name, or a name below it for a wildcard.
     pub(crate) fn for_query(
         self,
-        block: &ActiveBlock,
+        block: &ActiveServerBlock,
         qname: &Name,
-        row: &RowExplanation,
+        row: &RecordServingStatus,
     ) -> Option<&'static str> {
         let rtype = row.rdata.rtype();
         let running = block.running()?;
@@ -80,9 +80,9 @@ impl RowsOfName<'_> {
     /// zone, or `None` if the zone contains it.
     fn in_zone(
         self,
-        block: &ActiveBlock,
+        block: &ActiveServerBlock,
         zone: &ActiveZone,
-        row: &RowExplanation,
+        row: &RecordServingStatus,
     ) -> Option<&'static str> {
         let Ok(content) = &zone.content else {
             return Some("zone_missing");
@@ -103,7 +103,7 @@ impl RowsOfName<'_> {
 
 /// Returns why none of `blocks` answers with an RRset that their zone at `apex` contains.
 pub(crate) fn of_zone_record(
-    blocks: &[&ActiveBlock],
+    blocks: &[&ActiveServerBlock],
     apex: &Name,
     owner: &Name,
     rtype: Rtype,
@@ -125,7 +125,7 @@ pub(crate) fn of_zone_record(
 /// Returns why a server block answers no query at all with a record, given the reason for each
 /// single query name. Returns `None` if some query gets the record.
 fn for_any_query(
-    block: &ActiveBlock,
+    block: &ActiveServerBlock,
     owner: &Name,
     rtype: Rtype,
     reason: impl Fn(&Name) -> Option<&'static str>,
@@ -157,13 +157,13 @@ fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'sta
 
 /// Returns the reason why a record is hidden within its own record table layer, or `None` if it is
 /// not.
-fn in_layer(row: &RowExplanation) -> Option<&'static str> {
+fn in_layer(row: &RecordServingStatus) -> Option<&'static str> {
     row.hidden.map(|reason| match reason {
-        HiddenReason::CnameBesideOtherData => "beside_other_data",
-        HiddenReason::SeveralCnames => "several_aliases",
-        HiddenReason::Down => "check_fails",
-        HiddenReason::NoAddress => "no_address",
-        HiddenReason::RrsetFull => "too_many",
+        HiddenRecordReason::CnameBesideOtherData => "beside_other_data",
+        HiddenRecordReason::SeveralCnames => "several_aliases",
+        HiddenRecordReason::Down => "check_fails",
+        HiddenRecordReason::NoAddress => "no_address",
+        HiddenRecordReason::RrsetFull => "too_many",
         // The remaining reasons all concern containers that are not running.
         _ => "down",
     })

@@ -2,33 +2,33 @@
 
 use portolan_table::RecordSource;
 
-use crate::api::RecordOwner;
+use crate::api::RecordProvenance;
 
 /// Converts the source of a table record to its API description. `host` is the name of this host.
-pub(crate) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
-    let here = RecordOwner {
+pub(crate) fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
+    let here = RecordProvenance {
         host: host.to_owned(),
         here: true,
-        ..RecordOwner::default()
+        ..RecordProvenance::default()
     };
     match source {
-        RecordSource::HostsFile(path) => RecordOwner {
+        RecordSource::HostsFile(path) => RecordProvenance {
             kind: "hosts".to_owned(),
             file: Some(path.to_string()),
             ..here
         },
-        RecordSource::Pool(name) => RecordOwner {
+        RecordSource::Pool(name) => RecordProvenance {
             kind: "pool".to_owned(),
             name: Some(name.to_string()),
             ..here
         },
-        RecordSource::Kubernetes { cluster, object } => RecordOwner {
+        RecordSource::Kubernetes { cluster, object } => RecordProvenance {
             kind: "kubernetes".to_owned(),
             name: Some(object.to_string()),
             host: cluster.to_string(),
-            ..RecordOwner::default()
+            ..RecordProvenance::default()
         },
-        RecordSource::TraefikFile(path) => RecordOwner {
+        RecordSource::TraefikFile(path) => RecordProvenance {
             kind: "traefik".to_owned(),
             file: Some(path.to_string()),
             ..here
@@ -39,20 +39,20 @@ pub(crate) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
             let elsewhere = member.split_once("://").filter(|(kind, _)| *kind != "unix");
             let elsewhere = elsewhere.map(|(_, address)| address.to_owned());
             let is_service = matches!(source, RecordSource::Service { .. });
-            RecordOwner {
+            RecordProvenance {
                 kind: if is_service { "service" } else { "container" }.to_owned(),
                 name: Some(name.to_string()),
                 id: Some(id.get(..12).unwrap_or(id).to_owned()),
                 here: elsewhere.is_none(),
                 host: elsewhere.unwrap_or(here.host),
-                ..RecordOwner::default()
+                ..RecordProvenance::default()
             }
         }
         RecordSource::Remote {
             member, caption, ..
         } => remote_owner(member, &caption.0),
         // The remaining sources have no user-visible name.
-        _ => RecordOwner {
+        _ => RecordProvenance {
             kind: "config".to_owned(),
             ..here
         },
@@ -61,24 +61,24 @@ pub(crate) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
 
 /// Parses the source description that another cluster member sent with its records, such as
 /// `container web (3f2a9c1b7e44) on attic`.
-fn remote_owner(member: &str, caption: &str) -> RecordOwner {
+fn remote_owner(member: &str, caption: &str) -> RecordProvenance {
     let host = member.rsplit_once('#').map_or(member, |(name, _)| name);
     let what = caption.strip_suffix(&format!(" on {host}"));
     let what = what.unwrap_or(caption);
-    let owner = RecordOwner {
+    let owner = RecordProvenance {
         host: host.to_owned(),
-        ..RecordOwner::default()
+        ..RecordProvenance::default()
     };
     let (kind, rest) = what.split_once(' ').unwrap_or_default();
     let is_docker = matches!(kind, "container" | "service");
     match rest.rsplit_once(" (").filter(|_| is_docker) {
-        Some((name, id)) => RecordOwner {
+        Some((name, id)) => RecordProvenance {
             kind: kind.to_owned(),
             name: Some(name.to_owned()),
             id: Some(id.trim_end_matches(')').to_owned()),
             ..owner
         },
-        None => RecordOwner {
+        None => RecordProvenance {
             kind: "hosts".to_owned(),
             file: Some(what.to_owned()),
             ..owner
@@ -88,7 +88,7 @@ fn remote_owner(member: &str, caption: &str) -> RecordOwner {
 
 #[cfg(test)]
 mod tests {
-    use portolan_table::SourceCaption;
+    use portolan_table::RemoteSourceDescription;
 
     use super::*;
 
@@ -102,7 +102,7 @@ mod tests {
         let remote = RecordSource::Remote {
             member: "attic#00c0ffee00c0ffee".into(),
             key: 1,
-            caption: SourceCaption("container app (3f2a9c1b7e44) on attic".into()),
+            caption: RemoteSourceDescription("container app (3f2a9c1b7e44) on attic".into()),
         };
         for (source, expected) in [
             (

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{NameRows, RowListing, is_reverse};
+use portolan_table::{ListedNameRecords, TableRecordListing, is_reverse};
 
 use super::filter::RecordFilter;
 use super::owner::owner;
@@ -12,11 +12,11 @@ use crate::explain::similar::SimilarNames;
 use crate::text::display_name;
 
 /// Matches table rows against a filter's text, type and host.
-pub(crate) struct RowMatcher<'f> {
+pub(crate) struct RecordFilterMatcher<'f> {
     filter: &'f RecordFilter,
     /// The match result for each source, by source index. Empty if the filter does not depend on
     /// sources.
-    sources: Vec<SourceMatch>,
+    sources: Vec<SourceFilterMatch>,
     /// Whether the search text could be part of an IP address.
     may_be_address: bool,
     /// A reusable buffer for formatting names and values.
@@ -25,7 +25,7 @@ pub(crate) struct RowMatcher<'f> {
 
 /// The result of matching a record filter against a source.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SourceMatch {
+enum SourceFilterMatch {
     /// The source is not on the requested host.
     OtherHost,
     /// The source's description contains the search text.
@@ -35,19 +35,19 @@ enum SourceMatch {
     Undecided,
 }
 
-impl<'f> RowMatcher<'f> {
+impl<'f> RecordFilterMatcher<'f> {
     /// Creates a matcher for the rows of `listing`. `host` is the name of this host.
-    pub(crate) fn new(filter: &'f RecordFilter, listing: &RowListing, host: &str) -> Self {
+    pub(crate) fn new(filter: &'f RecordFilter, listing: &TableRecordListing, host: &str) -> Self {
         let match_source = |source| {
             let owner = owner(source, host);
             match (&filter.host, &filter.text) {
                 (Some(host), _) if !host.eq_ignore_ascii_case(&owner.host) => {
-                    SourceMatch::OtherHost
+                    SourceFilterMatch::OtherHost
                 }
                 (_, Some(text)) if owner.phrase().to_lowercase().contains(text) => {
-                    SourceMatch::HasText
+                    SourceFilterMatch::HasText
                 }
-                _ => SourceMatch::Undecided,
+                _ => SourceFilterMatch::Undecided,
             }
         };
         let mut sources = Vec::new();
@@ -55,7 +55,7 @@ impl<'f> RowMatcher<'f> {
             sources.extend(
                 listing
                     .sources()
-                    .map(|it| it.map_or(SourceMatch::Undecided, match_source)),
+                    .map(|it| it.map_or(SourceFilterMatch::Undecided, match_source)),
             );
         }
         let mut letters = filter.text.iter().flat_map(|text| text.chars());
@@ -69,7 +69,12 @@ impl<'f> RowMatcher<'f> {
 
     /// Fills `matches` with one flag per row of the name, telling whether the row passes the
     /// filter.
-    pub(crate) fn match_rows(&mut self, name: &[u8], rows: &NameRows<'_>, matches: &mut Vec<bool>) {
+    pub(crate) fn match_rows(
+        &mut self,
+        name: &[u8],
+        rows: &ListedNameRecords<'_>,
+        matches: &mut Vec<bool>,
+    ) {
         matches.clear();
         let filter = self.filter;
         if filter.is_forward_only && is_reverse(name) {
@@ -87,11 +92,11 @@ impl<'f> RowMatcher<'f> {
                 .sources
                 .get(source)
                 .copied()
-                .unwrap_or(SourceMatch::Undecided);
+                .unwrap_or(SourceFilterMatch::Undecided);
             let is_its_type = |wanted: &str| value.rtype().mnemonic() == Some(wanted);
-            source != SourceMatch::OtherHost
+            source != SourceFilterMatch::OtherHost
                 && filter.rtype.as_deref().is_none_or(is_its_type)
-                && (name_has_text || source == SourceMatch::HasText || self.has_text(&value))
+                && (name_has_text || source == SourceFilterMatch::HasText || self.has_text(&value))
         }));
     }
 
@@ -112,7 +117,10 @@ impl<'f> RowMatcher<'f> {
 }
 
 /// Returns the names that are similar to `name`, and whether any name exists below its parent.
-pub(crate) fn similar_names(name: &Name, listing: &RowListing) -> (Vec<(String, bool)>, bool) {
+pub(crate) fn similar_names(
+    name: &Name,
+    listing: &TableRecordListing,
+) -> (Vec<(String, bool)>, bool) {
     let text = display_name(name);
     let parent = name.parent().filter(|parent| !parent.is_root());
     let (mut similar, mut has_siblings) = (SimilarNames::new(&text), false);

@@ -7,14 +7,14 @@ use std::time::Duration;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Name, Rdata};
 use portolan_table::writer::TableObserver;
-use portolan_table::{RecordSource, RowExplanation, RowListing, TableSnapshot};
+use portolan_table::{RecordServingStatus, RecordSource, TableRecordListing, TableSnapshot};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::hidden::{EARLIER_STAGE, NOT_ASKED, RowsOfName};
+use super::hidden::{EARLIER_STAGE, NOT_ASKED, TableRecordsOfName};
 use crate::ConsoleHandles;
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
 use crate::text::display_name;
 
 const UNREACHABLE_NAME: ProblemKind = ProblemKind::notice("unreachable_name");
@@ -37,9 +37,9 @@ const MAX_PAUSE: Duration = Duration::from_mins(1);
 /// The maximum number of unreachable names that are reported as problems.
 const MAX_NAMES: usize = 100;
 
-struct ChangeNotifier(Arc<Notify>);
+struct RecordChangeNotifier(Arc<Notify>);
 
-impl TableObserver for ChangeNotifier {
+impl TableObserver for RecordChangeNotifier {
     fn on_table_change(&self) {
         self.0.notify_one();
     }
@@ -49,8 +49,8 @@ impl TableObserver for ChangeNotifier {
 /// or the configuration. Never returns.
 pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
     let (reporter, changed) = (ProblemReporter::new(), handles.active_config.replaced());
-    let observer = Arc::new(ChangeNotifier(Arc::clone(&changed)));
-    let weak = Arc::<ChangeNotifier>::downgrade(&observer);
+    let observer = Arc::new(RecordChangeNotifier(Arc::clone(&changed)));
+    let weak = Arc::<RecordChangeNotifier>::downgrade(&observer);
     handles.builder.add_observer(weak).await;
     loop {
         changed.notified().await;
@@ -81,7 +81,11 @@ async fn check(handles: &ConsoleHandles) -> Option<Vec<Problem>> {
     found.await.ok()
 }
 
-fn problems(listing: &RowListing, snapshot: &TableSnapshot, layout: &ConfigLayout) -> Vec<Problem> {
+fn problems(
+    listing: &TableRecordListing,
+    snapshot: &TableSnapshot,
+    layout: &ActiveConfigSnapshot,
+) -> Vec<Problem> {
     let sources = listing.sources();
     let checked: Vec<bool> = sources.map(|it| it.is_some_and(is_checked)).collect();
     let (mut names, mut alias_targets) = (BTreeMap::new(), BTreeSet::new());
@@ -102,7 +106,7 @@ fn problems(listing: &RowListing, snapshot: &TableSnapshot, layout: &ConfigLayou
         .iter()
         .filter(|(name, _)| !alias_targets.contains(*name));
     let found = names.filter_map(|(owner, all)| {
-        let rows = RowsOfName {
+        let rows = TableRecordsOfName {
             snapshot,
             owner,
             all,
@@ -121,7 +125,7 @@ fn is_checked(source: &RecordSource) -> bool {
 
 /// Returns a problem report for a name that no query can reach, or `None` if the name is answered
 /// or has another use.
-fn problem(rows: RowsOfName<'_>, layout: &ConfigLayout) -> Option<Problem> {
+fn problem(rows: TableRecordsOfName<'_>, layout: &ActiveConfigSnapshot) -> Option<Problem> {
     let mut found = None;
     // Rows that their own layer hides, such as targets that are down, are reported elsewhere.
     let visible = || rows.all.iter().filter(|row| row.hidden.is_none());
@@ -153,9 +157,9 @@ fn problem(rows: RowsOfName<'_>, layout: &ConfigLayout) -> Option<Problem> {
 
 fn not_asked(
     owner: &Name,
-    row: &RowExplanation,
-    block: &ActiveBlock,
-    layout: &ConfigLayout,
+    row: &RecordServingStatus,
+    block: &ActiveServerBlock,
+    layout: &ActiveConfigSnapshot,
 ) -> Problem {
     let (name, own) = (display_name(owner), &block.written);
     let (plugin, source) = match &row.source {
@@ -165,7 +169,7 @@ fn not_asked(
     };
     let mut blocks = layout.blocks.iter();
     let (cause, remedy) = match blocks.find(|it| it.is_routed(owner, row.rdata.rtype())) {
-        Some(ActiveBlock { written, .. }) => (
+        Some(ActiveServerBlock { written, .. }) => (
             format!("the block at {written} gets the queries for it"),
             format!(
                 "Serve the name from the server block at {written}, for example with {plugin}, \
@@ -187,7 +191,7 @@ fn not_asked(
         .with_zone(owner)
 }
 
-fn hidden_pool(owner: &Name, block: &ActiveBlock) -> Problem {
+fn hidden_pool(owner: &Name, block: &ActiveServerBlock) -> Problem {
     let (name, written) = (display_name(owner), &block.written);
     let title = format!("No query for {name} reaches its pool.");
     Problem::new(UNREACHABLE_NAME, &name, title)

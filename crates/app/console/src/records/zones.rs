@@ -11,9 +11,9 @@ use portolan_zone::{Zone, value_text};
 use super::filter::{RecordFilter, RecordPageBuilder};
 use super::hidden;
 use super::hidden::EARLIER_STAGE;
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
-use crate::api::{RecordItem, RecordOwner};
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
+use crate::api::{RecordItem, RecordProvenance};
 use crate::text::display_name;
 
 /// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears
@@ -22,7 +22,7 @@ pub(crate) struct ZoneRecords<'l>(Vec<ListedZone<'l>>);
 
 /// A loaded zone and the blocks that serve it.
 struct ListedZone<'l> {
-    blocks: Vec<&'l ActiveBlock>,
+    blocks: Vec<&'l ActiveServerBlock>,
     /// The directive that provides the zone.
     plugin: &'static str,
     /// The location of the directive, which distinguishes views of the same zone.
@@ -35,7 +35,7 @@ struct ListedZone<'l> {
 
 impl<'l> ZoneRecords<'l> {
     /// Takes a snapshot of the loaded zones.
-    pub(crate) fn new(layout: &'l ConfigLayout) -> Self {
+    pub(crate) fn new(layout: &'l ActiveConfigSnapshot) -> Self {
         let listed = layout.blocks.iter().flat_map(|block| {
             block.zones.all().into_iter().filter_map(move |zone| {
                 Some(ListedZone {
@@ -98,13 +98,13 @@ impl ListedZone<'_> {
 
     /// Passes the zone's records that match `filter` to the page builder `page`.
     fn offer(&self, page: &mut RecordPageBuilder<'_>, filter: &RecordFilter, host: &str) {
-        let owner = RecordOwner {
+        let owner = RecordProvenance {
             kind: "zone".to_owned(),
             name: Some(display_name(self.own.apex())),
             file: self.written.clone(),
             host: host.to_owned(),
             here: true,
-            ..RecordOwner::default()
+            ..RecordProvenance::default()
         };
         let text = filter.text.as_deref();
         let text = text.filter(|text| !owner.phrase().to_lowercase().contains(text));

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use portolan_kubernetes::{KubernetesHandle, KubernetesSourceError};
-use portolan_table::{NameCounts, SourceGroup};
+use portolan_table::{NameCounts, RecordSourceGroup};
 
-use crate::active::ConfigLayout;
-use crate::api::SourceItem;
+use crate::active::ActiveConfigSnapshot;
+use crate::api::RecordSourceItem;
 use crate::explain::facts::KubernetesFailure;
 
 /// Returns the errors that prevent watching the Kubernetes clusters, without duplicates.
-fn source_errors(layout: &ConfigLayout) -> Vec<KubernetesFailure> {
+fn source_errors(layout: &ActiveConfigSnapshot) -> Vec<KubernetesFailure> {
     let mut all: Vec<KubernetesFailure> = Vec::new();
     for error in handles(layout).flat_map(|it| errors_of(it)) {
         if !all
@@ -24,8 +24,11 @@ fn source_errors(layout: &ConfigLayout) -> Vec<KubernetesFailure> {
 }
 
 /// Returns a source list entry for each Kubernetes cluster.
-pub(crate) fn sources(layout: &ConfigLayout, name_counts: &NameCounts) -> Vec<SourceItem> {
-    let (errors, mut items) = (source_errors(layout), Vec::<SourceItem>::new());
+pub(crate) fn sources(
+    layout: &ActiveConfigSnapshot,
+    name_counts: &NameCounts,
+) -> Vec<RecordSourceItem> {
+    let (errors, mut items) = (source_errors(layout), Vec::<RecordSourceItem>::new());
     for cluster in handles(layout).map(|it| it.cluster()) {
         if items.iter().any(|it| *it.name == **cluster) {
             continue;
@@ -38,8 +41,8 @@ pub(crate) fn sources(layout: &ConfigLayout, name_counts: &NameCounts) -> Vec<So
         };
         let names = name_counts
             .origins
-            .get(&SourceGroup::Kubernetes(Arc::clone(cluster)));
-        items.push(SourceItem {
+            .get(&RecordSourceGroup::Kubernetes(Arc::clone(cluster)));
+        items.push(RecordSourceItem {
             kind: "kubernetes".to_owned(),
             name: cluster.to_string(),
             state: state.to_owned(),
@@ -52,7 +55,9 @@ pub(crate) fn sources(layout: &ConfigLayout, name_counts: &NameCounts) -> Vec<So
 }
 
 /// Returns the source handles of all `k8s_gateway` directives.
-pub(crate) fn handles(layout: &ConfigLayout) -> impl Iterator<Item = &Arc<KubernetesHandle>> {
+pub(crate) fn handles(
+    layout: &ActiveConfigSnapshot,
+) -> impl Iterator<Item = &Arc<KubernetesHandle>> {
     layout
         .sources
         .iter()

@@ -2,18 +2,18 @@
 
 use portolan_authority::active_zones::{ActiveZone, has_zones};
 use portolan_proto::{Name, Rtype};
-use portolan_server::{QueryTrace, StepOutcome};
-use portolan_zone::Unavailable;
+use portolan_server::{QueryTrace, TraceStepOutcome};
+use portolan_zone::ZoneUnavailable;
 
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
-use crate::api::SourceItem;
-use crate::explain::facts::{ConfigRef, DeeperName, ZoneFacts, ZoneState};
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
+use crate::api::RecordSourceItem;
+use crate::explain::facts::{BlockingZoneName, ConfigDirectiveRef, ZoneFacts, ZoneState};
 use crate::explain::signing;
 use crate::text::display_name;
 
 /// Returns the facts of all zones. A zone served by several blocks is listed once for each.
-pub(crate) fn all(layout: &ConfigLayout) -> Vec<ZoneFacts> {
+pub(crate) fn all(layout: &ActiveConfigSnapshot) -> Vec<ZoneFacts> {
     let mut all = Vec::new();
     for block in &layout.blocks {
         all.extend(
@@ -28,14 +28,14 @@ pub(crate) fn all(layout: &ConfigLayout) -> Vec<ZoneFacts> {
 }
 
 /// Returns a source list entry for each zone. This iterates over all their records.
-pub(crate) fn sources(layout: &ConfigLayout) -> Vec<SourceItem> {
+pub(crate) fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
     let zones = layout.blocks.iter().flat_map(|block| block.zones.all());
     let items = zones.map(|zone| {
         let problem = state_at(&zone, &zone.apex).unavailable_reason();
         let mut last = None;
         let sets = zone.content.iter().flat_map(|content| content.rrsets());
         let names = sets.filter(|(name, _)| last.replace(name.clone()).as_ref() != Some(name));
-        SourceItem {
+        RecordSourceItem {
             kind: "zone".to_owned(),
             name: zone.apex.to_string(),
             state: if problem.is_some() { "away" } else { "read" }.to_owned(),
@@ -44,17 +44,19 @@ pub(crate) fn sources(layout: &ConfigLayout) -> Vec<SourceItem> {
             problem: problem.map(str::to_owned).or_else(|| zone.error.clone()),
         }
     });
-    let mut items: Vec<SourceItem> = items.collect();
+    let mut items: Vec<RecordSourceItem> = items.collect();
     items.sort_unstable();
     items.dedup_by(|later, first| later.name == first.name);
     items
 }
 
 /// Returns the facts of the zone that answered the traced query, if any.
-pub(crate) fn answering(block: &ActiveBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
+pub(crate) fn answering(block: &ActiveServerBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
     let note = trace.steps.iter().find(|note| has_zones(note.plugin))?;
-    let answers = matches!(note.outcome, StepOutcome::Decides | StepOutcome::Chases(_))
-        || has_zones(trace.plugin);
+    let answers = matches!(
+        note.outcome,
+        TraceStepOutcome::Decides | TraceStepOutcome::Chases(_)
+    ) || has_zones(trace.plugin);
     let zone = block
         .zones
         .enclosing(&trace.effective_name)
@@ -67,8 +69,8 @@ pub(crate) fn answering(block: &ActiveBlock, trace: &QueryTrace) -> Option<ZoneF
 pub(crate) fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
     let content = match &zone.content {
         Ok(content) => content,
-        Err(Unavailable::NotReady) => return ZoneState::NotLoaded,
-        Err(Unavailable::Expired) => return ZoneState::Expired,
+        Err(ZoneUnavailable::NotReady) => return ZoneState::NotLoaded,
+        Err(ZoneUnavailable::Expired) => return ZoneState::Expired,
     };
     let has = |name: &Name, rtype| content.rrset(name, rtype).is_some();
     let above = name.ancestors();
@@ -85,7 +87,7 @@ pub(crate) fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
 
 /// Returns the name that makes `name` an empty non-terminal, or keeps a wildcard from matching it
 /// (RFC 4592 §2.2). This goes through the records of the zone.
-pub(crate) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<DeeperName> {
+pub(crate) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<BlockingZoneName> {
     let content = zone.content.as_ref().ok()?;
     // In canonical order a name comes before those below it.
     let first_within = |top: &Name| {
@@ -104,17 +106,17 @@ pub(crate) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<DeeperName> 
         exists.then_some((top, wildcard))
     });
     let blocker = own.or_else(|| first_within(&covered.as_ref()?.0))?;
-    Some(DeeperName {
+    Some(BlockingZoneName {
         name: display_name(&blocker),
         wildcard: covered.map(|(_, wildcard)| display_name(&wildcard)),
     })
 }
 
 /// Collects the facts about a zone and a name within it.
-fn facts(block: &ActiveBlock, zone: &ActiveZone, name: &Name) -> ZoneFacts {
+fn facts(block: &ActiveServerBlock, zone: &ActiveZone, name: &Name) -> ZoneFacts {
     ZoneFacts {
         apex: display_name(&zone.apex),
-        directive: ConfigRef {
+        directive: ConfigDirectiveRef {
             name: zone.plugin.to_owned(),
             written: block.zone_location(zone),
         },

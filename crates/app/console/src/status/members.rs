@@ -8,13 +8,13 @@ use portolan_table::{MAX_NAME_CHANGES, RecordSource};
 
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::ParameterError;
+use crate::http::parameters::UrlParameterError;
 use crate::text::is_forward_name;
 use crate::{Console, ConsoleHandles};
 
 impl Console {
     /// Returns the requested page of cluster members.
-    pub(crate) fn members(&self, query: &str) -> Result<ListPage<MemberStatus>, ParameterError> {
+    pub(crate) fn members(&self, query: &str) -> Result<ListPage<MemberStatus>, UrlParameterError> {
         let page = parameters::pagination(query)?;
         let members = self.0.clusters.members();
         let list = ListPage::paginate(members, &page, |member| member.id.clone());

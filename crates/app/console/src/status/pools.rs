@@ -2,19 +2,22 @@
 
 pub(crate) mod item;
 
-use portolan_docker::FailingCheck;
+use portolan_docker::FailingContainerCheck;
 use portolan_pool::PoolStatus;
 
-use self::item::{PoolHostItem, PoolItem, PoolTargetItem};
+use self::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
 use crate::Console;
-use crate::active::ConfigLayout;
+use crate::active::ActiveConfigSnapshot;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::ParameterError;
+use crate::http::parameters::UrlParameterError;
 
 impl Console {
     /// Returns the requested page of pools.
-    pub(crate) fn pools(&self, query: &str) -> Result<ListPage<PoolItem>, ParameterError> {
+    pub(crate) fn pools(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<AddressPoolItem>, UrlParameterError> {
         // Pools in different blocks may share a name, so the cursor is the index.
         let all = self.pool_items().enumerate().collect();
         let list = ListPage::paginate(all, &parameters::pagination(query)?, |(index, _)| {
@@ -29,7 +32,7 @@ impl Console {
     }
 
     /// Returns all pools, followed by the containers whose health checks fail.
-    fn pool_items(&self) -> impl Iterator<Item = PoolItem> {
+    fn pool_items(&self) -> impl Iterator<Item = AddressPoolItem> {
         let failing = failing_checks(&self.0.active_config.load());
         let containers: Vec<_> = failing
             .chunk_by(|one, next| one.source == next.source)
@@ -45,7 +48,7 @@ impl Console {
 }
 
 /// Converts a pool's status to its API form.
-pub(crate) fn pool_item(pool: PoolStatus) -> PoolItem {
+pub(crate) fn pool_item(pool: PoolStatus) -> AddressPoolItem {
     let targets = pool
         .targets
         .into_iter()
@@ -62,7 +65,7 @@ pub(crate) fn pool_item(pool: PoolStatus) -> PoolItem {
         addresses: host.addresses.iter().map(ToString::to_string).collect(),
         error: host.error,
     });
-    PoolItem {
+    AddressPoolItem {
         hosts: hosts.collect(),
         name: pool.name.to_string(),
         container: false,
@@ -73,7 +76,7 @@ pub(crate) fn pool_item(pool: PoolStatus) -> PoolItem {
 }
 
 /// Returns the container health checks that fail on this server.
-pub(crate) fn failing_checks(layout: &ConfigLayout) -> Vec<FailingCheck> {
+pub(crate) fn failing_checks(layout: &ActiveConfigSnapshot) -> Vec<FailingContainerCheck> {
     layout
         .sources
         .iter()
@@ -83,7 +86,7 @@ pub(crate) fn failing_checks(layout: &ConfigLayout) -> Vec<FailingCheck> {
 
 /// Converts the failing checks of one container to a pool entry of the API. Returns `None` if
 /// `checks` is empty.
-fn container_item(checks: &[FailingCheck]) -> Option<PoolItem> {
+fn container_item(checks: &[FailingContainerCheck]) -> Option<AddressPoolItem> {
     let targets = checks.iter().map(|check| PoolTargetItem {
         address: check.address.to_string(),
         tier: 1,
@@ -92,7 +95,7 @@ fn container_item(checks: &[FailingCheck]) -> Option<PoolItem> {
         votes_down: 1,
         cause: check.cause(),
     });
-    Some(PoolItem {
+    Some(AddressPoolItem {
         name: format!("container {}", checks.first()?.name),
         container: true,
         addresses: Vec::new(),

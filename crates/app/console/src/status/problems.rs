@@ -6,13 +6,13 @@ use portolan_problems::{ActiveProblem, Severity};
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
 
-use self::item::ProblemItem;
-use crate::active::ConfigLayout;
+use self::item::ServerProblemItem;
+use crate::active::ActiveConfigSnapshot;
 use crate::api::ExplanationStep;
 use crate::text::format_timestamp;
 
 /// Returns all current problems, worst first.
-pub(crate) fn all(redact: fn(&str) -> String) -> Vec<ProblemItem> {
+pub(crate) fn all(redact: fn(&str) -> String) -> Vec<ServerProblemItem> {
     portolan_problems::active()
         .into_iter()
         .map(|it| to_api_problem(it, redact))
@@ -22,12 +22,12 @@ pub(crate) fn all(redact: fn(&str) -> String) -> Vec<ProblemItem> {
 /// Returns the current problems that can affect a query for `qname`, given the directives that it
 /// passes through.
 pub(crate) fn affecting(
-    layout: &ConfigLayout,
+    layout: &ActiveConfigSnapshot,
     qname: &Name,
     trace: &QueryTrace,
     steps: &[ExplanationStep],
     redact: fn(&str) -> String,
-) -> Vec<ProblemItem> {
+) -> Vec<ServerProblemItem> {
     let mut names = vec![qname, &trace.effective_name];
     names.extend(&trace.local.aliases);
     let reached = steps
@@ -45,7 +45,7 @@ pub(crate) fn affecting(
     }
     let active = portolan_problems::active().into_iter();
     let related = active.filter(|active| affects(&active.problem, &names, &reached));
-    ProblemItem::abridged(related.map(|it| to_api_problem(it, redact)).collect())
+    ServerProblemItem::abridged(related.map(|it| to_api_problem(it, redact)).collect())
 }
 
 /// Returns whether a problem can affect a query that involves `names` and the `reached` directives.
@@ -65,8 +65,8 @@ fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&st
 fn to_api_problem(
     ActiveProblem { problem, since }: ActiveProblem,
     redact: fn(&str) -> String,
-) -> ProblemItem {
-    ProblemItem {
+) -> ServerProblemItem {
+    ServerProblemItem {
         code: problem.kind.code.to_owned(),
         severity: problem.kind.severity.as_str().to_owned(),
         subject: redact(&problem.subject),

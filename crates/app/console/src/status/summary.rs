@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::problems::item::ProblemItem;
+use super::problems::item::ServerProblemItem;
 use crate::text::{count, join_list};
 
 /// The health and key statistics of the server. The structure is flat and its texts are short, to
@@ -16,7 +16,7 @@ pub struct ServerStatus {
     /// The explanatory text that is shown after the headline in `title`.
     pub text: String,
     /// The current problems, worst first. Only the oldest of each code are listed.
-    pub problems: Vec<ProblemItem>,
+    pub problems: Vec<ServerProblemItem>,
     /// The number of current problems, including those that are not listed.
     pub problem_count: usize,
     /// Version of the server.
@@ -70,13 +70,13 @@ pub struct ServerStatus {
 
 /// The facts about the server from which the title and text of its status report are composed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StatusOverview {
+pub(crate) struct ServerStatusOverview {
     /// Whether the server is shutting down.
     pub(crate) is_stopping: bool,
     /// Whether the server is still waiting for its record sources to load.
     pub(crate) is_starting: bool,
     /// The problems in the registry, worst first.
-    pub(crate) problems: Vec<ProblemItem>,
+    pub(crate) problems: Vec<ServerProblemItem>,
     /// The number of local names.
     pub(crate) names: usize,
     /// The number of files that supply names.
@@ -107,7 +107,7 @@ pub(crate) const NO_NAMES: &str = "No names yet.";
 
 impl ServerStatus {
     /// Splits the problems into the one that the status headline describes, if any, and the rest.
-    pub(crate) fn split_headline(&self) -> (Option<&ProblemItem>, &[ProblemItem]) {
+    pub(crate) fn split_headline(&self) -> (Option<&ServerProblemItem>, &[ServerProblemItem]) {
         match self.problems.split_first() {
             Some((worst, others)) if worst.title == self.title => (Some(worst), others),
             _ => (None, &self.problems),
@@ -139,11 +139,11 @@ impl ServerStatus {
 
     /// Returns whether any current problem means that a configured feature does not work.
     pub(crate) fn has_malfunctions(&self) -> bool {
-        self.problems.iter().any(ProblemItem::is_malfunction)
+        self.problems.iter().any(ServerProblemItem::is_malfunction)
     }
 }
 
-impl StatusOverview {
+impl ServerStatusOverview {
     /// Returns a status with the state, the headline and the problems filled in.
     pub(crate) fn into_status(self) -> ServerStatus {
         let malfunctions = self
@@ -163,7 +163,7 @@ impl StatusOverview {
             title,
             text,
             problem_count: self.problems.len(),
-            problems: ProblemItem::abridged(self.problems),
+            problems: ServerProblemItem::abridged(self.problems),
             ..ServerStatus::default()
         }
     }
@@ -257,20 +257,20 @@ mod tests {
 
     /// Returns the overview of a server with names, working upstreams, and one problem for each of
     /// `severities`.
-    fn overview(severities: &[&str]) -> StatusOverview {
-        let problems = severities.iter().map(|severity| ProblemItem {
+    fn overview(severities: &[&str]) -> ServerStatusOverview {
+        let problems = severities.iter().map(|severity| ServerProblemItem {
             code: (*severity).to_owned(),
             severity: (*severity).to_owned(),
             title: format!("A {severity} problem."),
-            ..ProblemItem::default()
+            ..ServerProblemItem::default()
         });
-        StatusOverview {
+        ServerStatusOverview {
             problems: problems.collect(),
             names: 67,
             hosts: 2,
             files: 3,
             upstreams: 2,
-            ..StatusOverview::default()
+            ..ServerStatusOverview::default()
         }
     }
 
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn the_summary_names_every_kind_of_source() {
-        let overview = StatusOverview {
+        let overview = ServerStatusOverview {
             clusters: 1,
             has_inline_names: true,
             ..overview(&[])
@@ -309,7 +309,7 @@ mod tests {
         assert_eq!(status.text, text);
         assert_eq!(status.problem_count, 0);
         assert_eq!(
-            StatusOverview::default().into_status().title,
+            ServerStatusOverview::default().into_status().title,
             "No names yet."
         );
     }
@@ -325,7 +325,7 @@ mod tests {
                 "files. 1 upstream answers, and 1 has not been queried yet.",
             ),
         ] {
-            let overview = StatusOverview {
+            let overview = ServerStatusOverview {
                 unconfirmed_upstreams,
                 has_unanswered_queries,
                 ..overview(&[])

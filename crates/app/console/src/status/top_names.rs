@@ -2,15 +2,15 @@
 //! page.
 
 use crate::Console;
-use crate::api::TopName;
+use crate::api::TopQueriedName;
 use crate::http::list::ListPage;
 
 impl Console {
     /// Returns the most frequently queried names since sampling was turned on, in descending order.
-    pub(crate) fn top_names(&self) -> ListPage<TopName> {
+    pub(crate) fn top_names(&self) -> ListPage<TopQueriedName> {
         let most = self.0.server.watch_names(MAX_TOP_NAMES).into_iter();
-        let items: Vec<TopName> = most
-            .map(|(name, count)| TopName {
+        let items: Vec<TopQueriedName> = most
+            .map(|(name, count)| TopQueriedName {
                 name: name.to_string(),
                 count,
             })

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use portolan_server::{Families, QueryTotals};
+use portolan_server::{QueryTotals, ServerMetrics};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
@@ -26,16 +26,16 @@ const SAMPLES_PER_MINUTE: usize = 11;
 #[derive(Clone)]
 pub struct TrafficHistory {
     /// The query metrics of server blocks with a `prometheus` directive.
-    exported: Families,
+    exported: ServerMetrics,
     /// The query metrics of server blocks without a `prometheus` directive.
-    unexported: Families,
+    unexported: ServerMetrics,
     /// The most recent counter snapshots, oldest first.
     snapshots: Arc<Mutex<VecDeque<(Instant, QueryTotals)>>>,
 }
 
 impl TrafficHistory {
     /// Creates an empty history of the queries in blocks with and without `prometheus`.
-    pub fn new(exported: &Families, unexported: &Families) -> Self {
+    pub fn new(exported: &ServerMetrics, unexported: &ServerMetrics) -> Self {
         Self {
             exported: exported.clone(),
             unexported: unexported.clone(),

@@ -3,15 +3,18 @@
 use portolan_forward::UpstreamStatus;
 
 use crate::Console;
-use crate::active::ConfigLayout;
+use crate::active::ActiveConfigSnapshot;
 use crate::api::UpstreamItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::ParameterError;
+use crate::http::parameters::UrlParameterError;
 
 impl Console {
     /// Returns the requested page of upstreams.
-    pub(crate) fn upstreams(&self, query: &str) -> Result<ListPage<UpstreamItem>, ParameterError> {
+    pub(crate) fn upstreams(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<UpstreamItem>, UrlParameterError> {
         let page = parameters::pagination(query)?;
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
         let layout = self.0.active_config.load();
@@ -41,7 +44,7 @@ impl Console {
 /// Returns the upstreams in configuration order, each with the location of its `forward` directive.
 /// An upstream shared by several directives is listed once: as failing if it fails for any of them,
 /// and otherwise with the most informative state.
-pub(crate) fn upstreams(layout: &ConfigLayout) -> Vec<(UpstreamStatus, Option<String>)> {
+pub(crate) fn upstreams(layout: &ActiveConfigSnapshot) -> Vec<(UpstreamStatus, Option<String>)> {
     let mut all: Vec<(UpstreamStatus, Option<String>)> = Vec::new();
     for block in &layout.blocks {
         let stanzas = block.resolver.iter().flat_map(|it| it.stanzas());

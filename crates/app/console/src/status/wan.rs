@@ -4,7 +4,7 @@ use std::future::ready;
 
 use portolan_table::change_history::now;
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 use portolan_wan::WanMonitor;
 use serde_json::{Value, json};
@@ -41,7 +41,7 @@ pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
         serves: EndpointKind::PublicAddress,
         path: "/raw",
         method: RouteMethod::Get,
-        access: RouteAccess::Anyone,
+        access: RouteAccessLevel::Anyone,
         method_hint: None,
         handler: RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan).to_string()))),
     }
@@ -54,7 +54,7 @@ pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
         serves: EndpointKind::PublicAddressPage,
         path: "/",
         method: RouteMethod::Get,
-        access: RouteAccess::Anyone,
+        access: RouteAccessLevel::Anyone,
         method_hint: None,
         handler: RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan)))),
     }

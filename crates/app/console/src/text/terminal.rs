@@ -1,7 +1,7 @@
 //! Plain-text output for terminals. The caller must escape it before printing.
 
 use super::columns::table;
-use crate::api::{Explanation, RecordItem};
+use crate::api::{QueryExplanation, RecordItem};
 use crate::http::list::ListPage;
 use crate::status::summary::ServerStatus;
 
@@ -13,7 +13,7 @@ fn sentences(title: &str, text: &str, remedy: Option<&str>) -> Vec<String> {
 }
 
 /// Formats an explanation as lines of text.
-pub fn show_explanation(explanation: &Explanation) -> Vec<String> {
+pub fn show_explanation(explanation: &QueryExplanation) -> Vec<String> {
     let mut lines = sentences(
         &explanation.title,
         &explanation.text,

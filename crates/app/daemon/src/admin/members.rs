@@ -4,7 +4,7 @@ use std::future::ready;
 
 use portolan_cluster::{ActiveClusters, MemberStatus};
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 
 /// Returns the admin route that lists the members of `clusters`.
@@ -13,7 +13,7 @@ pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
         serves: EndpointKind::Health,
         path: "/members",
         method: RouteMethod::Get,
-        access: RouteAccess::Anyone,
+        access: RouteAccessLevel::Anyone,
         method_hint: None,
         handler: RouteHandler::new(move |_| {
             ready(AdminResponse::Json(to_json(&clusters.members())))

@@ -3,7 +3,7 @@
 use std::future::ready;
 
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 
 use crate::version::{BUILD_TIME, REVISION, VERSION};
@@ -15,7 +15,7 @@ pub(super) fn route() -> AdminRoute {
         serves: EndpointKind::Version,
         path: "/version",
         method: RouteMethod::Get,
-        access: RouteAccess::Anyone,
+        access: RouteAccessLevel::Anyone,
         method_hint: Some("Method not allowed\n"),
         handler: RouteHandler::new(|_| ready(AdminResponse::Json(document()))),
     }

@@ -8,13 +8,13 @@ use portolan_certificates::{
     CertificateSource, CertificateStore, CertificateWarning, ServerCertificate,
 };
 use portolan_client::system_authorities;
-use portolan_server::tls::{DdrPolicy, DdrSettings, Tls};
+use portolan_server::tls::{DdrPolicy, DdrSettings, TlsDirective};
 
 use crate::tls;
 
 /// Returns warnings about missing or unsuitable certificates, and about the clients that will
 /// reject them.
-pub(super) fn warnings(directive: &Tls) -> Vec<String> {
+pub(super) fn warnings(directive: &TlsDirective) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Err(error) = tls::client_auth(directive) {
         warnings.push(format!("the server would not start here: {error:#}"));

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use portolan_config::{ConfigError, ConfigWarning, SourcePosition};
 use portolan_files::zones;
 
-use crate::load::LoadError;
+use crate::load::ConfigLoadError;
 
 /// An error or a warning that `portolan check` reports.
 #[derive(Debug)]
-pub struct CheckFinding {
+pub struct ConfigCheckFinding {
     /// Whether the finding prevents the configuration from being used.
     pub is_error: bool,
     /// The complete line for text output.
@@ -20,17 +20,17 @@ pub struct CheckFinding {
     pub message: String,
 }
 
-impl CheckFinding {
+impl ConfigCheckFinding {
     /// Returns the errors of a configuration that failed to load, followed by its warnings.
-    pub fn from_load_error(error: &LoadError) -> Vec<Self> {
+    pub fn from_load_error(error: &ConfigLoadError) -> Vec<Self> {
         match error {
-            LoadError::Read { path, .. } => vec![Self {
+            ConfigLoadError::Read { path, .. } => vec![Self {
                 is_error: true,
                 line: error.to_string(),
                 position: SourcePosition::start_of(path),
                 message: error.to_string(),
             }],
-            LoadError::Invalid(errors) => {
+            ConfigLoadError::Invalid(errors) => {
                 let findings = errors.iter().map(Self::from);
                 findings
                     .chain(errors.warnings().iter().map(Self::from))
@@ -42,11 +42,11 @@ impl CheckFinding {
     /// Converts a finding in a zone file. One that has no line of its own is reported at
     /// `directive_position`, where the configuration names the file.
     pub(super) fn from_zone_finding(
-        finding: &zones::ZoneFileFinding,
+        finding: &zones::ZoneFileDiagnostic,
         directive_position: &SourcePosition,
     ) -> Self {
         let (position, message) = match finding {
-            zones::ZoneFileFinding::Error(error) => {
+            zones::ZoneFileDiagnostic::Error(error) => {
                 let (line, column) = error.position.unwrap_or((1, 1));
                 let position = SourcePosition {
                     file: Arc::clone(&error.file),
@@ -55,7 +55,7 @@ impl CheckFinding {
                 };
                 (position, error.kind.to_string())
             }
-            zones::ZoneFileFinding::Warning(warning) => {
+            zones::ZoneFileDiagnostic::Warning(warning) => {
                 let message = warning.kind.to_string();
                 let Some((file, line)) = warning.position.clone() else {
                     let position = directive_position.clone();
@@ -68,14 +68,14 @@ impl CheckFinding {
                 };
                 (position, message)
             }
-            zones::ZoneFileFinding::Unreadable(message) => {
+            zones::ZoneFileDiagnostic::Unreadable(message) => {
                 return Self::from(&ConfigWarning {
                     position: directive_position.clone(),
                     message: message.clone(),
                 });
             }
         };
-        let is_error = matches!(finding, zones::ZoneFileFinding::Error(_));
+        let is_error = matches!(finding, zones::ZoneFileDiagnostic::Error(_));
         Self {
             is_error,
             line: if is_error {
@@ -89,7 +89,7 @@ impl CheckFinding {
     }
 }
 
-impl From<&ConfigError> for CheckFinding {
+impl From<&ConfigError> for ConfigCheckFinding {
     fn from(error: &ConfigError) -> Self {
         Self {
             is_error: true,
@@ -100,7 +100,7 @@ impl From<&ConfigError> for CheckFinding {
     }
 }
 
-impl From<&ConfigWarning> for CheckFinding {
+impl From<&ConfigWarning> for ConfigCheckFinding {
     fn from(warning: &ConfigWarning) -> Self {
         Self {
             is_error: false,

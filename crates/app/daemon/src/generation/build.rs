@@ -3,36 +3,38 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_authority::LocalNames;
+use portolan_authority::LocalNameSources;
 use portolan_config as config;
-use portolan_config::{Scheme, ServerBlock, ValidatedConfig};
-use portolan_console::ActiveBlock;
+use portolan_config::{ServerBlock, ServerBlockScheme, ValidatedConfig};
+use portolan_console::ActiveServerBlock;
 use portolan_corefile::location::ConfigLocation;
-use portolan_forward::{PreviousStanzas, Resolver};
+use portolan_forward::{PreviousForwardStanzas, Resolver};
 use portolan_proto::Name;
 use portolan_server::bind::listeners_among;
-use portolan_server::{BlockComponents, BlockHooks, ListenAddr, ListenerRouting, RuntimeBlock};
+use portolan_server::{
+    ListenAddr, ListenerRouting, RuntimeServerBlock, ServerBlockComponents, ServerBlockTelemetry,
+};
 use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
-use portolan_telemetry::errors::ErrorReporter;
+use portolan_telemetry::errors::QueryErrorLogger;
 use portolan_telemetry::readiness::ReadinessMode;
 use portolan_tsig::TsigKeyring;
 
 use super::listeners::ListenerSetup;
-use super::local::BlockSources;
-use super::next::{PendingGeneration, RetainedState};
+use super::local::ServerBlockSources;
+use super::next::{PendingConfigGeneration, StateKeptAcrossReloads};
 use super::upstreams;
-use crate::hooks::{ErrorHook, QueryLogs};
-use crate::pipeline::{BlockPipeline, ZoneContext};
+use crate::hooks::{QueryErrorHook, QueryLogs};
+use crate::pipeline::{ServerBlockPipeline, ZoneServingContext};
 use crate::services::SharedServices;
 use crate::{clusters, hooks, pipeline, publish};
 
 /// A builder for a generation: the sources, caches and listener routes that run for one
 /// configuration.
-pub(super) struct GenerationBuilder<'a> {
+pub(super) struct ConfigGenerationBuilder<'a> {
     /// The sources, cluster members and caches of the previous configuration, which may be reused.
-    before: &'a RetainedState,
+    before: &'a StateKeptAcrossReloads,
     /// The running state under construction for the new configuration.
-    next: &'a mut PendingGeneration,
+    next: &'a mut PendingConfigGeneration,
     /// The process-wide services that outlive reloads.
     services: &'a mut SharedServices,
     /// The TSIG keys.
@@ -40,16 +42,16 @@ pub(super) struct GenerationBuilder<'a> {
     /// The socket options and settings of each listener.
     listeners: ListenerSetup,
     /// Zones and their blocks, by listener.
-    routes: BTreeMap<ListenAddr, Vec<(Name, Arc<RuntimeBlock>)>>,
+    routes: BTreeMap<ListenAddr, Vec<(Name, Arc<RuntimeServerBlock>)>>,
     /// The listeners that serve a block with a `prometheus` directive.
     exported: BTreeSet<ListenAddr>,
-    predecessors: Arc<PreviousStanzas>,
+    predecessors: Arc<PreviousForwardStanzas>,
 }
 
-impl<'a> GenerationBuilder<'a> {
+impl<'a> ConfigGenerationBuilder<'a> {
     pub(super) fn new(
-        before: &'a RetainedState,
-        next: &'a mut PendingGeneration,
+        before: &'a StateKeptAcrossReloads,
+        next: &'a mut PendingConfigGeneration,
         services: &'a mut SharedServices,
     ) -> Self {
         Self {
@@ -108,7 +110,7 @@ impl<'a> GenerationBuilder<'a> {
         let (before, clusters) = (self.before, &mut self.next.retained.clusters);
         let families = &self.services.cluster_families;
         clusters::add_member(block, &before.clusters, clusters, families).await?;
-        let local = BlockSources::build(block, before, self.next, self.services).await?;
+        let local = ServerBlockSources::build(block, before, self.next, self.services).await?;
         let sources = local.running(&before.sources, &self.next.retained.sources);
         let gateways = sources.iter().filter_map(|it| it.kubernetes().cloned());
         let gateways = gateways.filter(|it| !it.config().publish_only).collect();
@@ -119,7 +121,7 @@ impl<'a> GenerationBuilder<'a> {
         self.next.publishers.extend(publishers);
         let resolver = self.resolver(block).await?;
         let counters = &self.services.directive_counters;
-        let zone_context = ZoneContext {
+        let zone_context = ZoneServingContext {
             zones: &self.services.zones,
             keys: Arc::clone(&self.keys),
             pools: pools.map(|it| it.resolved()).unwrap_or_default(),
@@ -128,7 +130,7 @@ impl<'a> GenerationBuilder<'a> {
         let directive = block.docker_cluster.as_deref();
         let member =
             directive.and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
-        let names = LocalNames {
+        let names = LocalNameSources {
             gateways,
             layers: &local.layers,
             startup: local.startup.clone(),
@@ -136,7 +138,7 @@ impl<'a> GenerationBuilder<'a> {
         };
         let (tasks, stop) = (&self.services.tasks, &self.next.stop);
         let pipeline =
-            BlockPipeline::new(block, counters, &zone_context, names, tasks, stop).await?;
+            ServerBlockPipeline::new(block, counters, &zone_context, names, tasks, stop).await?;
         let errors = block
             .errors
             .as_ref()
@@ -163,7 +165,7 @@ impl<'a> GenerationBuilder<'a> {
                     let labels = [label.clone(), zone.clone(), view.to_owned()];
                     self.next.enabled.insert((labels, name));
                 }
-                let built = Arc::new(RuntimeBlock::new(BlockComponents {
+                let built = Arc::new(RuntimeServerBlock::new(ServerBlockComponents {
                     view: pipeline.view.clone(),
                     query_filters: pipeline.handlers.query_filters(&label),
                     early_stages: self
@@ -179,11 +181,11 @@ impl<'a> GenerationBuilder<'a> {
                     transfers: pipeline.transfers.clone(),
                     notify_handler: pipeline.notified.clone(),
                     startup: local.startup.clone(),
-                    hooks: BlockHooks {
+                    hooks: ServerBlockTelemetry {
                         log: log.clone().map(|log| log as Arc<_>),
                         errors: errors
                             .clone()
-                            .map(|errors| Arc::new(ErrorHook(errors)) as Arc<_>),
+                            .map(|errors| Arc::new(QueryErrorHook(errors)) as Arc<_>),
                         metrics,
                         lookups: local.lookups.clone(),
                         refused_clients: Arc::clone(&self.services.refused_clients),
@@ -195,7 +197,7 @@ impl<'a> GenerationBuilder<'a> {
             }
         }
         let zones = pipeline.active_zones;
-        let active = ActiveBlock::new(block, &local.layers, zones, resolver, built_blocks);
+        let active = ActiveServerBlock::new(block, &local.layers, zones, resolver, built_blocks);
         self.next.blocks.push(active);
         Ok(())
     }
@@ -233,7 +235,7 @@ impl<'a> GenerationBuilder<'a> {
         if let Some(ready) = &block.ready {
             let location = ConfigLocation::directive("ready", ready);
             add(&ready.value.address, EndpointKind::Ready, location);
-            if ready.value.monitor == config::ReadyMonitor::Continuously {
+            if ready.value.monitor == config::ReadinessMonitorMode::Continuously {
                 self.next.plan.monitor = ReadinessMode::Continuously;
             }
         }
@@ -315,7 +317,7 @@ impl<'a> GenerationBuilder<'a> {
     }
 
     /// Creates and starts the reporter for a block's `errors` directive.
-    fn error_reporter(&mut self, directive: &config::ErrorLog) -> Arc<ErrorReporter> {
+    fn error_reporter(&mut self, directive: &config::ErrorLogSettings) -> Arc<QueryErrorLogger> {
         let reporter = Arc::new(hooks::reporter(directive));
         let (running, stop) = (Arc::clone(&reporter), self.next.stop.clone());
         self.services
@@ -327,7 +329,7 @@ impl<'a> GenerationBuilder<'a> {
 }
 
 /// Groups a block's zones by scheme and port, each group with the location of its first key.
-fn by_port(block: &ServerBlock) -> BTreeMap<(Scheme, u16), (ConfigLocation, Vec<Name>)> {
+fn by_port(block: &ServerBlock) -> BTreeMap<(ServerBlockScheme, u16), (ConfigLocation, Vec<Name>)> {
     let mut ports = BTreeMap::new();
     for key in &block.keys {
         let (_, names) = ports

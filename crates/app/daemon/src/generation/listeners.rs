@@ -11,8 +11,8 @@ use portolan_forward::{AllowedClients, HostInterfaceAddress};
 use portolan_proto::Name;
 use portolan_server::multisocket::SocketOptions;
 use portolan_server::{
-    DesignatedResolver, DiscoveryStage, ListenAddr, ListenScheme, ListenerRouting,
-    ListenerSettings, RateLimiter, Stage, bind,
+    DesignatedResolver, ListenAddr, ListenScheme, ListenerRouting, ListenerSettings, QueryStage,
+    RateLimiter, ResolverDiscoveryStage, bind,
 };
 
 use crate::services::SharedServices;
@@ -27,7 +27,7 @@ pub(super) struct ListenerSetup {
     pub(super) interfaces: Vec<HostInterfaceAddress>,
     /// The query handler that advertises the encrypted listeners to clients (RFC 9462), or `None`
     /// if there are none.
-    discovery: Option<Arc<DiscoveryStage>>,
+    discovery: Option<Arc<ResolverDiscoveryStage>>,
 }
 
 impl ListenerSetup {
@@ -66,7 +66,8 @@ impl ListenerSetup {
             .settings
             .keys()
             .any(|addr| addr.scheme != ListenScheme::Dns);
-        listeners.discovery = is_encrypted.then(|| Arc::new(DiscoveryStage::new(designated)));
+        listeners.discovery =
+            is_encrypted.then(|| Arc::new(ResolverDiscoveryStage::new(designated)));
         Ok(listeners)
     }
 
@@ -75,13 +76,13 @@ impl ListenerSetup {
     pub(super) fn with_discovery(
         &self,
         zones: &[Name],
-        stages: &[Arc<dyn Stage>],
-    ) -> Vec<Arc<dyn Stage>> {
+        stages: &[Arc<dyn QueryStage>],
+    ) -> Vec<Arc<dyn QueryStage>> {
         let discovery = self
             .discovery
             .clone()
             .filter(|_| zones.iter().any(Name::is_root));
-        let discovery = discovery.map(|stage| stage as Arc<dyn Stage>);
+        let discovery = discovery.map(|stage| stage as Arc<dyn QueryStage>);
         discovery
             .into_iter()
             .chain(stages.iter().cloned())

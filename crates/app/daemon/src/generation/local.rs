@@ -5,38 +5,38 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use portolan_config::ServerBlock;
 use portolan_corefile::location::ConfigLocation;
-use portolan_server::{LocalLayer, LookupLog, StartupProgress};
-use portolan_table::LayerId;
+use portolan_server::{LocalRecordLayer, LookupLog, SourceStartupProgress};
+use portolan_table::TableLayerId;
 
-use super::next::{PendingGeneration, RetainedState};
-use super::source_set::SourceSet;
+use super::next::{PendingConfigGeneration, StateKeptAcrossReloads};
+use super::source_set::RecordSourceSet;
 use crate::services::SharedServices;
-use crate::source::{RunningSource, SourceConfig};
-use crate::startup::AwaitedSources;
+use crate::source::{RecordSourceConfig, RunningRecordSource};
+use crate::startup::AwaitedRecordSources;
 
 /// The record sources of a server block, and the record table layers that hold their records.
-pub(super) struct BlockSources {
+pub(super) struct ServerBlockSources {
     /// The record table layers that queries search, in lookup order.
-    pub(super) layers: Vec<LocalLayer>,
+    pub(super) layers: Vec<LocalRecordLayer>,
     /// The record table layers of all the block's sources, including those that no query searches.
-    sources: Vec<LayerId>,
+    sources: Vec<TableLayerId>,
     /// The loading progress of the sources.
-    pub(super) startup: StartupProgress,
+    pub(super) startup: SourceStartupProgress,
     /// The hook that counts the server block's record table lookups for metrics, if any.
     pub(super) lookups: Option<Arc<dyn LookupLog>>,
 }
 
-impl BlockSources {
+impl ServerBlockSources {
     /// Sets up the sources of a block. Unchanged sources in `before` are reused; new ones are
     /// started and added to `next`.
     pub(super) async fn build(
         block: &ServerBlock,
-        before: &RetainedState,
-        next: &mut PendingGeneration,
+        before: &StateKeptAcrossReloads,
+        next: &mut PendingConfigGeneration,
         services: &mut SharedServices,
     ) -> anyhow::Result<Self> {
         let sources = services.directives.sources(block);
-        let mut awaited = AwaitedSources::default();
+        let mut awaited = AwaitedRecordSources::default();
         let (mut layers, mut derived, mut all) = (Vec::new(), Vec::new(), Vec::new());
         for config in &sources {
             let layer = source_layer(&**config, &mut awaited, before, next, services).await;
@@ -62,10 +62,11 @@ impl BlockSources {
     /// configuration or newly started.
     pub(super) fn running<'s>(
         &self,
-        kept: &'s SourceSet,
-        new: &'s SourceSet,
-    ) -> Vec<&'s RunningSource> {
-        let find = |layer: &LayerId| kept.with_layer(*layer).or_else(|| new.with_layer(*layer));
+        kept: &'s RecordSourceSet,
+        new: &'s RecordSourceSet,
+    ) -> Vec<&'s RunningRecordSource> {
+        let find =
+            |layer: &TableLayerId| kept.with_layer(*layer).or_else(|| new.with_layer(*layer));
         self.sources.iter().filter_map(find).collect()
     }
 }
@@ -73,12 +74,12 @@ impl BlockSources {
 /// Returns the record table layer of a source, starting the source unless an identical one is
 /// running. Adds the source to `awaited`, which tracks its loading.
 async fn source_layer(
-    config: &dyn SourceConfig,
-    awaited: &mut AwaitedSources,
-    before: &RetainedState,
-    next: &mut PendingGeneration,
+    config: &dyn RecordSourceConfig,
+    awaited: &mut AwaitedRecordSources,
+    before: &StateKeptAcrossReloads,
+    next: &mut PendingConfigGeneration,
     services: &mut SharedServices,
-) -> anyhow::Result<LayerId> {
+) -> anyhow::Result<TableLayerId> {
     let identity = config.identity();
     let running = [&before.sources, &next.retained.sources];
     let layer = match running.iter().find_map(|it| it.with_identity(&identity)) {
@@ -90,7 +91,8 @@ async fn source_layer(
             let is_free = |layer| running.iter().all(|it| it.with_layer(layer).is_none());
             let layer = services.layers.allocate(is_free);
             let clusters = &next.retained.clusters;
-            let source = RunningSource::start(config, layer, clusters, &services.sources).await?;
+            let source =
+                RunningRecordSource::start(config, layer, clusters, &services.sources).await?;
             awaited.source(&source);
             next.retained.sources.push(source);
             layer

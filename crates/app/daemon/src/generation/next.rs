@@ -4,38 +4,38 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_console::ActiveBlock;
+use portolan_console::ActiveServerBlock;
 use portolan_proto::Name;
 use portolan_publish::PlannedPublisher;
 use portolan_server::{ListenAddr, ListenerRouting};
-use portolan_target::WanSettings;
+use portolan_target::WanDiscoverySettings;
 use portolan_telemetry::admin::AdminEndpoint;
-use portolan_telemetry::errors::ErrorReporter;
+use portolan_telemetry::errors::QueryErrorLogger;
 use portolan_telemetry::readiness::ReadinessMode;
 use tokio_util::sync::CancellationToken;
 
-use super::source_set::SourceSet;
+use super::source_set::RecordSourceSet;
 use super::upstreams::RetainedCaches;
-use crate::clusters::RunningMember;
-use crate::location::ListenerLocations;
-use crate::source::SourceIdentity;
+use crate::clusters::RunningClusterMember;
+use crate::location::ListenerConfigLocations;
+use crate::source::RecordSourceIdentity;
 
 /// The record sources, cluster members and caches of a running configuration, which a reload may
 /// reuse.
 #[derive(Default)]
-pub(super) struct RetainedState {
-    pub(super) sources: SourceSet,
-    pub(super) clusters: Vec<RunningMember>,
+pub(super) struct StateKeptAcrossReloads {
+    pub(super) sources: RecordSourceSet,
+    pub(super) clusters: Vec<RunningClusterMember>,
     pub(super) caches: RetainedCaches,
 }
 
 /// The running state of a new configuration that has been built but does not serve queries yet.
-pub(crate) struct PendingGeneration {
+pub(crate) struct PendingConfigGeneration {
     /// The state that later reloads may reuse. Contains only the newly started record sources;
     /// reused ones stay with the previous configuration until the switch.
-    pub(super) retained: RetainedState,
+    pub(super) retained: StateKeptAcrossReloads,
     /// The identities of all record sources that this configuration uses, new or reused.
-    pub(super) identities: HashSet<SourceIdentity>,
+    pub(super) identities: HashSet<RecordSourceIdentity>,
     /// Cancels the tasks that belong only to this configuration and do not survive a reload.
     pub(super) stop: CancellationToken,
     /// A signal that is cancelled when this configuration starts serving queries, which wakes the
@@ -46,14 +46,14 @@ pub(crate) struct PendingGeneration {
     /// The time to keep serving after the shutdown signal.
     pub(super) lameduck: Duration,
     /// The reporters of the `errors` directives.
-    pub(super) reporters: Vec<Arc<ErrorReporter>>,
+    pub(super) reporters: Vec<Arc<QueryErrorLogger>>,
     /// The server blocks, as the console sees them.
-    pub(super) blocks: Vec<ActiveBlock>,
+    pub(super) blocks: Vec<ActiveServerBlock>,
     /// The labels of the "plugin enabled" metric: server, zone and view, and the directive name.
     pub(super) enabled: BTreeSet<([String; 3], &'static str)>,
     pub(super) publishers: Vec<PlannedPublisher>,
     /// The settings of public address discovery, if it is enabled.
-    pub(super) wan: Option<WanSettings>,
+    pub(super) wan: Option<WanDiscoverySettings>,
 }
 
 /// The DNS listeners and admin endpoints that a configuration needs.
@@ -67,14 +67,14 @@ pub(crate) struct ListenPlan {
     /// Each served zone with its listener, for the startup banner.
     pub(crate) zones: Vec<(Name, ListenAddr)>,
     /// The configuration location that requested each address, for error messages.
-    pub(crate) locations: ListenerLocations,
+    pub(crate) locations: ListenerConfigLocations,
 }
 
-impl PendingGeneration {
+impl PendingConfigGeneration {
     /// Creates the empty state for a new configuration, whose tasks are also cancelled by `stop`.
     pub(super) fn new(stop: &CancellationToken) -> Self {
         Self {
-            retained: RetainedState::default(),
+            retained: StateKeptAcrossReloads::default(),
             identities: HashSet::new(),
             stop: stop.child_token(),
             activated: CancellationToken::new(),

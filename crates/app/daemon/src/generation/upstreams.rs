@@ -53,7 +53,7 @@ impl RetainedCaches {
 
 /// Returns the running `forward` directives of the active configuration, whose upstream state the
 /// new configuration may inherit.
-pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousStanzas> {
+pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousForwardStanzas> {
     let layout = services.active_config.load();
     let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
     Arc::new(resolvers.flat_map(|it| it.stanzas()).cloned().collect())
@@ -64,7 +64,7 @@ pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousSt
 /// `forward` directive.
 pub(super) async fn resolver(
     block: &ServerBlock,
-    previous: Arc<forward::PreviousStanzas>,
+    previous: Arc<forward::PreviousForwardStanzas>,
     before: &RetainedCaches,
     next: &mut RetainedCaches,
     services: &SharedServices,
@@ -96,7 +96,7 @@ pub(super) async fn resolver(
         });
         stanzas.push(building.await?.with_context(|| location.to_string())?);
     }
-    let starting = async move { forward::UnstartedStanza::start(stanzas, &previous).await };
+    let starting = async move { forward::UnstartedForwardStanza::start(stanzas, &previous).await };
     let stanzas = services.queries.spawn(starting).await?;
     let cache = block.cache.as_ref().map(|directive| {
         let forwards = block.forward.iter();
@@ -126,7 +126,7 @@ fn cache(
     }
     let port = block.keys.first().map_or(0, |key| key.value.port);
     let zones: Vec<String> = key.directive.zones.iter().map(Name::to_string).collect();
-    let labels = forward::CacheLabels {
+    let labels = forward::CacheMetricLabels {
         server: format!("dns://:{port}"),
         zones: zones.join(","),
         view: key.view.clone(),

@@ -5,9 +5,9 @@
 
 use std::sync::{LazyLock, PoisonError, RwLock};
 
-use portolan_config::Secrets;
+use portolan_config::ConfigSecrets;
 
-static KNOWN: LazyLock<RwLock<Secrets>> = LazyLock::new(RwLock::default);
+static KNOWN: LazyLock<RwLock<ConfigSecrets>> = LazyLock::new(RwLock::default);
 
 /// Returns `text` with each secret of the configuration replaced by a placeholder.
 pub fn redact(text: &str) -> String {
@@ -15,7 +15,7 @@ pub fn redact(text: &str) -> String {
     known.redact(text)
 }
 
-pub(super) fn remember(secrets: &Secrets) {
+pub(super) fn remember(secrets: &ConfigSecrets) {
     let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
     known.extend(secrets);
     portolan_telemetry::log::set_redactor(redact);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portolan_config::{ServerBlock, ValidatedConfig};
 use portolan_server::TsigPolicy;
-use portolan_server::tsig::Tsig;
+use portolan_server::tsig::TsigDirective;
 use portolan_tsig::TsigKeyring;
 
 /// Collects the TSIG keys of all blocks. Every block may use any of them.
@@ -19,7 +19,9 @@ pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
 pub(super) fn tsig(block: &ServerBlock, keys: &Arc<TsigKeyring>) -> Option<Arc<TsigPolicy>> {
     let settings = match &block.tsig {
         Some(tsig) => tsig.value.clone(),
-        None if block.references_tsig_keys() => Tsig::optional(block.zones().cloned().collect()),
+        None if block.references_tsig_keys() => {
+            TsigDirective::optional(block.zones().cloned().collect())
+        }
         None => return None,
     };
     let keys = Arc::clone(keys);

@@ -8,12 +8,12 @@ use portolan_telemetry::admin::{AdminServer, EndpointKind};
 
 /// The listeners that have been logged, so that a reload logs only those that it opens.
 #[derive(Debug, Default)]
-pub(super) struct ListenerLog {
+pub(super) struct LoggedListeners {
     dns: BTreeSet<ListenAddr>,
     console: BTreeSet<SocketAddr>,
 }
 
-impl ListenerLog {
+impl LoggedListeners {
     /// Logs each listener that has been opened since the last call.
     pub(super) fn update(&mut self, server: &Server, admin: &AdminServer) {
         let dns: BTreeSet<_> = server.listeners().into_iter().collect();

@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_config::{IgnoredDirective, IgnoredExtent, LoadedConfig};
+use portolan_config::{IgnoredDirective, IgnoredDirectiveExtent, LoadedConfig};
 use portolan_problems::{Problem, ProblemKind};
 
-use crate::load::LoadError;
+use crate::load::ConfigLoadError;
 
 pub(super) const RELOAD_FAILED: ProblemKind = ProblemKind::warning("reload_failed");
 pub(super) const CONFIG_CHANGED: ProblemKind = ProblemKind::warning("config_changed");
@@ -37,7 +37,7 @@ const HOW_TO_RELOAD: &str = "send SIGHUP to the server (docker kill -s HUP CONTA
 const ALL_NAMES: &str = ".";
 
 pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
-    let cause = match error.downcast_ref::<LoadError>() {
+    let cause = match error.downcast_ref::<ConfigLoadError>() {
         Some(error) => describe(error),
         None => "The configuration is valid, but could not be applied.".to_owned(),
     };
@@ -55,7 +55,7 @@ pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
     .with_zone(&ALL_NAMES)
 }
 
-pub(super) fn config_changed(file: &str, error: Option<&LoadError>) -> Problem {
+pub(super) fn config_changed(file: &str, error: Option<&ConfigLoadError>) -> Problem {
     let title = format!("{file} has changed since it was loaded.");
     let problem = Problem::new(CONFIG_CHANGED, file, title).with_zone(&ALL_NAMES);
     match error {
@@ -103,8 +103,10 @@ pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
 pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
     let (name, at) = (ignored.directive, &ignored.position);
     let title = match ignored.extent {
-        IgnoredExtent::Whole => format!("The {name} directive at {at} is ignored."),
-        IgnoredExtent::Part => format!("A part of the {name} directive is ignored at {at}."),
+        IgnoredDirectiveExtent::Whole => format!("The {name} directive at {at} is ignored."),
+        IgnoredDirectiveExtent::Part => {
+            format!("A part of the {name} directive is ignored at {at}.")
+        }
     };
     Problem::new(DIRECTIVE_IGNORED, at.to_string(), title)
         .with_detail("It is written in the configuration, but has no effect.")
@@ -199,10 +201,10 @@ pub(super) fn running_as_root(error: &anyhow::Error, user: &str) -> Problem {
 }
 
 /// Describes the position of an error without quoting the file, which may contain secrets.
-fn describe(error: &LoadError) -> String {
+fn describe(error: &ConfigLoadError) -> String {
     match error {
-        LoadError::Read { reason, .. } => format!("It cannot be read: {reason}."),
-        LoadError::Invalid(errors) => match errors.iter().next() {
+        ConfigLoadError::Read { reason, .. } => format!("It cannot be read: {reason}."),
+        ConfigLoadError::Invalid(errors) => match errors.iter().next() {
             Some(first) => format!("There is an error at {}.", first.position()),
             None => "It has errors.".to_owned(),
         },

@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_config::LoadedConfig;
 
 use super::{Supervisor, problems};
-use crate::load::LoadError;
+use crate::load::ConfigLoadError;
 use crate::process::warn;
 
 /// The maximum time that a reload waits for new record sources to load. The old ones keep serving
@@ -32,7 +32,7 @@ impl Supervisor {
     /// directive will poll that file.
     pub(super) async fn watch_writers(&mut self, config: &portolan_config::ValidatedConfig) {
         if let (None, Some(_), Some(path)) = (&self.writers, &config.reload, self.origin.path()) {
-            self.writers = Some(portolan_files::WriteWatch::new(path).await);
+            self.writers = Some(portolan_files::FileWriteWatch::new(path).await);
         }
     }
 
@@ -69,7 +69,9 @@ impl Supervisor {
     }
 
     /// Reads the configuration on a blocking thread.
-    pub(super) fn load(&self) -> impl Future<Output = Result<LoadedConfig, LoadError>> + use<> {
+    pub(super) fn load(
+        &self,
+    ) -> impl Future<Output = Result<LoadedConfig, ConfigLoadError>> + use<> {
         let (origin, port) = (self.origin.clone(), self.port);
         let path = origin.to_string();
         let load = move || {
@@ -77,14 +79,14 @@ impl Supervisor {
             // writer.
             if let Some(Err(reason)) = origin.path().map(portolan_text::file::open) {
                 let path = origin.to_string();
-                return Err(LoadError::Read { path, reason });
+                return Err(ConfigLoadError::Read { path, reason });
             }
             origin.load(port)
         };
         async move {
             let loaded = tokio::task::spawn_blocking(load).await;
             loaded.unwrap_or_else(|error| {
-                Err(LoadError::Read {
+                Err(ConfigLoadError::Read {
                     path,
                     reason: error.into(),
                 })

@@ -1,22 +1,22 @@
 //! The services and context with which sources are started.
 
-use portolan_docker::HostContext;
+use portolan_docker::HostAddressContext;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
-use portolan_table::writer::BuilderHandle;
-use portolan_table::{LayerId, LayerOptions, SourceFeed, WildcardDepth};
+use portolan_table::writer::TableBuilderHandle;
+use portolan_table::{RecordChangeFeed, TableLayerId, TableLayerOptions, WildcardDepth};
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::clusters::RunningMember;
+use crate::clusters::RunningClusterMember;
 use crate::network::NetworkMonitor;
 
 /// The services that all record sources, such as Docker engines and hosts files, share.
-pub(crate) struct SourceServices {
+pub(crate) struct RecordSourceServices {
     /// The record table's writer.
-    pub(crate) builder: BuilderHandle,
+    pub(crate) builder: TableBuilderHandle,
     /// The network of this host.
     pub(crate) network: NetworkMonitor,
     /// The monitor of this host's public IP address.
@@ -33,20 +33,20 @@ pub(crate) struct SourceServices {
 }
 
 /// The context in which one name source is started.
-pub(crate) struct SourceContext<'a> {
+pub(crate) struct RecordSourceContext<'a> {
     /// The source's layer in the record table.
-    pub(crate) layer: LayerId,
+    pub(crate) layer: TableLayerId,
     /// The running cluster members, one of which may share this source's names with other servers.
-    pub(crate) clusters: &'a [RunningMember],
-    pub(crate) parts: &'a SourceServices,
+    pub(crate) clusters: &'a [RunningClusterMember],
+    pub(crate) parts: &'a RecordSourceServices,
     /// Cancels this source.
     pub(crate) stop: CancellationToken,
 }
 
-impl SourceContext<'_> {
+impl RecordSourceContext<'_> {
     /// Returns the handles that the source needs to track this host's IP addresses.
-    pub(crate) fn host(&self) -> HostContext {
-        HostContext {
+    pub(crate) fn host(&self) -> HostAddressContext {
+        HostAddressContext {
             detected: self.parts.network.addresses(),
             lost: self.parts.network.lost(),
             public: self.parts.wan.public(),
@@ -57,8 +57,12 @@ impl SourceContext<'_> {
 
     /// Adds the source's layer to the record table, which accepts changes to it once this returns.
     /// If `feed` is given, the layer's records are also sent to that subscriber.
-    pub(crate) async fn add_layer(&self, wildcard_depth: WildcardDepth, feed: Option<SourceFeed>) {
-        let options = LayerOptions { wildcard_depth };
+    pub(crate) async fn add_layer(
+        &self,
+        wildcard_depth: WildcardDepth,
+        feed: Option<RecordChangeFeed>,
+    ) {
+        let options = TableLayerOptions { wildcard_depth };
         let builder = &self.parts.builder;
         builder.add_layer(self.layer, options, feed).await;
     }

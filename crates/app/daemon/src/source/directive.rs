@@ -5,30 +5,30 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use portolan_config::{ServerBlock, SourcePosition};
-use portolan_console::SourceInspector;
-use portolan_publish::PublishInput;
-use portolan_server::{LocalLayer, LookupLog};
-use portolan_table::{DesiredState, LayerId, PublisherElection};
+use portolan_console::RecordSourceInspector;
+use portolan_publish::PublishedRecordSource;
+use portolan_server::{LocalRecordLayer, LookupLog};
+use portolan_table::{DesiredRecordStore, PublisherElection, TableLayerId};
 use tokio::sync::watch;
 
-use super::context::SourceContext;
-use super::identity::SourceIdentity;
+use super::context::RecordSourceContext;
+use super::identity::RecordSourceIdentity;
 use crate::network::NetworkMonitor;
 
 /// A directive that provides at most one name source per server block.
 pub(crate) trait SingleSourceDirective {
     /// Returns the block's source configuration, or `None` if the block lacks the directive.
-    fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>>;
+    fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>>;
 }
 
 /// A directive that provides any number of name sources per server block.
-pub(crate) trait SourceDirective {
+pub(crate) trait RecordSourceDirective {
     /// Returns the block's source configurations, in lookup order.
-    fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>>;
+    fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn RecordSourceConfig>>;
 }
 
 /// The configuration of one name source in a server block.
-pub(crate) trait SourceConfig {
+pub(crate) trait RecordSourceConfig {
     /// Returns the name of the directive.
     fn plugin(&self) -> &'static str;
 
@@ -36,7 +36,7 @@ pub(crate) trait SourceConfig {
     fn position(&self) -> &SourcePosition;
 
     /// Returns the source's identity. A reload keeps a running source whose identity is unchanged.
-    fn identity(&self) -> SourceIdentity;
+    fn identity(&self) -> RecordSourceIdentity;
 
     /// Returns whether queries are answered from this source. If not, its records are only
     /// published to external DNS servers.
@@ -45,17 +45,21 @@ pub(crate) trait SourceConfig {
     }
 
     /// Returns the settings with which queries search the source's record table layer.
-    fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer;
+    fn local_layer(&self, layer: TableLayerId, network: &NetworkMonitor) -> LocalRecordLayer;
 
     /// Returns the lookup settings of the record table layer for names generated from patterns,
     /// which is searched after all others, or `None` if the source has no such layer.
-    fn derived_layer(&self, _layer: LayerId, _network: &NetworkMonitor) -> Option<LocalLayer> {
+    fn derived_layer(
+        &self,
+        _layer: TableLayerId,
+        _network: &NetworkMonitor,
+    ) -> Option<LocalRecordLayer> {
         None
     }
 
     /// Starts the source, which adds its layer to the record table. A failed start leaves nothing
     /// behind.
-    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a>;
+    fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a>;
 
     /// Checks that the source can start in this environment.
     fn check(&self) -> anyhow::Result<()> {
@@ -75,26 +79,27 @@ pub(crate) trait SourceConfig {
 }
 
 /// The future that starts a name source.
-pub(crate) type StartFuture<'a> = Pin<Box<dyn Future<Output = anyhow::Result<SourceHandles>> + 'a>>;
+pub(crate) type SourceStartFuture<'a> =
+    Pin<Box<dyn Future<Output = anyhow::Result<RecordSourceHandles>> + 'a>>;
 
 /// The handles of a started name source, used to track its progress and read its data.
 #[derive(Default)]
-pub(crate) struct SourceHandles {
+pub(crate) struct RecordSourceHandles {
     /// The loading progress of each of the source's inputs.
-    pub(crate) loads: Vec<LoadProgress>,
+    pub(crate) loads: Vec<SourceLoadProgress>,
     /// Readiness flags, besides `loads`, that must become true before queries for unknown names are
     /// answered. Server startup does not wait for them.
     pub(crate) awaited: Vec<watch::Receiver<bool>>,
     /// Called when queries are first routed to the source, and kept alive as long as the source.
     pub(crate) on_served: Option<Box<dyn Fn()>>,
     /// The console's access to details about the source's names.
-    pub(crate) inspector: SourceInspector,
+    pub(crate) inspector: RecordSourceInspector,
     /// The records that the source wants written to external DNS servers; `None` unless the server
     /// block publishes names.
-    pub(crate) desired: Option<DesiredState>,
+    pub(crate) desired: Option<DesiredRecordStore>,
     /// The source's records as input for publishing to external DNS servers; `None` unless the
     /// server block publishes all its names.
-    pub(crate) publish_input: Option<PublishInput>,
+    pub(crate) publish_input: Option<PublishedRecordSource>,
     /// The election that decides which cluster member publishes to external DNS servers; `None`
     /// unless the source belongs to a cluster.
     pub(crate) election: Option<PublisherElection>,
@@ -102,7 +107,7 @@ pub(crate) struct SourceHandles {
 
 /// The loading progress of one input of a source, such as an engine or a directive's files.
 #[derive(Clone, Debug)]
-pub(crate) struct LoadProgress {
+pub(crate) struct SourceLoadProgress {
     /// Whether the input's initial load has ended: its records are served, or its failure has been
     /// reported.
     pub(crate) is_finished: watch::Receiver<bool>,
@@ -112,20 +117,20 @@ pub(crate) struct LoadProgress {
     pub(crate) reachable: Option<watch::Receiver<bool>>,
 }
 
-impl<D: SingleSourceDirective> SourceDirective for D {
-    fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>> {
+impl<D: SingleSourceDirective> RecordSourceDirective for D {
+    fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn RecordSourceConfig>> {
         self.source(block).into_iter().collect()
     }
 }
 
-impl SourceHandles {
+impl RecordSourceHandles {
     /// Creates the handles of a source that only reads files. `is_finished` signals that the
     /// records from the files are being served.
     pub(crate) fn from_files(
         is_finished: watch::Receiver<bool>,
-        inspector: SourceInspector,
+        inspector: RecordSourceInspector,
     ) -> Self {
-        let files = LoadProgress {
+        let files = SourceLoadProgress {
             is_complete: is_finished.clone(),
             is_finished,
             reachable: None,

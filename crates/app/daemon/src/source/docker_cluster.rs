@@ -8,22 +8,25 @@ use std::sync::Arc;
 use portolan_cluster as cluster;
 use portolan_config as config;
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::{SourceInspector, derived};
+use portolan_console::{RecordSourceInspector, derived};
 use portolan_docker as docker;
 use portolan_docker::directive::DockerSettings;
-use portolan_docker::{AddressReporter, AddressRequester};
+use portolan_docker::{HostAddressConsumer, HostAddressReporter};
 use portolan_proto::Name;
-use portolan_publish::PublishInput;
-use portolan_server::LocalLayer;
-use portolan_table::{DesiredState, LayerId, LayerOptions, SourceFeed, WildcardDepth};
+use portolan_publish::PublishedRecordSource;
+use portolan_server::LocalRecordLayer;
+use portolan_table::{
+    DesiredRecordStore, RecordChangeFeed, TableLayerId, TableLayerOptions, WildcardDepth,
+};
 use prometheus::Registry;
 use tokio::sync::watch;
 
-use super::context::SourceContext;
+use super::context::RecordSourceContext;
 use super::directive::{
-    LoadProgress, SingleSourceDirective, SourceConfig, SourceHandles, StartFuture,
+    RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceLoadProgress,
+    SourceStartFuture,
 };
-use super::identity::SourceIdentity;
+use super::identity::RecordSourceIdentity;
 use super::lookup;
 use super::publish_input::collecting_publishers;
 use crate::clusters;
@@ -36,7 +39,7 @@ pub(super) struct DockerClusterDirective {
 
 /// The configuration of a block's `docker-cluster` source.
 struct DockerSourceConfig {
-    directive: Located<config::DockerCluster>,
+    directive: Located<config::DockerClusterSettings>,
     /// The host names under which this host is a name server (NS target) of the server block's
     /// zones.
     servers: Vec<Name>,
@@ -68,7 +71,7 @@ struct DockerSourceKey {
 const PLUGIN: &str = "docker-cluster";
 
 /// Describes this directive in reports about missing host addresses.
-const REQUESTER: AddressRequester = AddressRequester {
+const REQUESTER: HostAddressConsumer = HostAddressConsumer {
     plugin: PLUGIN,
     lost: "container names without portolan.target have no address",
 };
@@ -81,7 +84,7 @@ impl DockerClusterDirective {
 }
 
 impl SingleSourceDirective for DockerClusterDirective {
-    fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
+    fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(DockerSourceConfig {
             directive: block.docker_cluster.clone()?,
             servers: block.zone.iter().flat_map(|it| it.own_servers()).collect(),
@@ -92,7 +95,7 @@ impl SingleSourceDirective for DockerClusterDirective {
     }
 }
 
-impl SourceConfig for DockerSourceConfig {
+impl RecordSourceConfig for DockerSourceConfig {
     fn plugin(&self) -> &'static str {
         PLUGIN
     }
@@ -101,8 +104,8 @@ impl SourceConfig for DockerSourceConfig {
         &self.directive.position
     }
 
-    fn identity(&self) -> SourceIdentity {
-        SourceIdentity::new(DockerSourceKey {
+    fn identity(&self) -> RecordSourceIdentity {
+        RecordSourceIdentity::new(DockerSourceKey {
             servers: self.servers.clone(),
             publishes: self.publishes,
             all_names: self.all_names.clone(),
@@ -111,9 +114,9 @@ impl SourceConfig for DockerSourceConfig {
         })
     }
 
-    fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer {
+    fn local_layer(&self, layer: TableLayerId, network: &NetworkMonitor) -> LocalRecordLayer {
         let directive = &self.directive.docker;
-        LocalLayer {
+        LocalRecordLayer {
             layer,
             plugin: PLUGIN,
             zones: vec![Name::root()],
@@ -127,14 +130,18 @@ impl SourceConfig for DockerSourceConfig {
         }
     }
 
-    fn derived_layer(&self, layer: LayerId, network: &NetworkMonitor) -> Option<LocalLayer> {
-        self.has_derived().then(|| LocalLayer {
+    fn derived_layer(
+        &self,
+        layer: TableLayerId,
+        network: &NetworkMonitor,
+    ) -> Option<LocalRecordLayer> {
+        self.has_derived().then(|| LocalRecordLayer {
             is_derived: true,
             ..self.local_layer(derived(layer), network)
         })
     }
 
-    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
+    fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(self.start_engines(context))
     }
 
@@ -157,10 +164,10 @@ impl DockerSourceConfig {
 
     /// Returns the settings for generating container names from the directive's name patterns, or
     /// `None` if it has none. `layer` is the source's record table layer.
-    fn derived_names(&self, layer: LayerId) -> Option<docker::DerivedNames> {
-        let config::DockerCluster { docker, cluster } = &self.directive.value;
+    fn derived_names(&self, layer: TableLayerId) -> Option<docker::NamePatternConfig> {
+        let config::DockerClusterSettings { docker, cluster } = &self.directive.value;
         let node = || cluster.node_name.clone();
-        (!docker.names.is_empty()).then(|| docker::DerivedNames {
+        (!docker.names.is_empty()).then(|| docker::NamePatternConfig {
             layer: derived(layer),
             patterns: docker.names.clone(),
             node: node().unwrap_or_else(portolan_server::host_name).into(),
@@ -169,7 +176,10 @@ impl DockerSourceConfig {
 
     /// Starts watching the engines, and shares their names through the cluster member if there is
     /// one.
-    async fn start_engines(&self, context: &SourceContext<'_>) -> anyhow::Result<SourceHandles> {
+    async fn start_engines(
+        &self,
+        context: &RecordSourceContext<'_>,
+    ) -> anyhow::Result<RecordSourceHandles> {
         let directive = &self.directive.docker;
         let endpoints = directive.engines()?;
         let member = clusters::running_member(&self.directive, context.clusters);
@@ -186,7 +196,7 @@ impl DockerSourceConfig {
             || directive.host_name.is_some()
             || !self.servers.is_empty();
         let host_users = watch::Sender::new(usize::from(is_host_used));
-        let report = AddressReporter::new(host_users.subscribe());
+        let report = HostAddressReporter::new(host_users.subscribe());
         let (host, layer, table) = (
             context.host(),
             context.layer,
@@ -203,12 +213,12 @@ impl DockerSourceConfig {
         )
         .await;
         // Any member may be the one that publishes.
-        let shared = attachment.as_ref().map(cluster::LayerAttachment::desired);
-        let desired = shared.or_else(|| self.publishes.then(DesiredState::default));
+        let shared = attachment.as_ref().map(cluster::TableAttachment::desired);
+        let desired = shared.or_else(|| self.publishes.then(DesiredRecordStore::default));
         let collected = desired.clone().filter(|_| !self.all_names.is_empty());
-        let publish_input = collected.map(|collected| PublishInput {
+        let publish_input = collected.map(|collected| PublishedRecordSource {
             collected,
-            ..PublishInput::default()
+            ..PublishedRecordSource::default()
         });
         let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
         let engines = endpoints.into_iter().map(|(name, endpoint)| {
@@ -226,7 +236,7 @@ impl DockerSourceConfig {
             engine::start(config, &self.families, context)
         });
         let (loads, engines): (Vec<_>, Vec<_>) = engines.unzip();
-        Ok(SourceHandles {
+        Ok(RecordSourceHandles {
             awaited: member.map(|member| member.settled()).into_iter().collect(),
             on_served: attachment.map(|attachment| {
                 share_on_served(attachment, &loads, publish_input.as_ref(), context)
@@ -235,7 +245,7 @@ impl DockerSourceConfig {
             loads,
             desired,
             election: member.map(cluster::ClusterHandle::election),
-            inspector: SourceInspector::Engines(engines),
+            inspector: RecordSourceInspector::Engines(engines),
         })
     }
 }
@@ -243,26 +253,26 @@ impl DockerSourceConfig {
 /// Adds a layer to the record table, and subscribes the cluster to its records if they are shared
 /// with other members.
 async fn add_layer(
-    layer: LayerId,
+    layer: TableLayerId,
     is_shared: bool,
-    context: &SourceContext<'_>,
-) -> cluster::LayerFeed {
-    let feed = SourceFeed::default();
-    let options = LayerOptions {
+    context: &RecordSourceContext<'_>,
+) -> cluster::TableLayerFeed {
+    let feed = RecordChangeFeed::default();
+    let options = TableLayerOptions {
         wildcard_depth: WildcardDepth::Any,
     };
     let shared_feed = is_shared.then(|| feed.clone());
     let builder = &context.parts.builder;
     builder.add_layer(layer, options, shared_feed).await;
-    cluster::LayerFeed { layer, feed }
+    cluster::TableLayerFeed { layer, feed }
 }
 
 /// Returns the callback that starts sharing the source's names with other members.
 fn share_on_served(
-    attachment: cluster::LayerAttachment,
-    loads: &[LoadProgress],
-    publish_input: Option<&PublishInput>,
-    context: &SourceContext<'_>,
+    attachment: cluster::TableAttachment,
+    loads: &[SourceLoadProgress],
+    publish_input: Option<&PublishedRecordSource>,
+    context: &RecordSourceContext<'_>,
 ) -> Box<dyn Fn()> {
     let attachment = Arc::new(attachment);
     let mut engines: Vec<_> = loads.iter().map(|load| load.is_complete.clone()).collect();

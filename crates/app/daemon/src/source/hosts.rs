@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::SourceInspector;
+use portolan_console::RecordSourceInspector;
 use portolan_files as files;
-use portolan_publish::PublishInput;
-use portolan_server::LocalLayer;
-use portolan_table::{LayerId, WildcardDepth};
+use portolan_publish::PublishedRecordSource;
+use portolan_server::LocalRecordLayer;
+use portolan_table::{TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
-use super::context::SourceContext;
-use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
-use super::identity::SourceIdentity;
+use super::context::RecordSourceContext;
+use super::directive::{
+    RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceStartFuture,
+};
+use super::identity::RecordSourceIdentity;
 use super::lookup;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
@@ -24,7 +26,7 @@ pub(super) struct HostsDirective {
 
 /// The configuration of a block's `hosts` source.
 struct HostsSourceConfig {
-    directive: Located<files::Hosts>,
+    directive: Located<files::HostsFileConfig>,
     /// The names of the `publish` directives that write all of the server block's records to
     /// external DNS servers.
     all_names: Vec<String>,
@@ -39,7 +41,7 @@ impl HostsDirective {
 }
 
 impl SingleSourceDirective for HostsDirective {
-    fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
+    fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(HostsSourceConfig {
             directive: block.hosts.clone()?,
             all_names: collecting_publishers(block),
@@ -48,7 +50,7 @@ impl SingleSourceDirective for HostsDirective {
     }
 }
 
-impl SourceConfig for HostsSourceConfig {
+impl RecordSourceConfig for HostsSourceConfig {
     fn plugin(&self) -> &'static str {
         "hosts"
     }
@@ -57,14 +59,14 @@ impl SourceConfig for HostsSourceConfig {
         &self.directive.position
     }
 
-    fn identity(&self) -> SourceIdentity {
-        SourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
+    fn identity(&self) -> RecordSourceIdentity {
+        RecordSourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
             .hashed_by(&self.directive.zones)
     }
 
-    fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer {
+    fn local_layer(&self, layer: TableLayerId, network: &NetworkMonitor) -> LocalRecordLayer {
         let directive = &self.directive.value;
-        LocalLayer {
+        LocalRecordLayer {
             layer,
             plugin: self.plugin(),
             zones: directive.zones.clone(),
@@ -78,13 +80,13 @@ impl SourceConfig for HostsSourceConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
+    fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
-            let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
+            let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
             let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
             let hosts = Arc::new(self.directive.value.clone());
-            let inspector = SourceInspector::Hosts(Arc::clone(&hosts));
+            let inspector = RecordSourceInspector::Hosts(Arc::clone(&hosts));
             let handle = files::HostsTask::spawn(
                 hosts,
                 context.layer,
@@ -93,12 +95,12 @@ impl SourceConfig for HostsSourceConfig {
                 &context.parts.tasks,
                 context.stop.clone(),
             );
-            Ok(SourceHandles {
-                publish_input: publish_input.map(|it| PublishInput {
+            Ok(RecordSourceHandles {
+                publish_input: publish_input.map(|it| PublishedRecordSource {
                     is_complete: Some(handle.complete),
                     ..it
                 }),
-                ..SourceHandles::from_files(handle.ready, inspector)
+                ..RecordSourceHandles::from_files(handle.ready, inspector)
             })
         })
     }

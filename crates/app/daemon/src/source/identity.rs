@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// The type-erased settings of a source. Sources with equal identities are interchangeable, so a
 /// reload keeps the running one.
 #[derive(Clone, Debug)]
-pub(crate) struct SourceIdentity {
+pub(crate) struct RecordSourceIdentity {
     parts: Arc<dyn DynEq>,
     hash: u64,
 }
@@ -19,7 +19,7 @@ trait DynEq: Any + Debug {
     fn dyn_eq(&self, other: &dyn Any) -> bool;
 }
 
-impl SourceIdentity {
+impl RecordSourceIdentity {
     /// Creates an identity from the settings that define a source.
     pub(crate) fn new(parts: impl PartialEq + Debug + 'static) -> Self {
         Self {
@@ -38,16 +38,16 @@ impl SourceIdentity {
     }
 }
 
-impl PartialEq for SourceIdentity {
+impl PartialEq for RecordSourceIdentity {
     fn eq(&self, other: &Self) -> bool {
         let other: &dyn Any = &*other.parts;
         self.parts.dyn_eq(other)
     }
 }
 
-impl Eq for SourceIdentity {}
+impl Eq for RecordSourceIdentity {}
 
-impl Hash for SourceIdentity {
+impl Hash for RecordSourceIdentity {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.hash.hash(state);
     }
@@ -65,9 +65,9 @@ mod tests {
 
     #[test]
     fn sources_of_two_directives_are_never_the_same() {
-        let (text, number) = (SourceIdentity::new("5"), SourceIdentity::new(5));
-        assert_eq!(text, SourceIdentity::new("5"));
-        assert_ne!(text, SourceIdentity::new("6"));
+        let (text, number) = (RecordSourceIdentity::new("5"), RecordSourceIdentity::new(5));
+        assert_eq!(text, RecordSourceIdentity::new("5"));
+        assert_ne!(text, RecordSourceIdentity::new("6"));
         assert_ne!(text, number);
     }
 }

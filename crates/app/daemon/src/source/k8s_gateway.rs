@@ -3,17 +3,22 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::SourceInspector;
-use portolan_corefile::unknown_action::UnknownAction;
-use portolan_kubernetes::{ClusterAccess, K8sGateway, KubernetesClients, KubernetesSink, PLUGIN};
-use portolan_publish::PublishInput;
-use portolan_server::LocalLayer;
-use portolan_table::{LayerId, WildcardDepth};
+use portolan_console::RecordSourceInspector;
+use portolan_corefile::unknown_action::UnknownNameAction;
+use portolan_kubernetes::{
+    ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink, PLUGIN,
+};
+use portolan_publish::PublishedRecordSource;
+use portolan_server::LocalRecordLayer;
+use portolan_table::{TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
-use super::context::SourceContext;
-use super::directive::{LoadProgress, SourceConfig, SourceDirective, SourceHandles, StartFuture};
-use super::identity::SourceIdentity;
+use super::context::RecordSourceContext;
+use super::directive::{
+    RecordSourceConfig, RecordSourceDirective, RecordSourceHandles, SourceLoadProgress,
+    SourceStartFuture,
+};
+use super::identity::RecordSourceIdentity;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
@@ -21,7 +26,7 @@ use crate::network::NetworkMonitor;
 pub(super) struct K8sGatewayDirective(Arc<KubernetesClients>);
 
 /// The configuration of one `k8s_gateway` source.
-struct GatewaySourceConfig {
+struct K8sGatewaySourceConfig {
     directive: Located<K8sGateway>,
     /// The names of the `publish` directives that write this source's records to external DNS
     /// servers.
@@ -36,11 +41,11 @@ impl K8sGatewayDirective {
     }
 }
 
-impl SourceDirective for K8sGatewayDirective {
-    fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>> {
+impl RecordSourceDirective for K8sGatewayDirective {
+    fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn RecordSourceConfig>> {
         let takes_all = block.publish.iter().any(|it| it.all_names);
         let source = |directive: &Located<K8sGateway>| {
-            Box::new(GatewaySourceConfig {
+            Box::new(K8sGatewaySourceConfig {
                 directive: directive.clone(),
                 publishers: match takes_all || directive.publish_only {
                     true => collecting_publishers(block),
@@ -53,7 +58,7 @@ impl SourceDirective for K8sGatewayDirective {
     }
 }
 
-impl SourceConfig for GatewaySourceConfig {
+impl RecordSourceConfig for K8sGatewaySourceConfig {
     fn plugin(&self) -> &'static str {
         PLUGIN
     }
@@ -62,22 +67,22 @@ impl SourceConfig for GatewaySourceConfig {
         &self.directive.position
     }
 
-    fn identity(&self) -> SourceIdentity {
-        SourceIdentity::new((self.directive.value.clone(), self.publishers.clone()))
+    fn identity(&self) -> RecordSourceIdentity {
+        RecordSourceIdentity::new((self.directive.value.clone(), self.publishers.clone()))
     }
 
     fn answers(&self) -> bool {
         !self.directive.publish_only
     }
 
-    fn local_layer(&self, layer: LayerId, _: &NetworkMonitor) -> LocalLayer {
-        LocalLayer {
+    fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
+        LocalRecordLayer {
             layer,
             plugin: PLUGIN,
             zones: self.directive.zones.clone(),
             fallthrough: self.directive.fallthrough.clone(),
             fallthrough_unsupported: false,
-            unknown: UnknownAction::NxDomain,
+            unknown: UnknownNameAction::NxDomain,
             is_hosts: false,
             is_derived: false,
             negative_ttl: self.directive.negative_ttl,
@@ -85,15 +90,15 @@ impl SourceConfig for GatewaySourceConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
+    fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
             let (parts, config) = (context.parts, self.directive.value.clone());
             let client = self
                 .clients
                 .client(self.access()?, &config, &parts.tasks, &parts.stop)?;
             context.add_layer(WildcardDepth::Any, None).await;
-            let publish_input = (!self.publishers.is_empty()).then(PublishInput::default);
-            let sink = KubernetesSink {
+            let publish_input = (!self.publishers.is_empty()).then(PublishedRecordSource::default);
+            let sink = KubernetesRecordSink {
                 layer: context.layer,
                 table: parts.builder.batches(),
                 desired: publish_input.as_ref().map(|it| it.own.clone()),
@@ -105,20 +110,20 @@ impl SourceConfig for GatewaySourceConfig {
                 sink,
                 context.stop.clone(),
             );
-            let load = LoadProgress {
+            let load = SourceLoadProgress {
                 is_finished: handle.has_begun(),
                 is_complete: handle.is_ready(),
                 reachable: None,
             };
-            Ok(SourceHandles {
+            Ok(RecordSourceHandles {
                 // Queries do not wait for a source that they never search.
                 loads: self.answers().then_some(load).into_iter().collect(),
-                publish_input: publish_input.map(|it| PublishInput {
+                publish_input: publish_input.map(|it| PublishedRecordSource {
                     is_complete: Some(handle.is_complete()),
                     ..it
                 }),
-                inspector: SourceInspector::Kubernetes(handle),
-                ..SourceHandles::default()
+                inspector: RecordSourceInspector::Kubernetes(handle),
+                ..RecordSourceHandles::default()
             })
         })
     }
@@ -128,10 +133,10 @@ impl SourceConfig for GatewaySourceConfig {
     }
 }
 
-impl GatewaySourceConfig {
+impl K8sGatewaySourceConfig {
     /// Loads the address and credentials of the API server.
-    fn access(&self) -> anyhow::Result<ClusterAccess> {
-        Ok(ClusterAccess::open(
+    fn access(&self) -> anyhow::Result<ApiCredentialSource> {
+        Ok(ApiCredentialSource::open(
             self.directive.kubeconfig.as_deref(),
             self.directive.context.as_deref(),
         )?)

@@ -3,20 +3,22 @@
 use std::sync::Arc;
 
 use portolan_config::{ServerBlock, SourcePosition};
-use portolan_console::SourceInspector;
+use portolan_console::RecordSourceInspector;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::unknown_action::UnknownAction;
-use portolan_pool::PoolSink;
+use portolan_corefile::unknown_action::UnknownNameAction;
+use portolan_pool::PoolRecordSink;
 use portolan_proto::Name;
-use portolan_publish::PublishInput;
-use portolan_server::LocalLayer;
-use portolan_table::{LayerId, WildcardDepth};
+use portolan_publish::PublishedRecordSource;
+use portolan_server::LocalRecordLayer;
+use portolan_table::{TableLayerId, WildcardDepth};
 use portolan_target::{PoolDefinition, SHORT_TTL};
 use tokio::sync::watch;
 
-use super::context::SourceContext;
-use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
-use super::identity::SourceIdentity;
+use super::context::RecordSourceContext;
+use super::directive::{
+    RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceStartFuture,
+};
+use super::identity::RecordSourceIdentity;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
@@ -39,7 +41,7 @@ struct PoolSourceConfig {
 }
 
 impl SingleSourceDirective for PoolDirective {
-    fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
+    fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(PoolSourceConfig {
             position: block.pool.first()?.position.clone(),
             pools: block.pool.iter().map(|it| Arc::clone(&it.value)).collect(),
@@ -54,7 +56,7 @@ impl SingleSourceDirective for PoolDirective {
     }
 }
 
-impl SourceConfig for PoolSourceConfig {
+impl RecordSourceConfig for PoolSourceConfig {
     fn plugin(&self) -> &'static str {
         "pool"
     }
@@ -63,12 +65,12 @@ impl SourceConfig for PoolSourceConfig {
         &self.position
     }
 
-    fn identity(&self) -> SourceIdentity {
-        SourceIdentity::new((self.pools.clone(), self.all_names.clone()))
+    fn identity(&self) -> RecordSourceIdentity {
+        RecordSourceIdentity::new((self.pools.clone(), self.all_names.clone()))
     }
 
-    fn local_layer(&self, layer: LayerId, _: &NetworkMonitor) -> LocalLayer {
-        LocalLayer {
+    fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
+        LocalRecordLayer {
             layer,
             plugin: self.plugin(),
             zones: self.zones.clone(),
@@ -79,7 +81,7 @@ impl SourceConfig for PoolSourceConfig {
                 }),
             },
             fallthrough_unsupported: false,
-            unknown: UnknownAction::NxDomain,
+            unknown: UnknownNameAction::NxDomain,
             is_hosts: false,
             is_derived: false,
             negative_ttl: SHORT_TTL,
@@ -87,13 +89,13 @@ impl SourceConfig for PoolSourceConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
+    fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
             context.add_layer(WildcardDepth::Any, None).await;
             let parts = context.parts;
             let (loaded, mut is_loaded) = watch::channel(false);
-            let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
-            let sink = PoolSink {
+            let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
+            let sink = PoolRecordSink {
                 desired: publish_input.as_ref().map(|it| it.own.clone()),
                 layer: context.layer,
                 table: parts.builder.batches(),
@@ -106,9 +108,9 @@ impl SourceConfig for PoolSourceConfig {
                 .spawn(context.stop.clone().run_until_cancelled_owned(work));
             // The first rows do not wait for probes, and the first query must find them.
             drop(is_loaded.wait_for(|is| *is).await);
-            Ok(SourceHandles {
+            Ok(RecordSourceHandles {
                 publish_input,
-                ..SourceHandles::from_files(is_loaded, SourceInspector::Pools(group))
+                ..RecordSourceHandles::from_files(is_loaded, RecordSourceInspector::Pools(group))
             })
         })
     }

@@ -3,29 +3,29 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_console::{SourceInfo, derived};
+use portolan_console::{RecordSourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
-use portolan_publish::PublishInput;
-use portolan_table::writer::BuilderHandle;
-use portolan_table::{DesiredState, LayerId, PublisherElection};
+use portolan_publish::PublishedRecordSource;
+use portolan_table::writer::TableBuilderHandle;
+use portolan_table::{DesiredRecordStore, PublisherElection, TableLayerId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::context::{SourceContext, SourceServices};
-use super::directive::{LoadProgress, SourceConfig, SourceHandles};
-use super::identity::SourceIdentity;
-use crate::clusters::RunningMember;
+use super::context::{RecordSourceContext, RecordSourceServices};
+use super::directive::{RecordSourceConfig, RecordSourceHandles, SourceLoadProgress};
+use super::identity::RecordSourceIdentity;
+use crate::clusters::RunningClusterMember;
 
 /// A running source of DNS records, with the record table layer that holds them.
-pub(crate) struct RunningSource {
+pub(crate) struct RunningRecordSource {
     /// The name of the source's directive.
     plugin: &'static str,
-    identity: SourceIdentity,
-    pub(crate) layer: LayerId,
+    identity: RecordSourceIdentity,
+    pub(crate) layer: TableLayerId,
     /// The time at which the source was started.
     pub(crate) began: Instant,
-    handles: SourceHandles,
+    handles: RecordSourceHandles,
     /// Cancels the source's tasks.
     stop: CancellationToken,
 }
@@ -35,17 +35,17 @@ pub(crate) struct RunningSource {
 /// ms.
 const LAYER_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
-impl RunningSource {
+impl RunningRecordSource {
     /// Starts a source that writes its records to the record table layer `layer`. One of `clusters`
     /// may share them with other servers.
     pub(crate) async fn start(
-        config: &dyn SourceConfig,
-        layer: LayerId,
-        clusters: &[RunningMember],
-        parts: &SourceServices,
+        config: &dyn RecordSourceConfig,
+        layer: TableLayerId,
+        clusters: &[RunningClusterMember],
+        parts: &RecordSourceServices,
     ) -> anyhow::Result<Self> {
         let (began, stop) = (Instant::now(), parts.stop.child_token());
-        let context = SourceContext {
+        let context = RecordSourceContext {
             layer,
             clusters,
             parts,
@@ -62,8 +62,8 @@ impl RunningSource {
     }
 
     /// Returns the source's description for the console.
-    pub(crate) fn info(&self) -> SourceInfo {
-        SourceInfo {
+    pub(crate) fn info(&self) -> RecordSourceInfo {
+        RecordSourceInfo {
             plugin: self.plugin,
             layer: self.layer,
             inspector: self.handles.inspector.clone(),
@@ -76,12 +76,12 @@ impl RunningSource {
     }
 
     /// Returns the identity by which the source is recognized across reloads.
-    pub(crate) fn identity(&self) -> &SourceIdentity {
+    pub(crate) fn identity(&self) -> &RecordSourceIdentity {
         &self.identity
     }
 
     /// Returns the loading progress of each of the source's inputs.
-    pub(crate) fn loads(&self) -> &[LoadProgress] {
+    pub(crate) fn loads(&self) -> &[SourceLoadProgress] {
         &self.handles.loads
     }
 
@@ -94,14 +94,14 @@ impl RunningSource {
     /// Returns the records to publish to external DNS servers: those collected from all of the
     /// server block's sources if there is such a collection, otherwise this source's own. Returns
     /// `None` if the block publishes nothing.
-    pub(crate) fn desired(&self) -> Option<&DesiredState> {
+    pub(crate) fn desired(&self) -> Option<&DesiredRecordStore> {
         let collected = self.publish_input().map(|it| &it.collected);
         collected.or(self.handles.desired.as_ref())
     }
 
     /// Returns the source's records as input for publishing to external DNS servers, or `None`
     /// unless the server block publishes all its names.
-    pub(crate) fn publish_input(&self) -> Option<&PublishInput> {
+    pub(crate) fn publish_input(&self) -> Option<&PublishedRecordSource> {
         self.handles.publish_input.as_ref()
     }
 
@@ -128,7 +128,7 @@ impl RunningSource {
 
     /// Delays `/ready` until the source's inputs that readiness depends on have loaded. Called only
     /// once the source is served, so that a failed reload does not affect readiness.
-    pub(crate) fn gate_readiness(&self, parts: &SourceServices) {
+    pub(crate) fn gate_readiness(&self, parts: &RecordSourceServices) {
         if let Some(handle) = self.kubernetes() {
             // The source stays ready while the API server is unreachable.
             let is_ready = handle.is_ready();
@@ -147,7 +147,7 @@ impl RunningSource {
     }
 
     /// Stops a source that never served queries, and removes its layers from the record table.
-    pub(crate) async fn discard(self, parts: &SourceServices) {
+    pub(crate) async fn discard(self, parts: &RecordSourceServices) {
         self.stop.cancel();
         remove(&parts.builder, self.layer).await;
     }
@@ -155,7 +155,7 @@ impl RunningSource {
     /// Stops a source that is no longer served. Its record table layers are removed only after
     /// queries routed before the reload have finished, because those would otherwise miss its
     /// names.
-    pub(crate) fn retire(self, parts: &SourceServices) {
+    pub(crate) fn retire(self, parts: &RecordSourceServices) {
         self.stop.cancel();
         let (builder, stop, layer) = (parts.builder.clone(), parts.stop.clone(), self.layer);
         parts.tasks.spawn(async move {
@@ -167,7 +167,7 @@ impl RunningSource {
 }
 
 /// Removes a source's layers, with all their records, from the record table.
-async fn remove(builder: &BuilderHandle, layer: LayerId) {
+async fn remove(builder: &TableBuilderHandle, layer: TableLayerId) {
     builder.remove_layer(layer).await;
     builder.remove_layer(derived(layer)).await;
 }

@@ -3,21 +3,23 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::SourceInspector;
-use portolan_corefile::unknown_action::UnknownAction;
-use portolan_docker::AddressRequester;
+use portolan_console::RecordSourceInspector;
+use portolan_corefile::unknown_action::UnknownNameAction;
+use portolan_docker::HostAddressConsumer;
 use portolan_files::traefik::{
-    PLUGIN, TraefikExternals, TraefikInputs, TraefikMetrics, TraefikTask, process_variables,
+    PLUGIN, TraefikExternals, TraefikMetrics, TraefikTask, TraefikTaskInputs, process_variables,
 };
 use portolan_proto::{Name, Rtype};
-use portolan_publish::PublishInput;
-use portolan_server::{LocalLayer, LookupLog};
-use portolan_table::{LayerId, WildcardDepth};
+use portolan_publish::PublishedRecordSource;
+use portolan_server::{LocalRecordLayer, LookupLog};
+use portolan_table::{TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
-use super::context::SourceContext;
-use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
-use super::identity::SourceIdentity;
+use super::context::RecordSourceContext;
+use super::directive::{
+    RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceStartFuture,
+};
+use super::identity::RecordSourceIdentity;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
@@ -42,7 +44,7 @@ struct TraefikQueryCounter(TraefikMetrics);
 const NEGATIVE_TTL: u32 = 30;
 
 /// Describes this directive in reports about missing host addresses.
-const REQUESTER: AddressRequester = AddressRequester {
+const REQUESTER: HostAddressConsumer = HostAddressConsumer {
     plugin: PLUGIN,
     lost: "names of Traefik's files have no address and are not served",
 };
@@ -55,7 +57,7 @@ impl TraefikExternalsDirective {
 }
 
 impl SingleSourceDirective for TraefikExternalsDirective {
-    fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
+    fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         let directive = block.traefik_externals.as_ref();
         Some(Box::new(TraefikSourceConfig {
             directive: directive.filter(|directive| directive.enabled)?.clone(),
@@ -65,7 +67,7 @@ impl SingleSourceDirective for TraefikExternalsDirective {
     }
 }
 
-impl SourceConfig for TraefikSourceConfig {
+impl RecordSourceConfig for TraefikSourceConfig {
     fn plugin(&self) -> &'static str {
         PLUGIN
     }
@@ -74,18 +76,18 @@ impl SourceConfig for TraefikSourceConfig {
         &self.directive.position
     }
 
-    fn identity(&self) -> SourceIdentity {
-        SourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
+    fn identity(&self) -> RecordSourceIdentity {
+        RecordSourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
     }
 
-    fn local_layer(&self, layer: LayerId, _: &NetworkMonitor) -> LocalLayer {
-        LocalLayer {
+    fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
+        LocalRecordLayer {
             layer,
             plugin: PLUGIN,
             zones: vec![Name::root()],
             fallthrough: self.directive.fallthrough.clone(),
             fallthrough_unsupported: false,
-            unknown: UnknownAction::Drop,
+            unknown: UnknownNameAction::Drop,
             is_hosts: false,
             is_derived: false,
             negative_ttl: NEGATIVE_TTL,
@@ -93,12 +95,12 @@ impl SourceConfig for TraefikSourceConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
+    fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
-            let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
+            let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
             let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
-            let inputs = TraefikInputs {
+            let inputs = TraefikTaskInputs {
                 layer: context.layer,
                 variables: Arc::new(process_variables()),
                 host_ips: REQUESTER.follow(&self.directive.host, &context.host()),
@@ -112,13 +114,13 @@ impl SourceConfig for TraefikSourceConfig {
                 &context.parts.tasks,
                 context.stop.clone(),
             );
-            let inspector = SourceInspector::Traefik(config, handle.clone());
-            Ok(SourceHandles {
-                publish_input: publish_input.map(|it| PublishInput {
+            let inspector = RecordSourceInspector::Traefik(config, handle.clone());
+            Ok(RecordSourceHandles {
+                publish_input: publish_input.map(|it| PublishedRecordSource {
                     is_complete: Some(handle.complete),
                     ..it
                 }),
-                ..SourceHandles::from_files(handle.ready, inspector)
+                ..RecordSourceHandles::from_files(handle.ready, inspector)
             })
         })
     }

@@ -13,7 +13,7 @@ use crate::{HEADER_LEN, Rtype};
 
 /// A summary of the records that fit into a size-limited response, and whether it is truncated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FitSummary {
+pub(crate) struct WrittenRecordsSummary {
     /// The number of records written to each section.
     pub(crate) counts: [u16; 3],
     /// Whether an answer, an authority record or the required glue of a referral was omitted.
@@ -35,7 +35,7 @@ impl Message {
         out: &mut Vec<u8>,
         limit: usize,
         ttl: &dyn Fn(u32) -> u32,
-    ) -> FitSummary {
+    ) -> WrittenRecordsSummary {
         let begin = out.len();
         let is_signed = self.records().any(|record| record.rtype == Rtype::RRSIG);
         let fitted = write_records(self.records(), out, limit, ttl, is_signed);
@@ -60,12 +60,12 @@ fn write_records<'m>(
     limit: usize,
     ttl: &dyn Fn(u32) -> u32,
     is_signed: bool,
-) -> FitSummary {
+) -> WrittenRecordsSummary {
     let mut names = NameCompressor::default();
     if let Some(qname) = expand_name(out, HEADER_LEN) {
         names.register_name(HEADER_LEN, &qname);
     }
-    let mut fitted = FitSummary::default();
+    let mut fitted = WrittenRecordsSummary::default();
     // The state to roll back to if the current RRset does not fit.
     let mut before = (out.len(), fitted);
     let mut last: Option<Record<'_>> = None;
@@ -302,7 +302,7 @@ mod tests {
     const START: usize = 12 + 7;
 
     /// Fits a response for `a.` into `room` octets of records, with TTLs reduced by 7 s.
-    fn fit(records: &[RecordSpec<'_>], room: usize) -> (FitSummary, Message) {
+    fn fit(records: &[RecordSpec<'_>], room: usize) -> (WrittenRecordsSummary, Message) {
         let mut wire = b"\0\x01\x80\0\0\x01\0\0\0\0\0\0\x01a\0\0\x01\0\x01".to_vec();
         let mut out = wire.clone();
         for (owner, rtype, data, section) in records {

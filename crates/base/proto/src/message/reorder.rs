@@ -7,11 +7,11 @@ use super::{Message, Section};
 use crate::{Name, Rtype};
 
 /// The section, owner and type that identify an address RRset.
-type AddressSetKey = (Section, Name, Rtype);
+type AddressRrsetKey = (Section, Name, Rtype);
 
 /// The addresses of one A or AAAA RRset in a message.
 #[derive(Default)]
-struct AddressSet {
+struct AddressRrset {
     /// The RDATA offset of each address.
     at: Vec<usize>,
     addresses: Vec<IpAddr>,
@@ -43,8 +43,8 @@ impl Message {
     }
 
     /// Groups the A and AAAA records of all sections into RRsets.
-    fn address_sets(&self) -> BTreeMap<AddressSetKey, AddressSet> {
-        let mut sets: BTreeMap<AddressSetKey, AddressSet> = BTreeMap::new();
+    fn address_sets(&self) -> BTreeMap<AddressRrsetKey, AddressRrset> {
+        let mut sets: BTreeMap<AddressRrsetKey, AddressRrset> = BTreeMap::new();
         for record in self.records() {
             let address = match record.rtype {
                 Rtype::A => <[u8; 4]>::try_from(record.rdata()).map(IpAddr::from),

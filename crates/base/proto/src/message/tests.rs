@@ -1,7 +1,7 @@
 //! Tests of the response reader.
 
 use super::{MAX_POINTERS, Message, MessageError, Section};
-use crate::{Class, Ede, Flags, Name, Rcode, Rtype};
+use crate::{Class, ExtendedDnsError, Flags, Name, Rcode, Rtype};
 
 #[test]
 fn records_are_located_section_by_section() {
@@ -216,14 +216,17 @@ fn the_opt_extends_the_response_code() {
 fn the_first_extended_error_is_returned() {
     for (options, expected) in [
         (&[][..], None),
-        (&[0, 15, 0, 2, 0, 22], Some(Ede::NO_REACHABLE_AUTHORITY)),
+        (
+            &[0, 15, 0, 2, 0, 22],
+            Some(ExtendedDnsError::NO_REACHABLE_AUTHORITY),
+        ),
         (
             &[0, 10, 0, 1, 9, 0, 15, 0, 4, 0, 15, b'n', b'o'],
-            Some(Ede(15)),
+            Some(ExtendedDnsError(15)),
         ),
         (
             &[0, 15, 0, 2, 0, 3, 0, 15, 0, 2, 0, 4],
-            Some(Ede::STALE_ANSWER),
+            Some(ExtendedDnsError::STALE_ANSWER),
         ),
         (&[0, 15, 0, 1, 0], None),
         (&[0, 15, 0, 0], None),

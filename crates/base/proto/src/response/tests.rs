@@ -6,7 +6,9 @@ use hickory_proto::op;
 use hickory_proto::rr::{RData, RecordType};
 
 use super::{MAX_OFFSET, NegativeSoa, ResponseHeader, ResponseWriter};
-use crate::{Ede, EdnsReply, Flags, Message, Name, Query, Rcode, Rdata, Rrset, Rtype, Section};
+use crate::{
+    EdnsReply, ExtendedDnsError, Flags, Message, Name, Query, Rcode, Rdata, Rrset, Rtype, Section,
+};
 
 #[test]
 fn an_address_answer_is_written_octet_by_octet() {
@@ -47,7 +49,7 @@ fn an_opt_is_written_octet_by_octet() {
     let query = Query::read(&query_octets).unwrap();
     let edns = EdnsReply {
         udp_payload: 1232,
-        ede: Some((Ede::PROHIBITED, "no")),
+        ede: Some((ExtendedDnsError::PROHIBITED, "no")),
         tcp_keepalive: Some(300),
         nsid: None,
         compact_ok: false,
@@ -394,7 +396,7 @@ fn the_text_of_an_extended_error_is_cut_between_characters() {
         let query = Query::read(&query_octets).unwrap();
         let edns = EdnsReply {
             udp_payload: 1232,
-            ede: Some((Ede::NETWORK_ERROR, text)),
+            ede: Some((ExtendedDnsError::NETWORK_ERROR, text)),
             tcp_keepalive: None,
             nsid: None,
             compact_ok: false,
@@ -429,7 +431,7 @@ fn the_extended_error_text_is_omitted_to_fit_the_limit() {
     let text = "a".repeat(255);
     let edns = EdnsReply {
         udp_payload: 1232,
-        ede: Some((Ede::NETWORK_ERROR, &text)),
+        ede: Some((ExtendedDnsError::NETWORK_ERROR, &text)),
         tcp_keepalive: None,
         nsid: None,
         compact_ok: false,

@@ -2,7 +2,7 @@
 
 use hickory_proto::{op, rr};
 use portolan_proto::{
-    Ede, EdnsReply, Message, Name, NegativeSoa, Query, Rcode, Rdata, ResponseHeader,
+    EdnsReply, ExtendedDnsError, Message, Name, NegativeSoa, Query, Rcode, Rdata, ResponseHeader,
     ResponseWriter, Rrset, Rtype, Section,
 };
 use proptest::collection::vec;
@@ -111,7 +111,7 @@ fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &ResponseSpec) -> [Vec<Reco
         ede: plan
             .ede
             .as_ref()
-            .map(|(code, text)| (Ede(*code), text.as_str())),
+            .map(|(code, text)| (ExtendedDnsError(*code), text.as_str())),
         tcp_keepalive: plan.keepalive,
         nsid: None,
         compact_ok: false,

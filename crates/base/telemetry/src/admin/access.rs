@@ -16,12 +16,12 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use subtle::ConstantTimeEq as _;
 
-use super::connection::ConnectionInfo;
+use super::connection::AdminConnectionInfo;
 use super::route::{is_api, problem};
 
 /// The access policy of the console and the API: client networks, host names and token.
 #[derive(Clone)]
-pub struct AccessPolicy {
+pub struct AdminAccessPolicy {
     /// Returns whether a client address is allowed.
     pub networks: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
     /// Returns whether the `acl` directive denies this client any DNS query that other clients may
@@ -37,15 +37,15 @@ pub struct AccessPolicy {
 
 /// The HTTP status and explanation for a denied admin request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct AccessDenied {
+pub(super) struct AdminAccessDenied {
     status: StatusCode,
     /// The reason for the denial, and the fix.
     detail: String,
 }
 
-impl AccessPolicy {
+impl AdminAccessPolicy {
     /// Returns whether a request carries the correct bearer token. A wrong token is an error.
-    pub(super) fn authenticate(&self, fields: &HeaderMap) -> Result<bool, AccessDenied> {
+    pub(super) fn authenticate(&self, fields: &HeaderMap) -> Result<bool, AdminAccessDenied> {
         let Some(token) = (self.token)() else {
             return Ok(false);
         };
@@ -61,7 +61,7 @@ impl AccessPolicy {
             true => Ok(true),
             false => {
                 let detail = "the token does not match the token_file of the console directive";
-                Err(AccessDenied::new(StatusCode::UNAUTHORIZED, detail))
+                Err(AdminAccessDenied::new(StatusCode::UNAUTHORIZED, detail))
             }
         }
     }
@@ -69,9 +69,9 @@ impl AccessPolicy {
     /// Checks the client address and the `Host` header of a request without a token.
     pub(super) fn authorize(
         &self,
-        info: ConnectionInfo,
+        info: AdminConnectionInfo,
         fields: &HeaderMap,
-    ) -> Result<(), AccessDenied> {
+    ) -> Result<(), AdminAccessDenied> {
         let Some(client) = info.peer else {
             return Ok(());
         };
@@ -80,14 +80,14 @@ impl AccessPolicy {
                 "{client} is not allowed to use the console: add it to allow_from in the console \
                  directive"
             );
-            return Err(AccessDenied::new(StatusCode::FORBIDDEN, detail));
+            return Err(AdminAccessDenied::new(StatusCode::FORBIDDEN, detail));
         }
         if (self.is_restricted)(client) {
             let detail = format!(
                 "acl restricts the queries of {client}, and the console shows all names: to allow \
                  access anyway, add its address to allow_from in the console directive"
             );
-            return Err(AccessDenied::new(StatusCode::FORBIDDEN, detail));
+            return Err(AdminAccessDenied::new(StatusCode::FORBIDDEN, detail));
         }
         let Some(host) = fields.get(HOST) else {
             return Ok(());
@@ -100,7 +100,10 @@ impl AccessPolicy {
             "the host name {host:?} is not allowed for the console: add 'console {{ host NAME }}' \
              with that name, use a local name that points to this host, or connect by IP address"
         );
-        Err(AccessDenied::new(StatusCode::MISDIRECTED_REQUEST, detail))
+        Err(AdminAccessDenied::new(
+            StatusCode::MISDIRECTED_REQUEST,
+            detail,
+        ))
     }
 
     /// Returns whether the host of a URL refers to this server.
@@ -118,13 +121,13 @@ impl AccessPolicy {
     }
 }
 
-impl fmt::Debug for AccessPolicy {
+impl fmt::Debug for AdminAccessPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("AccessPolicy")
     }
 }
 
-impl AccessDenied {
+impl AdminAccessDenied {
     pub(super) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
         Self {
             status,
@@ -184,7 +187,7 @@ mod tests {
 
     #[test]
     fn access_needs_an_allowed_network_and_host_name_or_the_token() {
-        let policy = AccessPolicy {
+        let policy = AdminAccessPolicy {
             is_restricted: Arc::new(|_| false),
             networks: Arc::new(|client| matches!(client, IpAddr::V4(v4) if v4.is_private())),
             names: Arc::new(|name| name == "dns.example.org"),
@@ -202,7 +205,7 @@ mod tests {
             ("192.168.1.7", "[2001:db8::1]:80", Some(421)),
             ("198.51.100.7", "192.168.1.2", Some(403)),
         ] {
-            let info = ConnectionInfo {
+            let info = AdminConnectionInfo {
                 peer: Some(client.parse().unwrap()),
                 local: Some("203.0.113.2".parse().unwrap()),
                 user: None,
@@ -214,7 +217,9 @@ mod tests {
         }
         let fields = HeaderMap::from_iter([(HOST, HeaderValue::from_static("evil.example"))]);
         assert!(
-            policy.authorize(ConnectionInfo::default(), &fields).is_ok(),
+            policy
+                .authorize(AdminConnectionInfo::default(), &fields)
+                .is_ok(),
             "a socket has no browser"
         );
         for (given, expected) in [

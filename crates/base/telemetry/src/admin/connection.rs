@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::CLOSE_GRACE;
-use super::streams::StreamLimiter;
+use super::streams::EventStreamLimiter;
 
 /// The accept loop of one admin listener.
 ///
@@ -40,9 +40,9 @@ pub(super) struct AcceptLoop {
     /// The connection tasks.
     connections: JoinSet<()>,
     /// The open connections, oldest first.
-    by_age: VecDeque<(AbortHandle, StreamLimiter)>,
+    by_age: VecDeque<(AbortHandle, EventStreamLimiter)>,
     /// The limiter on server-sent event streams, shared by all connections of the listener.
-    streams: StreamLimiter,
+    streams: EventStreamLimiter,
 }
 
 /// A listening TCP or Unix socket of the admin server.
@@ -60,7 +60,7 @@ enum AcceptedStream {
 /// The identity of a connection's peer: both IP addresses for TCP, or the user ID for a Unix
 /// socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct ConnectionInfo {
+pub(super) struct AdminConnectionInfo {
     pub(super) peer: Option<IpAddr>,
     pub(super) local: Option<IpAddr>,
     /// The user ID of the peer on a Unix socket.
@@ -69,15 +69,15 @@ pub(super) struct ConnectionInfo {
 
 /// The location of an admin client: on this host or remote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ClientLocation {
+pub(super) enum AdminClientLocation {
     Local,
     Remote,
 }
 
-impl ClientLocation {
+impl AdminClientLocation {
     /// Classifies the client of a TCP connection. It is local if it uses a loopback address or the
     /// address that it connected to.
-    fn from_connection(info: ConnectionInfo) -> Self {
+    fn from_connection(info: AdminConnectionInfo) -> Self {
         match (info.peer, info.local) {
             (Some(peer), Some(local)) => Self::from_addresses(peer, local),
             _ => Self::Remote,
@@ -104,7 +104,7 @@ impl ListenSocket {
     }
 }
 
-impl ConnectionInfo {
+impl AdminConnectionInfo {
     fn from_tcp(stream: &TcpStream) -> Self {
         let canonical = |addr: SocketAddr| addr.ip().to_canonical();
         Self {
@@ -137,7 +137,7 @@ impl AcceptLoop {
     ) -> Self {
         let (connections, by_age) = (JoinSet::new(), VecDeque::new());
         Self {
-            streams: StreamLimiter::new(stop.clone()),
+            streams: EventStreamLimiter::new(stop.clone()),
             listener,
             router,
             stop,
@@ -193,17 +193,20 @@ impl AcceptLoop {
             AcceptedStream::Tcp(stream) => {
                 // It may fail on a connection that has ended already.
                 let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT));
-                let info = ConnectionInfo::from_tcp(&stream);
+                let info = AdminConnectionInfo::from_tcp(&stream);
                 connections.spawn(serve(
                     stream,
-                    known(ClientLocation::from_connection(info), info),
+                    known(AdminClientLocation::from_connection(info), info),
                     router,
                     stop,
                 ))
             }
             // A client of the abstract socket is in this host's network namespace.
             AcceptedStream::Unix(stream) => {
-                let known = known(ClientLocation::Local, ConnectionInfo::from_unix(&stream));
+                let known = known(
+                    AdminClientLocation::Local,
+                    AdminConnectionInfo::from_unix(&stream),
+                );
                 connections.spawn(serve(stream, known, router, stop))
             }
         };
@@ -221,7 +224,7 @@ impl AcceptLoop {
 /// details are added to each request as extensions.
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    (client, info, streams): (ClientLocation, ConnectionInfo, StreamLimiter),
+    (client, info, streams): (AdminClientLocation, AdminConnectionInfo, EventStreamLimiter),
     router: watch::Receiver<Router>,
     stop: CancellationToken,
 ) {
@@ -279,32 +282,32 @@ mod tests {
     #[test]
     fn a_client_is_local_on_loopback_or_the_same_address() {
         for (peer, local, expected) in [
-            ("127.0.0.1", "127.0.0.1", ClientLocation::Local),
-            ("127.0.0.9", "127.0.0.1", ClientLocation::Local),
-            ("::1", "::1", ClientLocation::Local),
+            ("127.0.0.1", "127.0.0.1", AdminClientLocation::Local),
+            ("127.0.0.9", "127.0.0.1", AdminClientLocation::Local),
+            ("::1", "::1", AdminClientLocation::Local),
             (
                 "::ffff:127.0.0.1",
                 "::ffff:127.0.0.1",
-                ClientLocation::Local,
+                AdminClientLocation::Local,
             ),
-            ("192.0.2.1", "192.0.2.1", ClientLocation::Local),
+            ("192.0.2.1", "192.0.2.1", AdminClientLocation::Local),
             (
                 "::ffff:192.0.2.1",
                 "::ffff:192.0.2.1",
-                ClientLocation::Local,
+                AdminClientLocation::Local,
             ),
-            ("192.0.2.2", "192.0.2.1", ClientLocation::Remote),
-            ("172.17.0.1", "172.17.0.2", ClientLocation::Remote),
+            ("192.0.2.2", "192.0.2.1", AdminClientLocation::Remote),
+            ("172.17.0.1", "172.17.0.2", AdminClientLocation::Remote),
             (
                 "::ffff:192.0.2.2",
                 "::ffff:192.0.2.1",
-                ClientLocation::Remote,
+                AdminClientLocation::Remote,
             ),
-            ("2001:db8::2", "2001:db8::1", ClientLocation::Remote),
+            ("2001:db8::2", "2001:db8::1", AdminClientLocation::Remote),
         ] {
             let (peer, local) = (peer.parse().unwrap(), local.parse().unwrap());
             assert_eq!(
-                ClientLocation::from_addresses(peer, local),
+                AdminClientLocation::from_addresses(peer, local),
                 expected,
                 "{peer} at {local}"
             );

@@ -25,7 +25,7 @@ const HEALTH_CHECK_FAILS: ProblemKind = ProblemKind::warning("health_check_fails
 
 /// The Prometheus metrics of the `/health` self-check.
 #[derive(Debug, Clone)]
-pub(super) struct HealthMetrics {
+pub(super) struct HealthSelfCheckMetrics {
     /// The response times of the `/health` probes.
     duration: Histogram,
     /// The number of failed probes.
@@ -34,13 +34,13 @@ pub(super) struct HealthMetrics {
 
 /// The task that probes this server's own `/health` endpoints at regular intervals.
 pub(super) struct HealthSelfCheck {
-    metrics: HealthMetrics,
+    metrics: HealthSelfCheckMetrics,
     /// The addresses at which `/health` is currently served.
     targets: watch::Receiver<Vec<SocketAddr>>,
     problems: ProblemReporter,
 }
 
-impl HealthMetrics {
+impl HealthSelfCheckMetrics {
     /// Creates and registers the self-check metrics, which exist even when `/health` is not served.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let opts = HistogramOpts::new(
@@ -60,7 +60,10 @@ impl HealthMetrics {
 }
 
 impl HealthSelfCheck {
-    pub(super) fn new(metrics: HealthMetrics, targets: watch::Receiver<Vec<SocketAddr>>) -> Self {
+    pub(super) fn new(
+        metrics: HealthSelfCheckMetrics,
+        targets: watch::Receiver<Vec<SocketAddr>>,
+    ) -> Self {
         Self {
             metrics,
             targets,

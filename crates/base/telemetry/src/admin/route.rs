@@ -23,7 +23,7 @@ pub struct AdminRoute {
     /// The HTTP method that the route accepts.
     pub method: RouteMethod,
     /// The clients that may use the route.
-    pub access: RouteAccess,
+    pub access: RouteAccessLevel,
     /// The body of the 405 response to other methods. At most one route of a path may set this.
     pub method_hint: Option<&'static str>,
     /// The handler that produces the response.
@@ -41,11 +41,11 @@ pub enum RouteMethod {
 
 /// The set of clients that may use an admin route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RouteAccess {
+pub enum RouteAccessLevel {
     /// Any client that can reach the endpoint.
     Anyone,
     /// Clients in an allowed network that use one of this server's host names: see
-    /// [`AccessPolicy`](super::AccessPolicy).
+    /// [`AdminAccessPolicy`](super::AdminAccessPolicy).
     AllowedNetworks,
     /// Programs on this host. Browser requests are refused, because a web page can send them
     /// without the user's intent.
@@ -56,7 +56,7 @@ pub enum RouteAccess {
 
 /// The shared async function that produces the responses of an admin route.
 #[derive(Clone)]
-pub struct RouteHandler(Arc<HandlerFn>);
+pub struct RouteHandler(Arc<RouteHandlerFn>);
 
 /// The parts of an HTTP request that are passed to an admin route's handler.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub enum AdminResponse {
     /// Status 304: the client already has the body with this entity tag.
     Unchanged(String),
     /// A stream of server-sent events.
-    Events(mpsc::Receiver<StreamEvent>),
+    Events(mpsc::Receiver<ServerSentEvent>),
     /// A plain text body.
     Text(String),
     /// Status 503, with a text that names what is not ready yet.
@@ -111,7 +111,7 @@ pub enum AdminResponse {
 
 /// One server-sent event for a streaming client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StreamEvent {
+pub struct ServerSentEvent {
     /// The event type.
     pub kind: &'static str,
     /// The event ID, from which the client can resume after a disconnect.
@@ -121,7 +121,7 @@ pub struct StreamEvent {
 }
 
 /// The type-erased async function inside a route handler.
-type HandlerFn =
+type RouteHandlerFn =
     dyn Fn(AdminRequest) -> Pin<Box<dyn Future<Output = AdminResponse> + Send>> + Send + Sync;
 
 impl RouteHandler {

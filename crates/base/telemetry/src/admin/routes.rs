@@ -14,11 +14,13 @@ use axum::{Extension, Router};
 use tower_http::compression::CompressionLayer;
 use tracing::error;
 
-use super::access::{AccessDenied, AccessPolicy, SECURITY_HEADERS};
-use super::connection::{ClientLocation, ConnectionInfo};
+use super::access::{AdminAccessDenied, AdminAccessPolicy, SECURITY_HEADERS};
+use super::connection::{AdminClientLocation, AdminConnectionInfo};
 use super::route::{AdminRequest, is_api, problem};
-use super::streams::StreamLimiter;
-use super::{AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccess, RouteMethod};
+use super::streams::EventStreamLimiter;
+use super::{
+    AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccessLevel, RouteMethod,
+};
 use crate::metrics::{
     MetricsRegistry, {self},
 };
@@ -66,12 +68,12 @@ fn builtin_route(
 }
 
 /// Wraps the handler of an admin route that another component supplies with access control.
-fn supplied_route(route: &AdminRoute, policy: &AccessPolicy) -> MethodRouter {
+fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy) -> MethodRouter {
     let (path, access) = (route.path, route.access);
     let (handler, policy) = (route.handler.clone(), policy.clone());
     let respond = async move |Extension(client),
-                              info: Option<Extension<ConnectionInfo>>,
-                              streams: Option<Extension<StreamLimiter>>,
+                              info: Option<Extension<AdminConnectionInfo>>,
+                              streams: Option<Extension<EventStreamLimiter>>,
                               fields: HeaderMap,
                               RawQuery(query)| {
         let Extension(info) = info.unwrap_or_default();
@@ -83,7 +85,7 @@ fn supplied_route(route: &AdminRoute, policy: &AccessPolicy) -> MethodRouter {
             (AdminResponse::Events(events), Some(Extension(streams))) => streams.open(events),
             (other, _) => other.into_response(),
         };
-        if access == RouteAccess::AllowedNetworks {
+        if access == RouteAccessLevel::AllowedNetworks {
             response.headers_mut().extend(SECURITY_HEADERS.clone());
         }
         response
@@ -113,36 +115,40 @@ async fn not_found(uri: Uri) -> Response {
 /// Checks a request against a route's access level, using the client's location and the request
 /// headers.
 fn authorize(
-    access: RouteAccess,
-    client: ClientLocation,
-    info: ConnectionInfo,
-    policy: &AccessPolicy,
+    access: RouteAccessLevel,
+    client: AdminClientLocation,
+    info: AdminConnectionInfo,
+    policy: &AdminAccessPolicy,
     fields: &HeaderMap,
-) -> Result<(), AccessDenied> {
-    let forbidden = |detail| Err(AccessDenied::new(StatusCode::FORBIDDEN, detail));
+) -> Result<(), AdminAccessDenied> {
+    let forbidden = |detail| Err(AdminAccessDenied::new(StatusCode::FORBIDDEN, detail));
     match access {
-        RouteAccess::Anyone => Ok(()),
+        RouteAccessLevel::Anyone => Ok(()),
         // The token grants access from any network.
-        RouteAccess::AllowedNetworks | RouteAccess::Local if policy.authenticate(fields)? => Ok(()),
-        RouteAccess::AllowedNetworks => policy.authorize(info, fields),
-        RouteAccess::Local if client == ClientLocation::Remote => {
+        RouteAccessLevel::AllowedNetworks | RouteAccessLevel::Local
+            if policy.authenticate(fields)? =>
+        {
+            Ok(())
+        }
+        RouteAccessLevel::AllowedNetworks => policy.authorize(info, fields),
+        RouteAccessLevel::Local if client == AdminClientLocation::Remote => {
             forbidden("this request is allowed only from the server's own host")
         }
         // Browsers send `Origin` with requests from a page.
-        RouteAccess::Local if fields.contains_key(ORIGIN) => {
+        RouteAccessLevel::Local if fields.contains_key(ORIGIN) => {
             forbidden("this request is not allowed from a web page")
         }
         // A proxy on this host may be forwarding a remote client.
-        RouteAccess::Local
+        RouteAccessLevel::Local
             if PROXY_HEADERS
                 .iter()
                 .any(|field| fields.contains_key(*field)) =>
         {
             forbidden("this request is not allowed through a proxy")
         }
-        RouteAccess::Local => Ok(()),
-        RouteAccess::Owner if info.is_owner() => Ok(()),
-        RouteAccess::Owner => forbidden(
+        RouteAccessLevel::Local => Ok(()),
+        RouteAccessLevel::Owner if info.is_owner() => Ok(()),
+        RouteAccessLevel::Owner => forbidden(
             "this request is allowed only for root and the server's user, over the server's socket",
         ),
     }

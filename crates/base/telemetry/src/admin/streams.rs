@@ -15,11 +15,11 @@ use futures_util::stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::route::{StreamEvent, problem};
+use super::route::{ServerSentEvent, problem};
 
 /// One connection's handle to the listener-wide limit on open server-sent event streams.
 #[derive(Clone, Debug)]
-pub(super) struct StreamLimiter {
+pub(super) struct EventStreamLimiter {
     /// The permits for streams, shared by all connections of the listener.
     permits: Arc<Semaphore>,
     /// Whether this connection is currently serving a server-sent event stream.
@@ -29,13 +29,13 @@ pub(super) struct StreamLimiter {
 
 /// An open server-sent event stream, which holds a permit until it is dropped.
 struct EventStream {
-    events: mpsc::Receiver<StreamEvent>,
+    events: mpsc::Receiver<ServerSentEvent>,
     /// The connection's limiter, whose `is_open` is cleared on drop.
-    streams: StreamLimiter,
+    streams: EventStreamLimiter,
     _permit: OwnedSemaphorePermit,
 }
 
-impl StreamLimiter {
+impl EventStreamLimiter {
     /// Creates the limiter of a listener. Its streams end when `stop` is cancelled.
     pub(super) fn new(stop: CancellationToken) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl StreamLimiter {
 
     /// Returns a response that streams `events` until they end or the client disconnects, or 503 if
     /// no permit is free.
-    pub(super) fn open(&self, events: mpsc::Receiver<StreamEvent>) -> Response {
+    pub(super) fn open(&self, events: mpsc::Receiver<ServerSentEvent>) -> Response {
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             let detail = format!("the limit of {MAX_STREAMS} streaming clients has been reached");
             let mut refused = problem(StatusCode::SERVICE_UNAVAILABLE, &detail, None);

@@ -10,7 +10,7 @@ use axum::body::Body;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
-use super::connection::{ClientLocation, HEADER_TIMEOUT, MAX_CONNECTIONS};
+use super::connection::{AdminClientLocation, HEADER_TIMEOUT, MAX_CONNECTIONS};
 use super::*;
 use crate::log::DroppedLineCounter;
 use crate::metrics::BuildInfo;
@@ -120,22 +120,22 @@ async fn names_are_flushed_for_clients_on_this_host_only() {
     };
     for (client, method, path, status, body) in [
         (
-            ClientLocation::Local,
+            AdminClientLocation::Local,
             "POST",
             "/cache/flush?name=a",
             200,
             "{}",
         ),
         (
-            ClientLocation::Remote,
+            AdminClientLocation::Remote,
             "POST",
             "/cache/flush?name=a",
             403,
             "this request is allowed only from the server's own host\n",
         ),
-        (ClientLocation::Remote, "GET", "/cache/flush", 405, ""),
-        (ClientLocation::Remote, "GET", "/members", 200, "[]"),
-        (ClientLocation::Remote, "GET", "/health", 200, "OK"),
+        (AdminClientLocation::Remote, "GET", "/cache/flush", 405, ""),
+        (AdminClientLocation::Remote, "GET", "/members", 200, "[]"),
+        (AdminClientLocation::Remote, "GET", "/health", 200, "OK"),
     ] {
         let answer = call(client, method, path).await;
         assert_eq!(answer, (status, body.to_owned()), "{client:?} {path}");
@@ -151,7 +151,7 @@ fn a_slow_handler_does_not_block_other_requests() {
         serves: EndpointKind::Health,
         path: "/slow",
         method: RouteMethod::Get,
-        access: RouteAccess::Anyone,
+        access: RouteAccessLevel::Anyone,
         method_hint: None,
         handler: RouteHandler::new(move |query| {
             let (begun, mut finished) = (begun.clone(), finished.clone());
@@ -687,7 +687,7 @@ fn services() -> AdminServices {
     AdminServices {
         metrics,
         readiness: Readiness::default(),
-        access_policy: AccessPolicy {
+        access_policy: AdminAccessPolicy {
             is_restricted: Arc::new(|_| false),
             networks: Arc::new(|client| client.is_loopback()),
             names: Arc::new(|name| name == "dns.example"),
@@ -698,7 +698,7 @@ fn services() -> AdminServices {
                 serves: EndpointKind::Health,
                 path: "/api/v1/asked",
                 method: RouteMethod::Get,
-                access: RouteAccess::AllowedNetworks,
+                access: RouteAccessLevel::AllowedNetworks,
                 method_hint: None,
                 handler: RouteHandler::for_request(
                     async |AdminRequest { query, client, .. }| {
@@ -710,7 +710,7 @@ fn services() -> AdminServices {
                 serves: EndpointKind::Health,
                 path: "/members",
                 method: RouteMethod::Get,
-                access: RouteAccess::Anyone,
+                access: RouteAccessLevel::Anyone,
                 method_hint: None,
                 handler: RouteHandler::new(async |_| AdminResponse::Json("[]".to_owned())),
             },
@@ -718,7 +718,7 @@ fn services() -> AdminServices {
                 serves: EndpointKind::Health,
                 path: "/cache/flush",
                 method: RouteMethod::Post,
-                access: RouteAccess::Local,
+                access: RouteAccessLevel::Local,
                 method_hint: None,
                 handler: RouteHandler::new(async |query| match query.as_str() {
                     "name=a" => AdminResponse::Json("{}".to_owned()),
@@ -729,7 +729,7 @@ fn services() -> AdminServices {
                 serves: EndpointKind::Version,
                 path: "/version",
                 method: RouteMethod::Get,
-                access: RouteAccess::Anyone,
+                access: RouteAccessLevel::Anyone,
                 method_hint: Some("Method not allowed\n"),
                 handler: RouteHandler::new(async |_| AdminResponse::Json("{}\n".to_owned())),
             },

@@ -12,14 +12,14 @@ use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLevel, ErrorLogLine, Que
 
 /// A thread-safe logger of failed queries that consolidates similar errors.
 #[derive(Debug, Default)]
-pub struct ErrorReporter {
+pub struct QueryErrorLogger {
     log: ErrorConsolidator,
     /// Wakes `run` when the time at which the next summary of consolidated errors is due may have
     /// changed.
     opened: Notify,
 }
 
-impl ErrorReporter {
+impl QueryErrorLogger {
     /// Creates a reporter with the given consolidation rules.
     pub fn new(rules: Vec<ConsolidateRule>) -> Self {
         Self {

@@ -183,7 +183,7 @@ fn durations_print_as_in_go() {
 #[tokio::test]
 async fn the_reporter_closes_windows_on_time() {
     let period = Duration::from_millis(30);
-    let reporter = ErrorReporter::new(vec![ConsolidateRule {
+    let reporter = QueryErrorLogger::new(vec![ConsolidateRule {
         period,
         ..rule("timeout", 0)
     }]);

@@ -31,7 +31,7 @@ struct ProcSnapshot {
     limits: String,
     /// The bytes received and sent in the process's network namespace, or `None` if the kernel does
     /// not provide them.
-    octets: Option<TrafficBytes>,
+    octets: Option<NetworkByteCounts>,
 }
 
 /// The fields used from `/proc/self/stat` (`proc_pid_stat(5)`).
@@ -50,7 +50,7 @@ struct ProcStat {
 
 /// The bytes received and sent at the IP layer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct TrafficBytes {
+struct NetworkByteCounts {
     received: u64,
     sent: u64,
 }
@@ -202,17 +202,17 @@ fn boot_time(stat: &str) -> Option<u64> {
 }
 
 /// Returns the combined IPv4 and IPv6 traffic, or `None` if the kernel does not provide it.
-fn octets() -> Option<TrafficBytes> {
+fn octets() -> Option<NetworkByteCounts> {
     let ipv4 = fs::read_to_string("/proc/self/net/netstat").ok();
     let ipv4 = ipv4.as_deref().and_then(ipv4_octets)?;
     // The file is absent where IPv6 is disabled.
     let ipv6 = fs::read_to_string("/proc/self/net/snmp6").ok();
     let ipv6 = ipv6.as_deref().and_then(ipv6_octets);
-    let ipv6 = ipv6.unwrap_or(TrafficBytes {
+    let ipv6 = ipv6.unwrap_or(NetworkByteCounts {
         received: 0,
         sent: 0,
     });
-    Some(TrafficBytes {
+    Some(NetworkByteCounts {
         received: ipv4.received.saturating_add(ipv6.received),
         sent: ipv4.sent.saturating_add(ipv6.sent),
     })
@@ -220,7 +220,7 @@ fn octets() -> Option<TrafficBytes> {
 
 /// Reads `/proc/net/netstat`: a line of names, then a line of values, for each
 /// group.
-fn ipv4_octets(netstat: &str) -> Option<TrafficBytes> {
+fn ipv4_octets(netstat: &str) -> Option<NetworkByteCounts> {
     let mut group = netstat
         .lines()
         .filter_map(|line| line.strip_prefix("IpExt:"));
@@ -234,20 +234,20 @@ fn ipv4_octets(netstat: &str) -> Option<TrafficBytes> {
             _ => {}
         }
     }
-    Some(TrafficBytes {
+    Some(NetworkByteCounts {
         received: received?,
         sent: sent?,
     })
 }
 
 /// Reads `/proc/net/snmp6`: a name and a value on each line.
-fn ipv6_octets(snmp6: &str) -> Option<TrafficBytes> {
+fn ipv6_octets(snmp6: &str) -> Option<NetworkByteCounts> {
     let value = |name: &str| {
         let mut words = snmp6.lines().map(str::split_whitespace);
         let mut line = words.find(|line| line.clone().next() == Some(name))?;
         line.nth(1)?.parse().ok()
     };
-    Some(TrafficBytes {
+    Some(NetworkByteCounts {
         received: value("Ip6InOctets")?,
         sent: value("Ip6OutOctets")?,
     })
@@ -276,7 +276,7 @@ mod tests {
 
         assert_eq!(
             ipv4_octets(netstat),
-            Some(TrafficBytes {
+            Some(NetworkByteCounts {
                 received: 2300,
                 sent: 4500
             })
@@ -289,7 +289,7 @@ mod tests {
 
         assert_eq!(
             ipv6_octets(snmp6),
-            Some(TrafficBytes {
+            Some(NetworkByteCounts {
                 received: 345,
                 sent: 67
             })

@@ -9,12 +9,12 @@ use super::record::QueryLogEntry;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueryLogFormat {
     /// The segments in order. Adjacent literals are merged.
-    parts: Vec<FormatSegment>,
+    parts: Vec<LogFormatSegment>,
 }
 
 /// One segment of a [`QueryLogFormat`]: literal text or a placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum FormatSegment {
+enum LogFormatSegment {
     Literal(String),
     Placeholder(LogPlaceholder),
 }
@@ -86,8 +86,8 @@ impl QueryLogFormat {
         let mut line = String::with_capacity(160);
         for part in &self.parts {
             match part {
-                FormatSegment::Literal(text) => line.push_str(text),
-                FormatSegment::Placeholder(value) => value.render(record, &mut line),
+                LogFormatSegment::Literal(text) => line.push_str(text),
+                LogFormatSegment::Placeholder(value) => value.render(record, &mut line),
             }
         }
         line
@@ -117,7 +117,7 @@ impl QueryLogFormat {
             "common" => self.append(COMMON),
             "combined" => self.append(COMBINED),
             _ => match LogPlaceholder::from_name(word) {
-                Some(value) => self.parts.push(FormatSegment::Placeholder(value)),
+                Some(value) => self.parts.push(LogFormatSegment::Placeholder(value)),
                 None => return false,
             },
         }
@@ -128,10 +128,10 @@ impl QueryLogFormat {
         if text.is_empty() {
             return;
         }
-        if let Some(FormatSegment::Literal(last)) = self.parts.last_mut() {
+        if let Some(LogFormatSegment::Literal(last)) = self.parts.last_mut() {
             last.push_str(text);
         } else {
-            self.parts.push(FormatSegment::Literal(text.to_owned()));
+            self.parts.push(LogFormatSegment::Literal(text.to_owned()));
         }
     }
 }

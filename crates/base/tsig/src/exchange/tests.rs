@@ -1,7 +1,7 @@
 use portolan_proto::Name;
 
 use super::*;
-use crate::{RejectedRequest, TsigKeyring};
+use crate::{RejectedTsigRequest, TsigKeyring};
 
 const NOW: u64 = 1_766_000_000;
 
@@ -93,7 +93,7 @@ fn the_client_receives_the_rejection_reason() {
     ] {
         let mut query = QUERY.to_vec();
         let mut exchange = TsigExchange::begin(key, &mut query, NOW);
-        let refusal: Box<RejectedRequest> = keys().verify(&query, NOW + late).unwrap_err();
+        let refusal: Box<RejectedTsigRequest> = keys().verify(&query, NOW + late).unwrap_err();
         assert!(refusal.reason().starts_with(reason), "{refusal:?}");
         assert_eq!(refusal.rcode(), Rcode::NOTAUTH);
         let mut response = RESPONSE.to_vec();

@@ -48,7 +48,7 @@ pub struct CacheStoreConfig {
 
 /// The limits on the entry count and memory of one cache store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct StoreLimits {
+pub(super) struct CacheStoreLimits {
     pub(super) entries: u64,
     pub(super) octets: u64,
 }
@@ -72,7 +72,7 @@ pub struct ServeStaleConfig {
     pub duration: Duration,
     /// Whether a stale answer is served immediately or only if the upstreams fail. Default:
     /// immediately.
-    pub mode: StaleMode,
+    pub mode: ServeStaleMode,
     /// The TTL of a stale answer, in seconds. Default: 1 during a refresh, and 30 after a failed
     /// one.
     pub reply_ttl: Option<u32>,
@@ -86,7 +86,7 @@ pub struct ServeStaleConfig {
 
 /// The condition under which an expired cache entry is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StaleMode {
+pub enum ServeStaleMode {
     /// The entry is served immediately and refreshed in the background.
     Immediate,
     /// The entry is served only if the upstreams fail or do not answer within the timeout.
@@ -98,7 +98,7 @@ pub enum StaleMode {
 
 /// The label values of a cache's metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CacheLabels {
+pub struct CacheMetricLabels {
     /// The value of the `server` metric label: the listen address, such as `dns://:54`.
     pub server: String,
     /// The value of the `zones` metric label: the zone names, joined by commas.
@@ -114,7 +114,7 @@ const OCTETS_PER_ENTRY: u64 = 840;
 
 impl CacheConfig {
     /// Returns the limits of the positive and the negative store.
-    pub(super) fn bounds(&self) -> (StoreLimits, StoreLimits) {
+    pub(super) fn bounds(&self) -> (CacheStoreLimits, CacheStoreLimits) {
         let capacity =
             |store: &CacheStoreConfig| u64::try_from(store.capacity.max(1)).unwrap_or(u64::MAX);
         let (success, denial) = (capacity(&self.success), capacity(&self.denial));
@@ -125,7 +125,7 @@ impl CacheConfig {
         // The product cannot overflow 128 bits.
         let share = u128::from(size) * u128::from(success) / u128::from(both);
         let of_success = u64::try_from(share).unwrap_or(size);
-        let bounds = |entries, octets| StoreLimits { entries, octets };
+        let bounds = |entries, octets| CacheStoreLimits { entries, octets };
         (
             bounds(success, of_success),
             bounds(denial, size - of_success),
@@ -181,7 +181,7 @@ impl Default for ServeStaleConfig {
     fn default() -> Self {
         Self {
             duration: Duration::from_secs(3600),
-            mode: StaleMode::Immediate,
+            mode: ServeStaleMode::Immediate,
             reply_ttl: None,
             recheck: Duration::ZERO,
             prefer_positive: false,

@@ -6,29 +6,29 @@ use std::time::{Duration, Instant};
 use portolan_proto::Message;
 
 use super::key::CacheKey;
-use super::memory::EntryMemoryGuard;
-use super::{PrefetchConfig, ResponseKind};
-use crate::metrics::StoreMetrics;
+use super::memory::CacheMemoryGuard;
+use super::{CachedResponseKind, PrefetchConfig};
+use crate::metrics::CacheStoreMetrics;
 
 /// A cached response with its lifetime and usage statistics.
 #[derive(Debug)]
 pub(crate) struct CacheEntry {
     /// The response, without OPT.
     message: Message,
-    kind: ResponseKind,
+    kind: CachedResponseKind,
     /// The time at which the response was received.
     stored: Instant,
     /// The time for which the response is fresh, counted from `stored`.
     lifetime: Duration,
-    usage: Mutex<EntryUsage>,
+    usage: Mutex<CacheEntryUsage>,
     /// The guard that counts the entry's memory use while the entry exists. `None` until it is
     /// inserted into the cache.
-    memory: Option<EntryMemoryGuard>,
+    memory: Option<CacheMemoryGuard>,
 }
 
 /// The hit statistics and refresh state of a cache entry.
 #[derive(Debug, Default)]
-struct EntryUsage {
+struct CacheEntryUsage {
     /// The number of cache hits since the last gap between hits that exceeded the prefetch
     /// `duration`.
     hits: u32,
@@ -46,7 +46,7 @@ struct EntryUsage {
 impl CacheEntry {
     pub(crate) fn new(
         mut message: Message,
-        kind: ResponseKind,
+        kind: CachedResponseKind,
         lifetime: Duration,
         stored: Instant,
     ) -> Self {
@@ -69,7 +69,7 @@ impl CacheEntry {
         &self.message
     }
 
-    pub(crate) fn kind(&self) -> ResponseKind {
+    pub(crate) fn kind(&self) -> CachedResponseKind {
         self.kind
     }
 
@@ -90,9 +90,9 @@ impl CacheEntry {
     }
 
     /// Starts counting the memory of the entry and its key in `metrics`.
-    pub(super) fn count_memory(&mut self, key: &CacheKey, metrics: &StoreMetrics) {
+    pub(super) fn count_memory(&mut self, key: &CacheKey, metrics: &CacheStoreMetrics) {
         let (key, message) = (key.as_octets().len(), self.message.heap_sizes());
-        self.memory = Some(EntryMemoryGuard::new(
+        self.memory = Some(CacheMemoryGuard::new(
             size_of::<Self>(),
             key,
             message,
@@ -102,7 +102,7 @@ impl CacheEntry {
 
     /// Returns the entry's memory use in octets, or 0 before it is counted.
     pub(super) fn octets(&self) -> u64 {
-        self.memory.as_ref().map_or(0, EntryMemoryGuard::octets)
+        self.memory.as_ref().map_or(0, CacheMemoryGuard::octets)
     }
 
     /// Counts a hit, and returns whether the entry is popular and close to expiry.
@@ -183,12 +183,12 @@ impl CacheEntry {
         now.saturating_duration_since(self.stored)
     }
 
-    fn usage(&self) -> MutexGuard<'_, EntryUsage> {
+    fn usage(&self) -> MutexGuard<'_, CacheEntryUsage> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl EntryUsage {
+impl CacheEntryUsage {
     /// Returns whether the delay after the last failed refresh has passed.
     fn may_refresh(&self, now: Instant) -> bool {
         self.not_before.is_none_or(|earliest| now >= earliest)

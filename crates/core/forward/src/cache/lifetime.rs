@@ -6,7 +6,7 @@ use crate::Question;
 
 /// The kind of a cached response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResponseKind {
+pub(crate) enum CachedResponseKind {
     /// A positive answer.
     Success,
     /// NXDOMAIN or NODATA.
@@ -25,20 +25,24 @@ pub(crate) fn is_answer_to(message: &Message, question: &Question) -> bool {
 
 /// Classifies a response, or returns `None` if it must not be cached. `epoch` is the time in
 /// seconds since 1970.
-pub(crate) fn kind(message: &Message, question: &Question, epoch: u32) -> Option<ResponseKind> {
+pub(crate) fn kind(
+    message: &Message,
+    question: &Question,
+    epoch: u32,
+) -> Option<CachedResponseKind> {
     // RFC 2181 §9: truncated responses must not be cached.
     if message.flags().has(Flags::TRUNCATED) || is_transfer(question.qtype) {
         return None;
     }
     match message.rcode() {
-        Rcode::SERVFAIL | Rcode::NOTIMP => Some(ResponseKind::Failure),
+        Rcode::SERVFAIL | Rcode::NOTIMP => Some(CachedResponseKind::Failure),
         // RFC 2308 §5: a negative answer without SOA is not cached.
-        Rcode::NXDOMAIN => has_soa(message).then_some(ResponseKind::Denial),
+        Rcode::NXDOMAIN => has_soa(message).then_some(CachedResponseKind::Denial),
         Rcode::NOERROR if answers(message, question) => {
             let expired = question.dnssec_ok && has_expired_signature(message, epoch);
-            (!expired).then_some(ResponseKind::Success)
+            (!expired).then_some(CachedResponseKind::Success)
         }
-        Rcode::NOERROR => has_soa(message).then_some(ResponseKind::Denial),
+        Rcode::NOERROR => has_soa(message).then_some(CachedResponseKind::Denial),
         _ => None,
     }
 }
@@ -51,15 +55,17 @@ pub(super) fn is_refresh(message: &Message) -> bool {
 
 /// Returns the lowest TTL in a response. For a negative response it is capped at the SOA's MINIMUM
 /// field (RFC 2308 §5).
-pub(crate) fn ttl(kind: ResponseKind, message: &Message) -> u32 {
+pub(crate) fn ttl(kind: CachedResponseKind, message: &Message) -> u32 {
     let least = message
         .records()
         .map(|record| record.ttl)
         .min()
         .unwrap_or(0);
     match kind {
-        ResponseKind::Success | ResponseKind::Failure => least,
-        ResponseKind::Denial => negative_ttl(message).map_or(least, |minimum| least.min(minimum)),
+        CachedResponseKind::Success | CachedResponseKind::Failure => least,
+        CachedResponseKind::Denial => {
+            negative_ttl(message).map_or(least, |minimum| least.min(minimum))
+        }
     }
 }
 

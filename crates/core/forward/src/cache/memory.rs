@@ -2,12 +2,12 @@
 
 use prometheus::IntGauge;
 
-use crate::metrics::StoreMetrics;
+use crate::metrics::CacheStoreMetrics;
 
 /// A guard that counts one entry's memory in the metrics of its store. It is dropped when the cache
 /// and all readers have released the entry.
 #[derive(Debug)]
-pub(super) struct EntryMemoryGuard {
+pub(super) struct CacheMemoryGuard {
     octets: u64,
     /// The gauge of the store's total size, in octets.
     size: IntGauge,
@@ -15,14 +15,14 @@ pub(super) struct EntryMemoryGuard {
     entries: IntGauge,
 }
 
-impl EntryMemoryGuard {
+impl CacheMemoryGuard {
     /// Estimates an entry's memory from the sizes of the struct, its key and the allocations of its
     /// message, and adds it to `metrics`.
     pub(super) fn new(
         entry: usize,
         key: usize,
         message: impl IntoIterator<Item = usize>,
-        metrics: &StoreMetrics,
+        metrics: &CacheStoreMetrics,
     ) -> Self {
         let pieces = [entry + ARC_OVERHEAD, key].into_iter().chain(message);
         let octets = pieces.map(allocated).sum::<usize>() + SLOT_OVERHEAD;
@@ -45,7 +45,7 @@ impl EntryMemoryGuard {
     }
 }
 
-impl Drop for EntryMemoryGuard {
+impl Drop for CacheMemoryGuard {
     fn drop(&mut self) {
         self.size.sub(self.gauge_value());
         self.entries.dec();

@@ -4,7 +4,7 @@ use portolan_proto::{Name, Rtype};
 
 /// A selector for the cache entries to flush.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FlushSelector {
+pub struct CacheFlushSelector {
     /// The name to flush.
     pub name: Name,
     /// The record type to flush, or `None` for all types.
@@ -13,7 +13,7 @@ pub struct FlushSelector {
     pub below: bool,
 }
 
-impl FlushSelector {
+impl CacheFlushSelector {
     /// Returns whether the selector matches an entry with this name, in wire form, and type.
     pub(super) fn matches(&self, name: &[u8], qtype: Rtype) -> bool {
         let Ok(owner) = Name::from_wire(name) else {

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::entry::CacheEntry;
-use super::lifetime::ResponseKind;
+use super::lifetime::CachedResponseKind;
 use super::store::CacheStore;
 use super::{CacheHit, ResponseCache};
 use crate::{ForwardAnswer, Question};
 
 /// The answer that the cache would serve for a question, as found by inspecting it.
 #[derive(Debug)]
-pub struct PeekedAnswer {
+pub struct PeekedCacheAnswer {
     /// The answer, with its TTLs adjusted.
     pub answer: ForwardAnswer,
     /// The remaining lifetime in seconds, or `None` if the answer would be served stale.
@@ -23,15 +23,15 @@ pub struct PeekedAnswer {
 
 impl ResponseCache {
     /// Returns the answer that [`ResponseCache::lookup`] would serve, if any.
-    pub(crate) fn peek(&self, question: &Question, now: Instant) -> Option<PeekedAnswer> {
+    pub(crate) fn peek(&self, question: &Question, now: Instant) -> Option<PeekedCacheAnswer> {
         if !self.covers(&question.qname) {
             return None;
         }
         let found = self.find_by(CacheStore::peek, question, now)?;
-        let peeked = |entry: &CacheEntry, hit: CacheHit| PeekedAnswer {
+        let peeked = |entry: &CacheEntry, hit: CacheHit| PeekedCacheAnswer {
             answer: hit.to_answer(),
             remaining: entry.remaining(now),
-            is_failure: entry.kind() == ResponseKind::Failure,
+            is_failure: entry.kind() == CachedResponseKind::Failure,
         };
         match (found.remaining, &self.config.serve_stale) {
             (Some(remaining), _) => {

@@ -2,68 +2,72 @@
 
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
 use portolan_corefile::duration::SignedDuration;
-use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, PropertySyntax, TomlArgumentFallback,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::{ArgumentCursor, parse_integer};
 
-use super::config::{CacheConfig, CacheStoreConfig, PrefetchConfig, ServeStaleConfig, StaleMode};
+use super::config::{
+    CacheConfig, CacheStoreConfig, PrefetchConfig, ServeStaleConfig, ServeStaleMode,
+};
 
 /// The syntax of `cache`.
-pub const FORM: DirectiveForm = DirectiveForm::new("cache [TTL] [ZONES...]")
-    .arguments(&[ArgumentForm::word("ttl"), ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("cache [TTL] [ZONES...]")
+    .arguments(&[ArgumentSyntax::word("ttl"), ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::table("success CAPACITY [TTL] [MINTTL]", SUCCESS_PARTS),
-        PropertyForm::table("denial CAPACITY [TTL] [MINTTL]", DENIAL_PARTS),
-        PropertyForm::word("max_size SIZE"),
-        PropertyForm::table("prefetch AMOUNT [DURATION] [PERCENTAGE%]", PREFETCH_PARTS),
-        PropertyForm::table(
+        PropertySyntax::table("success CAPACITY [TTL] [MINTTL]", SUCCESS_PARTS),
+        PropertySyntax::table("denial CAPACITY [TTL] [MINTTL]", DENIAL_PARTS),
+        PropertySyntax::word("max_size SIZE"),
+        PropertySyntax::table("prefetch AMOUNT [DURATION] [PERCENTAGE%]", PREFETCH_PARTS),
+        PropertySyntax::table(
             "serve_stale [DURATION] [immediate [REPLY_TTL [RECHECK]] | verify [TIMEOUT [REPLY_TTL [RECHECK]]]]",
             SERVE_STALE_PARTS,
         ),
-        PropertyForm::word("serve_stale_policy prefer_positive"),
-        PropertyForm::word("servfail DURATION"),
-        PropertyForm::choice("disable success|denial [ZONES...]"),
-        PropertyForm::flag("keepttl"),
-        PropertyForm::flag("flush_on_reload"),
+        PropertySyntax::word("serve_stale_policy prefer_positive"),
+        PropertySyntax::word("servfail DURATION"),
+        PropertySyntax::choice("disable success|denial [ZONES...]"),
+        PropertySyntax::flag("keepttl"),
+        PropertySyntax::flag("flush_on_reload"),
     ]);
 
 /// The TOML keys for the arguments of the cache's `success` property.
-const SUCCESS_PARTS: &[ArgumentForm] = &[
-    ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
-    ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "3600")),
-    ArgumentForm::word("min-ttl"),
+const SUCCESS_PARTS: &[ArgumentSyntax] = &[
+    ArgumentSyntax::word("capacity").or(TomlArgumentFallback::Default("9984")),
+    ArgumentSyntax::word("ttl").or(TomlArgumentFallback::Argument("ttl", "3600")),
+    ArgumentSyntax::word("min-ttl"),
 ];
 
 /// The TOML keys for the arguments of the cache's `denial` property.
-const DENIAL_PARTS: &[ArgumentForm] = &[
-    ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
-    ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "1800")),
-    ArgumentForm::word("min-ttl"),
+const DENIAL_PARTS: &[ArgumentSyntax] = &[
+    ArgumentSyntax::word("capacity").or(TomlArgumentFallback::Default("9984")),
+    ArgumentSyntax::word("ttl").or(TomlArgumentFallback::Argument("ttl", "1800")),
+    ArgumentSyntax::word("min-ttl"),
 ];
 
 /// The TOML keys for the arguments of the cache's `prefetch` property.
-const PREFETCH_PARTS: &[ArgumentForm] = &[
-    ArgumentForm::word("amount").or(ArgumentFallback::Default("")),
-    ArgumentForm::word("duration").or(ArgumentFallback::Default("1m")),
-    ArgumentForm::word("percentage"),
+const PREFETCH_PARTS: &[ArgumentSyntax] = &[
+    ArgumentSyntax::word("amount").or(TomlArgumentFallback::Default("")),
+    ArgumentSyntax::word("duration").or(TomlArgumentFallback::Default("1m")),
+    ArgumentSyntax::word("percentage"),
 ];
 
 /// The TOML keys for the arguments of the cache's `serve_stale` property.
-const SERVE_STALE_PARTS: &[ArgumentForm] = &[
-    ArgumentForm::word("duration").or(ArgumentFallback::Default("1h")),
-    ArgumentForm::word("refresh").or(ArgumentFallback::Default("immediate")),
-    ArgumentForm::word("timeout").or(ArgumentFallback::After("verify", "0s")),
-    ArgumentForm::word("ttl").or(ArgumentFallback::Default("auto")),
-    ArgumentForm::word("recheck"),
+const SERVE_STALE_PARTS: &[ArgumentSyntax] = &[
+    ArgumentSyntax::word("duration").or(TomlArgumentFallback::Default("1h")),
+    ArgumentSyntax::word("refresh").or(TomlArgumentFallback::Default("immediate")),
+    ArgumentSyntax::word("timeout").or(TomlArgumentFallback::After("verify", "0s")),
+    ArgumentSyntax::word("ttl").or(TomlArgumentFallback::Default("auto")),
+    ArgumentSyntax::word("recheck"),
 ];
 
 /// Parses the `cache` directive of a server block, if it has one.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<CacheConfig>> {
     let directive = scope.once(written)?;
@@ -92,7 +96,7 @@ pub fn setup(
             Some(serve_stale) => serve_stale.prefer_positive = true,
             None => scope.warn_ignored(
                 &token,
-                IgnoredExtent::Part,
+                IgnoredDirectiveExtent::Part,
                 "serve_stale_policy has no effect without serve_stale",
             ),
         }
@@ -103,7 +107,7 @@ pub fn setup(
 /// Parses `[TTL] [ZONES…]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     cache: &mut CacheConfig,
 ) -> Result<(), ConfigError> {
     if let Some(token) = words.peek() {
@@ -149,7 +153,7 @@ fn ttl_with_unit(text: &str) -> Option<Duration> {
 
 fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     cache: &mut CacheConfig,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -194,7 +198,7 @@ fn read_property(
 /// Parses the arguments of the `success` or `denial` property: `CAPACITY [TTL] [MINTTL]`.
 fn read_store(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     default: &CacheStoreConfig,
 ) -> Result<CacheStoreConfig, ConfigError> {
     let token = words.expect()?;
@@ -230,7 +234,7 @@ fn read_max_size(words: &mut ArgumentCursor<'_>) -> Result<u64, ConfigError> {
 /// Parses `AMOUNT [DURATION] [PERCENTAGE%]`.
 fn read_prefetch(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<PrefetchConfig, ConfigError> {
     let amount = words.count("prefetch amount")?;
     let mut prefetch = PrefetchConfig::new(amount);
@@ -274,8 +278,8 @@ fn read_serve_stale(
     }
     if let Some(mode) = words.take() {
         stale.mode = match mode.text.to_ascii_lowercase().as_str() {
-            "immediate" => StaleMode::Immediate,
-            "verify" => StaleMode::Verify {
+            "immediate" => ServeStaleMode::Immediate,
+            "verify" => ServeStaleMode::Verify {
                 timeout: match words.peek() {
                     Some(_) => words.duration("verify timeout")?,
                     None => Duration::ZERO,
@@ -324,7 +328,7 @@ fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
 /// Parses `success|denial [ZONES…]`.
 fn read_disable(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     cache: &mut CacheConfig,
 ) -> Result<(), ConfigError> {
     let kind = words.expect()?;
@@ -345,7 +349,7 @@ fn read_disable(
 /// Validates a TTL in seconds, which must be at least 1.
 fn positive_ttl(
     words: &ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     token: &Token,
     ttl: i64,
 ) -> Result<u32, ConfigError> {

@@ -8,23 +8,28 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quick_cache::{DefaultHashBuilder, Lifecycle, OptionsBuilder, Weighter, sync};
 
-use super::config::StoreLimits;
+use super::config::CacheStoreLimits;
 use super::key::CacheKey;
-use super::{CacheEntry, FlushSelector};
-use crate::metrics::StoreMetrics;
+use super::{CacheEntry, CacheFlushSelector};
+use crate::metrics::CacheStoreMetrics;
 
 /// A concurrent map of cache entries, bounded in both entry count and memory.
 #[derive(Debug)]
 pub(crate) struct CacheStore {
-    entries:
-        sync::Cache<Box<[u8]>, Arc<CacheEntry>, EntryWeighter, DefaultHashBuilder, EvictionCounter>,
-    metrics: StoreMetrics,
+    entries: sync::Cache<
+        Box<[u8]>,
+        Arc<CacheEntry>,
+        CacheEntryWeighter,
+        DefaultHashBuilder,
+        EvictionCounter,
+    >,
+    metrics: CacheStoreMetrics,
 }
 
 /// Weighs an entry by its memory use, but at least by the memory limit divided by the entry limit,
 /// so that one weight limit enforces both.
 #[derive(Clone, Debug)]
-struct EntryWeighter {
+struct CacheEntryWeighter {
     min_weight: u64,
 }
 
@@ -39,10 +44,10 @@ const SMALLEST_ENTRY: u64 = 256;
 
 /// A quick-cache lifecycle hook that counts evictions.
 #[derive(Clone, Debug)]
-struct EvictionCounter(StoreMetrics);
+struct EvictionCounter(CacheStoreMetrics);
 
 impl CacheStore {
-    pub(super) fn new(bounds: StoreLimits, metrics: StoreMetrics) -> Self {
+    pub(super) fn new(bounds: CacheStoreLimits, metrics: CacheStoreMetrics) -> Self {
         let min_weight = bounds.octets / bounds.entries.max(1);
         let weight = match min_weight {
             0 => bounds.octets,
@@ -60,7 +65,7 @@ impl CacheStore {
         Self {
             entries: sync::Cache::with_options(
                 options,
-                EntryWeighter { min_weight },
+                CacheEntryWeighter { min_weight },
                 DefaultHashBuilder::default(),
                 EvictionCounter(metrics.clone()),
             ),
@@ -90,7 +95,7 @@ impl CacheStore {
     }
 
     /// Removes the entries that match `names`, and returns their number.
-    pub(super) fn flush(&self, names: &FlushSelector) -> usize {
+    pub(super) fn flush(&self, names: &CacheFlushSelector) -> usize {
         let dropped = AtomicUsize::new(0);
         self.entries.retain(|key, _| {
             let is_match =
@@ -106,12 +111,12 @@ impl CacheStore {
         self.entries.len()
     }
 
-    pub(crate) fn metrics(&self) -> &StoreMetrics {
+    pub(crate) fn metrics(&self) -> &CacheStoreMetrics {
         &self.metrics
     }
 }
 
-impl Weighter<Box<[u8]>, Arc<CacheEntry>> for EntryWeighter {
+impl Weighter<Box<[u8]>, Arc<CacheEntry>> for CacheEntryWeighter {
     fn weight(&self, _key: &Box<[u8]>, entry: &Arc<CacheEntry>) -> u64 {
         entry.octets().max(self.min_weight)
     }

@@ -5,8 +5,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::ForwardFamilies;
-use crate::question::UpstreamHop;
+use crate::ForwardMetrics;
+use crate::question::UpstreamProtocol;
 
 #[test]
 fn ttls_are_clamped_in_the_first_reply_and_count_down() {
@@ -134,8 +134,8 @@ fn an_unvalidated_answer_to_cd_is_not_served_from_the_cache() {
 #[test]
 fn an_unvalidated_answer_to_cd_is_served_stale_during_an_outage() {
     for mode in [
-        StaleMode::Immediate,
-        StaleMode::Verify {
+        ServeStaleMode::Immediate,
+        ServeStaleMode::Verify {
             timeout: Duration::ZERO,
         },
     ] {
@@ -156,7 +156,7 @@ fn an_unvalidated_answer_to_cd_is_served_stale_during_an_outage() {
         );
         let entry = cache.0.stale(&disabled, cache.at(1.0)).unwrap();
         let answer = cache.0.stale_answer(&entry);
-        assert_eq!(answer.ede, Some(Ede::STALE_ANSWER));
+        assert_eq!(answer.ede, Some(ExtendedDnsError::STALE_ANSWER));
         assert_eq!(answer.message.records().count(), 1);
         // RFC 8767 §5: after a failure, no other attempt for a while.
         entry.end_refresh(false, cache.at(1.0), Duration::from_secs(30));
@@ -306,7 +306,7 @@ fn servfail_is_cached_for_the_configured_time() {
         assert_eq!(hit.is_some(), expected, "servfail {servfail}s at {at}");
         if let Some(answer) = hit {
             assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
-            assert_eq!(answer.ede, Some(Ede::CACHED_ERROR));
+            assert_eq!(answer.ede, Some(ExtendedDnsError::CACHED_ERROR));
         }
     }
 }
@@ -318,7 +318,7 @@ fn servfail_is_cached_with_its_extended_error() {
     let reply = reply(&question).rcode(Rcode::SERVFAIL).ede(6);
     cache.store(&question, reply, 0.0);
     let answer = cache.hit(&question, 1.0).unwrap();
-    assert_eq!(answer.ede, Some(Ede(6)));
+    assert_eq!(answer.ede, Some(ExtendedDnsError(6)));
 }
 
 #[test]
@@ -439,7 +439,7 @@ fn stale_answers_are_served_immediately_within_their_window() {
     };
     let answer = cached.to_answer();
     assert_eq!(ttl(&answer.message), 1);
-    assert_eq!(answer.ede, Some(Ede::STALE_ANSWER));
+    assert_eq!(answer.ede, Some(ExtendedDnsError::STALE_ANSWER));
     let entry = refresh.expect("a refresh begins");
     let CacheLookup::Hit { refresh: None, .. } = cache.lookup(&question, 61.5) else {
         panic!("one refresh at a time");
@@ -585,7 +585,7 @@ fn a_failed_refresh_is_not_repeated_before_recheck() {
 fn verify_mode_queries_upstream_first_except_right_after_a_failure() {
     let cache = CacheFixture::new(|config| {
         config.serve_stale = Some(ServeStaleConfig {
-            mode: StaleMode::Verify {
+            mode: ServeStaleMode::Verify {
                 timeout: Duration::ZERO,
             },
             ..ServeStaleConfig::default()
@@ -611,7 +611,7 @@ fn a_failure_does_not_hide_a_stale_answer() {
     cache.store(&question, reply(&question).rcode(Rcode::SERVFAIL), 61.0);
     let answer = cache.hit(&question, 62.0).unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
-    assert_eq!(answer.ede, Some(Ede::STALE_ANSWER));
+    assert_eq!(answer.ede, Some(ExtendedDnsError::STALE_ANSWER));
 }
 
 #[test]
@@ -817,7 +817,7 @@ fn entries_are_flushed_by_name_type_or_subtree() {
         }
         let dropped = flush.map_or(0, |(name, qtype, below)| {
             let name = name.parse().unwrap();
-            cache.0.flush(&FlushSelector { name, qtype, below })
+            cache.0.flush(&CacheFlushSelector { name, qtype, below })
         });
         let left: Vec<String> = names
             .iter()
@@ -889,10 +889,10 @@ impl CacheFixture {
     fn new(change: impl FnOnce(&mut CacheConfig)) -> Self {
         let mut config = CacheConfig::default();
         change(&mut config);
-        let families = ForwardFamilies::register(&Registry::new()).unwrap();
+        let families = ForwardMetrics::register(&Registry::new()).unwrap();
         let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
         Self(
-            ResponseCache::new(config, &CacheLabels::default(), &context),
+            ResponseCache::new(config, &CacheMetricLabels::default(), &context),
             Instant::now(),
         )
     }
@@ -914,7 +914,7 @@ impl CacheFixture {
     }
 
     fn flush_all(&self) {
-        self.0.flush(&FlushSelector {
+        self.0.flush(&CacheFlushSelector {
             name: Name::root(),
             qtype: None,
             below: true,
@@ -945,7 +945,7 @@ fn question_of(name: &str, qtype: Rtype) -> Question {
 /// Builds an empty NOERROR response to `question`.
 fn reply(question: &Question) -> ReplyBuilder {
     let mut wire = Vec::new();
-    question.write_query(&mut wire, 7, Some(1232), UpstreamHop::Udp);
+    question.write_query(&mut wire, 7, Some(1232), UpstreamProtocol::Udp);
     let query = Query::read(&wire).unwrap();
     ReplyBuilder::to(&ReceivedQuery {
         id: query.id,

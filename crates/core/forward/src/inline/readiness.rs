@@ -14,11 +14,15 @@ use nix::sys::epoll::{EpollEvent, EpollFlags, EpollTimeout};
 use tokio::time::Instant;
 
 use super::upstream::SentQueryRef;
-use super::{InlineForwarder, InlineOutcome, InlineRequest};
+use super::{InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder};
 
-impl<T: InlineRequest> InlineForwarder<T> {
+impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Blocks until `socket` or an upstream socket is readable, or a response is late.
-    pub(super) fn wait(&mut self, socket: BorrowedFd<'_>, each: &mut impl FnMut(T, InlineOutcome)) {
+    pub(super) fn wait(
+        &mut self,
+        socket: BorrowedFd<'_>,
+        each: &mut impl FnMut(T, InlineForwardOutcome),
+    ) {
         self.watch_all(each);
         let Some(epoll) = &self.epoll else {
             return;
@@ -31,7 +35,11 @@ impl<T: InlineRequest> InlineForwarder<T> {
     }
 
     /// Reads all responses that have arrived.
-    pub(super) fn read_all(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
+    pub(super) fn read_all(
+        &mut self,
+        now: Instant,
+        each: &mut impl FnMut(T, InlineForwardOutcome),
+    ) {
         self.busy = self.busy.saturating_add(1);
         for index in 0..self.upstreams.len() {
             self.read_unwatched(index, now, each);
@@ -70,7 +78,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
     }
 
     /// Adds all sockets with a pending query to the epoll.
-    fn watch_all(&mut self, each: &mut impl FnMut(T, InlineOutcome)) {
+    fn watch_all(&mut self, each: &mut impl FnMut(T, InlineForwardOutcome)) {
         for index in 0..self.upstreams.len() {
             while let Some(sent) = self.take_unwatched(index, 0) {
                 self.watch(sent.key, each);
@@ -80,7 +88,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
 
     /// Adds a socket with a pending query to the epoll set. If that fails, passes the query to
     /// `each` so that an async task can continue it.
-    fn watch(&mut self, key: usize, each: &mut impl FnMut(T, InlineOutcome)) {
+    fn watch(&mut self, key: usize, each: &mut impl FnMut(T, InlineForwardOutcome)) {
         let Some(socket) = self.sockets.get_mut(key) else {
             return;
         };
@@ -106,7 +114,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         &mut self,
         index: usize,
         now: Instant,
-        each: &mut impl FnMut(T, InlineOutcome),
+        each: &mut impl FnMut(T, InlineForwardOutcome),
     ) {
         let mut empty_reads = 0;
         while empty_reads < MAX_EMPTY_READS
@@ -139,7 +147,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
     }
 
     /// Reads the watched sockets that the epoll reports as readable.
-    fn read_watched(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
+    fn read_watched(&mut self, now: Instant, each: &mut impl FnMut(T, InlineForwardOutcome)) {
         let epoll = self.epoll.as_ref();
         let none = EpollTimeout::ZERO;
         let count = epoll.map_or(0, |it| it.wait(&mut *self.events, none).unwrap_or(0));
@@ -172,7 +180,7 @@ const WATCH_DELAY: Duration = Duration::from_millis(2);
 /// for the next poll.
 const MAX_EMPTY_READS: usize = 4;
 
-/// The number of consecutive non-blocking calls to [`InlineForwarder::poll`] after which sockets
+/// The number of consecutive non-blocking calls to [`InlineUdpForwarder::poll`] after which sockets
 /// are removed from the epoll.
 const BUSY_POLLS: u32 = 16;
 

@@ -11,7 +11,7 @@ use crate::upstream::udp::pool::ConnectedSocket;
 /// cache line.
 #[derive(Debug)]
 #[repr(align(64))]
-pub(super) struct InlineSocket {
+pub(super) struct InlineUpstreamSocket {
     pub(super) connected: ConnectedSocket,
     /// A serial number that distinguishes this socket from earlier ones with the same slab key.
     pub(super) number: u64,
@@ -35,8 +35,8 @@ pub(super) struct IdleSocketRef {
 
 impl IdleSocketRef {
     /// Returns whether the socket is still open.
-    pub(super) fn is_open(&self, sockets: &Slab<InlineSocket>) -> bool {
-        let is_it = |socket: &InlineSocket| socket.number == self.number;
+    pub(super) fn is_open(&self, sockets: &Slab<InlineUpstreamSocket>) -> bool {
+        let is_it = |socket: &InlineUpstreamSocket| socket.number == self.number;
         sockets.get(self.key).is_some_and(is_it)
     }
 }
@@ -52,10 +52,10 @@ impl ReusableSocket for IdleSocketRef {
 }
 
 /// Closes an idle socket, if it is still open.
-pub(super) fn close(sockets: &mut Slab<InlineSocket>, idle: IdleSocketRef) {
+pub(super) fn close(sockets: &mut Slab<InlineUpstreamSocket>, idle: IdleSocketRef) {
     if idle.is_open(sockets) {
         sockets.remove(idle.key);
     }
 }
 
-const _: () = assert!(size_of::<InlineSocket>() == 64);
+const _: () = assert!(size_of::<InlineUpstreamSocket>() == 64);

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use slab::Slab;
 use tokio::time::Instant;
 
-use super::socket::{IdleSocketRef, InlineSocket};
-use crate::metrics::LocalUpstreamMetrics;
+use super::socket::{IdleSocketRef, InlineUpstreamSocket};
+use crate::metrics::WorkerUpstreamMetrics;
 use crate::upstream::Upstream;
 use crate::upstream::udp::idle::IdleSockets;
 
 /// A UDP worker thread's idle sockets and pending queries for one upstream.
 #[derive(Debug)]
-pub(super) struct InlineUpstream {
+pub(super) struct WorkerUpstreamState {
     pub(super) upstream: Arc<Upstream>,
     /// The idle sockets, some of which will be reused.
     pub(super) idle: IdleSockets<IdleSocketRef>,
@@ -27,7 +27,7 @@ pub(super) struct InlineUpstream {
     /// The subset of `sent` whose sockets are not in the epoll set, in order.
     pub(super) unwatched: VecDeque<SentQueryRef>,
     /// The thread-local metric counts for the upstream.
-    pub(super) tally: LocalUpstreamMetrics,
+    pub(super) tally: WorkerUpstreamMetrics,
 }
 
 /// A reference to a query that a UDP worker thread has sent upstream, with its deadline.
@@ -42,9 +42,9 @@ pub(super) struct SentQueryRef {
     pub(super) due: Instant,
 }
 
-impl InlineUpstream {
+impl WorkerUpstreamState {
     /// Drops the answered queries from the front of the queue.
-    pub(super) fn forget_answered(&mut self, sockets: &Slab<InlineSocket>) {
+    pub(super) fn forget_answered(&mut self, sockets: &Slab<InlineUpstreamSocket>) {
         let sent = &mut self.sent;
         while sent.front().is_some_and(|sent| !sent.is_pending(sockets)) {
             sent.pop_front();
@@ -52,7 +52,10 @@ impl InlineUpstream {
     }
 
     /// Removes the oldest pending query.
-    pub(super) fn pop_waiting(&mut self, sockets: &Slab<InlineSocket>) -> Option<SentQueryRef> {
+    pub(super) fn pop_waiting(
+        &mut self,
+        sockets: &Slab<InlineUpstreamSocket>,
+    ) -> Option<SentQueryRef> {
         self.forget_answered(sockets);
         self.sent.pop_front()
     }
@@ -60,7 +63,7 @@ impl InlineUpstream {
     /// Removes the oldest pending query if its response is late.
     pub(super) fn pop_late(
         &mut self,
-        sockets: &Slab<InlineSocket>,
+        sockets: &Slab<InlineUpstreamSocket>,
         now: Instant,
     ) -> Option<SentQueryRef> {
         self.forget_answered(sockets);
@@ -70,7 +73,7 @@ impl InlineUpstream {
 
 impl SentQueryRef {
     /// Returns whether the query is still pending.
-    pub(super) fn is_pending(&self, sockets: &Slab<InlineSocket>) -> bool {
+    pub(super) fn is_pending(&self, sockets: &Slab<InlineUpstreamSocket>) -> bool {
         sockets.get(self.key).is_some_and(|socket| {
             socket.number == self.number
                 && socket.connected.uses == self.uses

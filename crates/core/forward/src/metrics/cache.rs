@@ -5,7 +5,7 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registr
 use super::{counters, register_family};
 
 /// The metric families that all response caches share.
-pub(super) struct CacheFamilies {
+pub(super) struct CacheMetricFamilies {
     /// The number of entries.
     entries: IntGaugeVec,
     /// The memory used by the entries, in octets.
@@ -26,9 +26,9 @@ pub(super) struct CacheFamilies {
 #[derive(Clone, Debug)]
 pub(crate) struct CacheMetrics {
     /// The metrics of the positive store.
-    pub(crate) success: StoreMetrics,
+    pub(crate) success: CacheStoreMetrics,
     /// The metrics of the negative store.
-    pub(crate) denial: StoreMetrics,
+    pub(crate) denial: CacheStoreMetrics,
     pub(crate) requests: IntCounter,
     pub(crate) misses: IntCounter,
     /// The number of cache entries that were refreshed before they expired.
@@ -41,7 +41,7 @@ pub(crate) struct CacheMetrics {
 
 /// The metric handles of a cache's positive or negative store.
 #[derive(Clone, Debug)]
-pub(crate) struct StoreMetrics {
+pub(crate) struct CacheStoreMetrics {
     /// The number of entries.
     pub(crate) entries: IntGauge,
     /// The memory used by the entries, in octets.
@@ -50,7 +50,7 @@ pub(crate) struct StoreMetrics {
     pub(crate) evictions: IntCounter,
 }
 
-impl CacheFamilies {
+impl CacheMetricFamilies {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let stores = ["server", "type", "zones", "view"];
         let whole = ["server", "zones", "view"];
@@ -96,7 +96,7 @@ impl CacheFamilies {
         let labels = [server, zones, view];
         let store = |kind| {
             let labels = [server, kind, zones, view];
-            StoreMetrics {
+            CacheStoreMetrics {
                 entries: self.entries.with_label_values(&labels),
                 size: self.size.with_label_values(&labels),
                 hits: self.hits.with_label_values(&labels),

@@ -11,24 +11,24 @@ use super::UpstreamMetrics;
 /// A UDP worker's thread-local metric counts for one upstream. They save each query a dozen writes
 /// to memory that other threads contend for.
 #[derive(Debug)]
-pub(crate) struct LocalUpstreamMetrics {
+pub(crate) struct WorkerUpstreamMetrics {
     /// Queries sent.
     requests: LocalIntCounter,
     /// Responses on a reused socket and on a new one.
     datagrams: [LocalIntCounter; 2],
     /// Answers, by response code.
-    answers: Vec<(Rcode, LocalAnswerMetrics)>,
+    answers: Vec<(Rcode, WorkerRcodeMetrics)>,
 }
 
 /// A UDP worker's thread-local metric counts for one upstream and response code.
 #[derive(Debug)]
-struct LocalAnswerMetrics {
+struct WorkerRcodeMetrics {
     responses: LocalIntCounter,
     /// The histograms of response times, under the current and the legacy metric name.
     durations: [LocalHistogram; 2],
 }
 
-impl LocalUpstreamMetrics {
+impl WorkerUpstreamMetrics {
     pub(crate) fn new(metrics: &UpstreamMetrics) -> Self {
         Self {
             requests: metrics.requests.local(),
@@ -65,13 +65,13 @@ impl LocalUpstreamMetrics {
         &mut self,
         metrics: &UpstreamMetrics,
         rcode: Rcode,
-    ) -> Option<&LocalAnswerMetrics> {
+    ) -> Option<&WorkerRcodeMetrics> {
         let known = self.answers.iter().position(|(code, _)| *code == rcode);
         let index = match known {
             Some(index) => index,
             None => {
                 let metrics = metrics.answers_with(rcode)?;
-                let tally = LocalAnswerMetrics {
+                let tally = WorkerRcodeMetrics {
                     responses: metrics.responses.local(),
                     durations: metrics.durations.each_ref().map(Histogram::local),
                 };
@@ -102,7 +102,7 @@ mod tests {
     use prometheus::{Encoder as _, Registry, TextEncoder};
 
     use super::*;
-    use crate::ForwardFamilies;
+    use crate::ForwardMetrics;
 
     #[test]
     fn batched_counts_equal_direct_counts() {
@@ -115,9 +115,9 @@ mod tests {
         let mut texts = Vec::new();
         for is_tallied in [false, true] {
             let registry = Registry::new();
-            let families = ForwardFamilies::register(&registry).unwrap();
+            let families = ForwardMetrics::register(&registry).unwrap();
             let metrics = families.upstream(([192, 0, 2, 1], 53).into(), "tcp", false);
-            let mut tally = LocalUpstreamMetrics::new(&metrics);
+            let mut tally = WorkerUpstreamMetrics::new(&metrics);
             for _ in 0..2 {
                 for (rcode, reused, milliseconds) in answers {
                     let after = Duration::from_millis(milliseconds);

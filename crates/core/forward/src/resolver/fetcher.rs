@@ -6,14 +6,14 @@ use std::time::{Duration, Instant, SystemTime};
 use portolan_proto::{Flags, Message, Qname};
 use tokio::sync::SemaphorePermit;
 
-use super::in_flight::{FetchResult, InFlightQueries};
+use super::in_flight::{InFlightQueries, UpstreamFetchResult};
 use super::loop_timer::LoopCheckTimer;
 use super::loops::{CLIENT_CHECK_DELAY, LoopDetector, QueryOrigin, UPSTREAM_CHECK_DELAY};
-use crate::cache::{CacheEntry, ResponseKind};
+use crate::cache::{CacheEntry, CachedResponseKind};
 use crate::stanza::race::LateAnswerHandler;
 use crate::{
-    ForwardAnswer, ForwardContext, ForwardError, ForwardStanza, Question, ResponseCache, StaleMode,
-    TOTAL_BUDGET, Transport, special_use,
+    ForwardAnswer, ForwardContext, ForwardError, ForwardStanza, Question, ResponseCache,
+    ServeStaleMode, TOTAL_BUDGET, Transport, special_use,
 };
 
 /// The default time to wait for upstreams when a stale answer is available (RFC 8767 §5: the client
@@ -36,7 +36,7 @@ pub(super) struct UpstreamFetcher {
 
 /// Caches an answer that arrives after the deadline, for the benefit of the next client.
 #[derive(Clone, Debug)]
-pub(super) struct LateAnswerSink {
+pub(super) struct LateAnswerCacher {
     fetcher: Arc<UpstreamFetcher>,
     question: Arc<Question>,
     /// The cache's flush generation when the query was sent. The answer is not cached if the cache
@@ -94,7 +94,7 @@ impl UpstreamFetcher {
         &self,
         entry: &CacheEntry,
         question: &Question,
-        result: &FetchResult,
+        result: &UpstreamFetchResult,
     ) -> bool {
         let cache = self.cache.as_ref();
         let answer = result.as_ref().ok();
@@ -118,7 +118,7 @@ impl UpstreamFetcher {
             .as_ref()
             .and_then(|cache| cache.config().serve_stale.as_ref());
         match stale.map(|stale| stale.mode) {
-            Some(StaleMode::Verify { timeout }) if !timeout.is_zero() => timeout,
+            Some(ServeStaleMode::Verify { timeout }) if !timeout.is_zero() => timeout,
             _ => VERIFY_TIMEOUT,
         }
     }
@@ -129,7 +129,7 @@ impl UpstreamFetcher {
         self: &Arc<Self>,
         question: &Arc<Question>,
         origin: Option<QueryOrigin>,
-    ) -> FetchResult {
+    ) -> UpstreamFetchResult {
         let (fetcher, shared_question) = (Arc::clone(self), Arc::clone(question));
         let start = |timer: Arc<LoopCheckTimer>| async move {
             let generation = fetcher.generation();
@@ -179,8 +179,8 @@ impl UpstreamFetcher {
         question: &Question,
         timer: &LoopCheckTimer,
         generation: Option<u64>,
-        query: impl Future<Output = FetchResult>,
-    ) -> FetchResult {
+        query: impl Future<Output = UpstreamFetchResult>,
+    ) -> UpstreamFetchResult {
         let mut outcome = tokio::select! {
             biased;
             outcome = query => outcome,
@@ -207,7 +207,7 @@ impl UpstreamFetcher {
     ) {
         self.update_cache(question, generation, |cache| {
             let kind = cache.store_response(question, message, clock(), epoch());
-            if kind == Some(ResponseKind::Failure) {
+            if kind == Some(CachedResponseKind::Failure) {
                 tracing::debug!(plugin = "cache", "failure cached");
             }
         });
@@ -264,14 +264,14 @@ impl UpstreamFetcher {
         self: &Arc<Self>,
         question: &Arc<Question>,
         generation: Option<u64>,
-    ) -> FetchResult {
+    ) -> UpstreamFetchResult {
         let _permit = self.permit()?;
         // One deadline for all stanzas, since clients do not wait any longer.
         let deadline = tokio::time::Instant::now() + TOTAL_BUDGET;
         let mut from = 0;
         let mut last_answer: Option<ForwardAnswer> = None;
         while let Some((position, stanza)) = self.matching_stanza(&question.qname, from) {
-            let late = LateAnswerSink::new(self, question, generation);
+            let late = LateAnswerCacher::new(self, question, generation);
             let exchange = stanza.exchange(question, deadline, late).await?;
             if !exchange.next {
                 return Ok(exchange.answer);
@@ -284,7 +284,7 @@ impl UpstreamFetcher {
     }
 }
 
-impl LateAnswerSink {
+impl LateAnswerCacher {
     /// Creates the handler for late answers to a query that started in the cache's flush
     /// `generation`. Returns `None` if there is no cache.
     pub(super) fn new(
@@ -300,7 +300,7 @@ impl LateAnswerSink {
     }
 }
 
-impl LateAnswerHandler for LateAnswerSink {
+impl LateAnswerHandler for LateAnswerCacher {
     fn store(self, mut message: Message) {
         self.fetcher
             .cache_response(&self.question, Some(self.generation), &mut message);

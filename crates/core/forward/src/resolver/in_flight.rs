@@ -5,7 +5,7 @@
 //! queries that make a forged response likelier to match (RFC 5452 §5, birthday attacks).
 //!
 //! A query belongs to no single client: it continues while any caller waits for the answer, and is
-//! cancelled with the last one. If an [`crate::InlineForwarder`] sent the query, it passes the
+//! cancelled with the last one. If an [`crate::InlineUdpForwarder`] sent the query, it passes the
 //! answer to the other callers or hands the query over to them.
 
 use std::fmt;
@@ -26,49 +26,49 @@ use crate::resolver::loop_timer::LoopCheckTimer;
 use crate::{ForwardAnswer, ForwardError, Question, Transport};
 
 /// The result of querying the upstreams.
-pub(crate) type FetchResult = Result<ForwardAnswer, ForwardError>;
+pub(crate) type UpstreamFetchResult = Result<ForwardAnswer, ForwardError>;
 
 /// The key that identifies identical queries: everything that shapes the upstream query, as octets.
-type InFlightKey = SmallVec<[u8; 64]>;
+type InFlightQueryKey = SmallVec<[u8; 64]>;
 
 /// The future of one upstream query, polled by the callers that wait for its answer.
-type FetchFuture = BoxFuture<'static, FetchResult>;
+type UpstreamFetchFuture = BoxFuture<'static, UpstreamFetchResult>;
 
 /// The singleflight registry of upstream queries in flight. It has at most one entry per caller.
 #[derive(Default)]
 pub(crate) struct InFlightQueries {
-    table: Mutex<InFlightTable>,
+    table: Mutex<InFlightQueryTable>,
 }
 
-/// The locked state of [`InFlightQueries`]. A [`FetchFuture`] must not be dropped while the lock is
+/// The locked state of [`InFlightQueries`]. A [`UpstreamFetchFuture`] must not be dropped while the lock is
 /// held, because dropping its last clone removes the entry.
 #[derive(Default)]
-struct InFlightTable {
+struct InFlightQueryTable {
     /// The serial number of the latest entry.
     latest: u64,
     /// Randomly seeded, because names come from the network and could be chosen to collide.
     hasher: RandomState,
     /// The queries in flight. The slab reuses freed indexes, so that the same few cache lines are
     /// written repeatedly.
-    entries: Slab<InFlightEntry>,
+    entries: Slab<InFlightQueryEntry>,
     /// The indexes into `entries`, by the hash of their key.
     indexes: HashTable<usize>,
 }
 
 /// One upstream query in the singleflight table.
-struct InFlightEntry {
-    key: InFlightKey,
+struct InFlightQueryEntry {
+    key: InFlightQueryKey,
     hash: u64,
     /// A serial number that distinguishes this entry from later ones with the same key.
     number: u64,
-    driver: QueryDriver,
+    driver: InFlightQueryDriver,
 }
 
 /// The party that drives an in-flight query to completion.
-enum QueryDriver {
+enum InFlightQueryDriver {
     /// A shared future that all waiting callers poll.
     Shared {
-        future: WeakShared<FetchFuture>,
+        future: WeakShared<UpstreamFetchFuture>,
         /// Fires when the query should be checked for a forwarding loop.
         timer: Arc<LoopCheckTimer>,
     },
@@ -77,30 +77,30 @@ enum QueryDriver {
         /// The time at which the query was sent.
         since: Instant,
         /// The callers with an identical query that wait for this one's answer, if any.
-        followers: Option<Box<InlineFollowers>>,
+        followers: Option<Box<CoalescedQueryWaiters>>,
     },
 }
 
 /// The callers waiting for the answer to an identical query that a UDP worker thread has already
 /// sent upstream.
-struct InlineFollowers {
+struct CoalescedQueryWaiters {
     /// One channel per waiting caller, on which the result is sent.
-    senders: Vec<oneshot::Sender<FetchResult>>,
+    senders: Vec<oneshot::Sender<UpstreamFetchResult>>,
     /// Fires when the query should be checked for a forwarding loop.
     timer: LoopCheckTimer,
 }
 
 /// The handle on which a caller waits after joining a query in flight.
-enum JoinedQuery {
+enum CoalescedQueryHandle {
     /// The shared future of the query.
-    Shared(Shared<FetchFuture>),
+    Shared(Shared<UpstreamFetchFuture>),
     /// The channel on which the UDP worker thread that forwarded the query sends the result.
-    Inline(oneshot::Receiver<FetchResult>),
+    Inline(oneshot::Receiver<UpstreamFetchResult>),
 }
 
 /// A guard that removes a query from the in-flight table when it completes or is cancelled.
 #[derive(Debug)]
-pub(crate) struct InFlightGuard {
+pub(crate) struct InFlightQueryGuard {
     in_flight: Arc<InFlightQueries>,
     /// The hash of the entry's key.
     hash: u64,
@@ -117,9 +117,9 @@ impl InFlightQueries {
         question: &Question,
         loop_check_delay: impl Fn() -> Duration,
         start: impl FnOnce(Arc<LoopCheckTimer>) -> A,
-    ) -> FetchResult
+    ) -> UpstreamFetchResult
     where
-        A: Future<Output = FetchResult> + Send + 'static,
+        A: Future<Output = UpstreamFetchResult> + Send + 'static,
     {
         let key = key(question);
         let mut has_followed = false;
@@ -131,8 +131,8 @@ impl InFlightQueries {
                     .find(hash, &key)
                     .and_then(|it| it.join(&loop_check_delay))
                 {
-                    Some(JoinedQuery::Shared(future)) => break future,
-                    Some(JoinedQuery::Inline(receiver)) if !has_followed => receiver,
+                    Some(CoalescedQueryHandle::Shared(future)) => break future,
+                    Some(CoalescedQueryHandle::Inline(receiver)) if !has_followed => receiver,
                     _ => break table.begin(self, hash, key, LoopCheckTimer::default(), start),
                 }
             };
@@ -152,17 +152,17 @@ impl InFlightQueries {
         self: &Arc<Self>,
         question: &Question,
         now: Instant,
-    ) -> Option<InFlightGuard> {
+    ) -> Option<InFlightQueryGuard> {
         let key = key(question);
         let mut table = self.lock();
         let (hash, number) = (table.hash(&key), table.next_number());
-        let driver = QueryDriver::Inline {
+        let driver = InFlightQueryDriver::Inline {
             since: now,
             followers: None,
         };
         let future = match table.find(hash, &key) {
             None => {
-                table.insert(InFlightEntry {
+                table.insert(InFlightQueryEntry {
                     key,
                     hash,
                     number,
@@ -172,8 +172,8 @@ impl InFlightQueries {
             }
             Some(entry) => {
                 let future = match &entry.driver {
-                    QueryDriver::Inline { .. } => return None,
-                    QueryDriver::Shared { future, .. } => future.upgrade(),
+                    InFlightQueryDriver::Inline { .. } => return None,
+                    InFlightQueryDriver::Shared { future, .. } => future.upgrade(),
                 };
                 if future.is_none() {
                     (entry.number, entry.driver) = (number, driver);
@@ -186,14 +186,14 @@ impl InFlightQueries {
         if future.is_some() {
             return None;
         }
-        Some(InFlightGuard {
+        Some(InFlightQueryGuard {
             in_flight: Arc::clone(self),
             hash,
             number,
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, InFlightTable> {
+    fn lock(&self) -> MutexGuard<'_, InFlightQueryTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -206,21 +206,21 @@ impl fmt::Debug for InFlightQueries {
     }
 }
 
-impl InFlightTable {
+impl InFlightQueryTable {
     /// Starts a query as a shared future and registers it.
     fn begin<A>(
         &mut self,
         in_flight: &Arc<InFlightQueries>,
         hash: u64,
-        key: InFlightKey,
+        key: InFlightQueryKey,
         timer: LoopCheckTimer,
         start: impl FnOnce(Arc<LoopCheckTimer>) -> A,
-    ) -> Shared<FetchFuture>
+    ) -> Shared<UpstreamFetchFuture>
     where
-        A: Future<Output = FetchResult> + Send + 'static,
+        A: Future<Output = UpstreamFetchResult> + Send + 'static,
     {
         let number = self.next_number();
-        let guard = InFlightGuard {
+        let guard = InFlightQueryGuard {
             in_flight: Arc::clone(in_flight),
             hash,
             number,
@@ -230,11 +230,11 @@ impl InFlightTable {
         let future = start(Arc::clone(&timer)).inspect(move |_| drop(guard));
         let shared = future.boxed().shared();
         if let Some(future) = shared.downgrade() {
-            let entry = InFlightEntry {
+            let entry = InFlightQueryEntry {
                 key,
                 hash,
                 number,
-                driver: QueryDriver::Shared { future, timer },
+                driver: InFlightQueryDriver::Shared { future, timer },
             };
             match self.find(hash, &entry.key) {
                 None => self.insert(entry),
@@ -248,14 +248,14 @@ impl InFlightTable {
         self.hasher.hash_one(key)
     }
 
-    fn find(&mut self, hash: u64, key: &InFlightKey) -> Option<&mut InFlightEntry> {
+    fn find(&mut self, hash: u64, key: &InFlightQueryKey) -> Option<&mut InFlightQueryEntry> {
         let is_it = |&index: &usize| self.entries.get(index).is_some_and(|it| it.key == *key);
         let index = self.indexes.find(hash, is_it).copied()?;
         self.entries.get_mut(index)
     }
 
     /// Inserts an entry whose key is not in the table.
-    fn insert(&mut self, entry: InFlightEntry) {
+    fn insert(&mut self, entry: InFlightQueryEntry) {
         let hash = entry.hash;
         let index = self.entries.insert(entry);
         let hash_of = |&index: &usize| self.entries.get(index).map_or(0, |it| it.hash);
@@ -268,7 +268,7 @@ impl InFlightTable {
     }
 
     /// Removes the entry with this serial number, if it still exists.
-    fn remove(&mut self, hash: u64, number: u64) -> Option<InFlightEntry> {
+    fn remove(&mut self, hash: u64, number: u64) -> Option<InFlightQueryEntry> {
         let is_it = |&index: &usize| {
             let entry = self.entries.get(index);
             entry.is_some_and(|it| it.number == number)
@@ -278,19 +278,20 @@ impl InFlightTable {
     }
 }
 
-impl InFlightEntry {
+impl InFlightQueryEntry {
     /// Joins this query, or returns `None` if it has been abandoned. `loop_check_delay` gives the
     /// query's age at which it is checked for a loop.
-    fn join(&mut self, loop_check_delay: impl Fn() -> Duration) -> Option<JoinedQuery> {
+    fn join(&mut self, loop_check_delay: impl Fn() -> Duration) -> Option<CoalescedQueryHandle> {
         let (wait, timer) = match &mut self.driver {
-            QueryDriver::Shared { future, timer } => {
-                (JoinedQuery::Shared(future.upgrade()?), &**timer)
+            InFlightQueryDriver::Shared { future, timer } => {
+                (CoalescedQueryHandle::Shared(future.upgrade()?), &**timer)
             }
-            QueryDriver::Inline { since, followers } => {
-                let followers = followers.get_or_insert_with(|| InlineFollowers::since(*since));
+            InFlightQueryDriver::Inline { since, followers } => {
+                let followers =
+                    followers.get_or_insert_with(|| CoalescedQueryWaiters::since(*since));
                 let (sender, receiver) = oneshot::channel();
                 followers.senders.push(sender);
-                (JoinedQuery::Inline(receiver), &followers.timer)
+                (CoalescedQueryHandle::Inline(receiver), &followers.timer)
             }
         };
         timer.shorten(loop_check_delay());
@@ -298,7 +299,7 @@ impl InFlightEntry {
     }
 }
 
-impl InlineFollowers {
+impl CoalescedQueryWaiters {
     /// Creates an empty list of waiting callers for a query that was sent at `since`.
     fn since(since: Instant) -> Box<Self> {
         Box::new(Self {
@@ -308,11 +309,11 @@ impl InlineFollowers {
     }
 }
 
-impl InFlightGuard {
+impl InFlightQueryGuard {
     /// Sends the result to the callers that joined the query.
-    pub(crate) fn complete(mut self, outcome: impl Fn() -> FetchResult) {
-        if let Some(InFlightEntry { driver, .. }) = self.remove()
-            && let QueryDriver::Inline { followers, .. } = driver
+    pub(crate) fn complete(mut self, outcome: impl Fn() -> UpstreamFetchResult) {
+        if let Some(InFlightQueryEntry { driver, .. }) = self.remove()
+            && let InFlightQueryDriver::Inline { followers, .. } = driver
             && let Some(followers) = followers
         {
             for sender in followers.senders {
@@ -328,21 +329,22 @@ impl InFlightGuard {
     pub(crate) async fn hand_over<A>(
         mut self,
         start: impl FnOnce(Arc<LoopCheckTimer>) -> A,
-    ) -> FetchResult
+    ) -> UpstreamFetchResult
     where
-        A: Future<Output = FetchResult> + Send + 'static,
+        A: Future<Output = UpstreamFetchResult> + Send + 'static,
     {
         let in_flight = Arc::clone(&self.in_flight);
         let future = {
             let mut table = in_flight.lock();
             match table.remove(self.hash, std::mem::take(&mut self.number)) {
-                Some(InFlightEntry {
+                Some(InFlightQueryEntry {
                     key,
-                    driver: QueryDriver::Inline { since, followers },
+                    driver: InFlightQueryDriver::Inline { since, followers },
                     ..
                 }) => {
-                    let followers = followers.unwrap_or_else(|| InlineFollowers::since(since));
-                    let InlineFollowers { senders, timer } = *followers;
+                    let followers =
+                        followers.unwrap_or_else(|| CoalescedQueryWaiters::since(since));
+                    let CoalescedQueryWaiters { senders, timer } = *followers;
                     Ok((
                         table.begin(&in_flight, self.hash, key, timer, start),
                         senders,
@@ -363,13 +365,13 @@ impl InFlightGuard {
         }
     }
 
-    fn remove(&mut self) -> Option<InFlightEntry> {
+    fn remove(&mut self) -> Option<InFlightQueryEntry> {
         let number = std::mem::take(&mut self.number);
         self.in_flight.lock().remove(self.hash, number)
     }
 }
 
-impl Drop for InFlightGuard {
+impl Drop for InFlightQueryGuard {
     fn drop(&mut self) {
         if self.number != 0 {
             // The followers are woken without the lock.
@@ -379,7 +381,7 @@ impl Drop for InFlightGuard {
 }
 
 /// Builds the key from everything that shapes the upstream query.
-fn key(question: &Question) -> InFlightKey {
+fn key(question: &Question) -> InFlightQueryKey {
     let flags = [
         question.dnssec_ok,
         question.checking_disabled,
@@ -391,7 +393,7 @@ fn key(question: &Question) -> InFlightKey {
         .fold(0, |octet, &is_set| octet << 1 | u8::from(is_set));
     let [t0, t1] = question.qtype.0.to_be_bytes();
     let [c0, c1] = question.qclass.0.to_be_bytes();
-    let mut key = InFlightKey::from_slice(question.qname.as_wire());
+    let mut key = InFlightQueryKey::from_slice(question.qname.as_wire());
     key.extend_from_slice(&[t0, t1, c0, c1, flags]);
     key.extend_from_slice(question.options.as_deref().unwrap_or_default());
     key
@@ -505,7 +507,7 @@ mod tests {
     }
 
     /// Builds a result that can be recognized by its text.
-    fn failure(text: &str) -> FetchResult {
+    fn failure(text: &str) -> UpstreamFetchResult {
         Err(ForwardError::unreachable(text.to_owned()))
     }
 }

@@ -5,41 +5,41 @@ use std::time::Duration;
 
 use portolan_proto::Message;
 
-use super::fetcher::{LateAnswerSink, UpstreamFetcher};
-use crate::question::DatagramMatch;
-use crate::resolver::in_flight::InFlightGuard;
+use super::fetcher::{LateAnswerCacher, UpstreamFetcher};
+use crate::question::UdpResponseMatch;
+use crate::resolver::in_flight::InFlightQueryGuard;
 use crate::resolver::loop_timer::LoopCheckTimer;
-use crate::stanza::FirstAttempt;
-use crate::upstream::udp::StartedExchange;
+use crate::stanza::FirstUpstreamAttempt;
+use crate::upstream::udp::StartedUdpExchange;
 use crate::{ForwardAnswer, ForwardError, ForwardStanza, Question, question};
 
 /// The resolver's state for a query that a UDP worker thread sends upstream itself. The worker's
-/// `InlineForwarder` holds the question.
+/// `InlineUdpForwarder` holds the question.
 #[derive(Debug)]
-pub(crate) struct InlineQuery {
+pub(crate) struct InlineUpstreamQuery {
     /// The resolver's shared part, which caches the answer, or continues the query if it moves to
     /// an async task.
     pub(super) fetcher: Arc<UpstreamFetcher>,
     /// Removes the query from the in-flight table.
-    pub(super) guard: InFlightGuard,
+    pub(super) guard: InFlightQueryGuard,
     /// The first attempt to send the query, including the chosen upstream.
-    pub(crate) first: FirstAttempt,
+    pub(crate) first: FirstUpstreamAttempt,
     /// The cache's flush generation when the query was sent, or `None` without a cache.
     pub(super) generation: Option<u64>,
 }
 
-/// A query that an [`crate::InlineForwarder`] has left for an async task to finish, because its
+/// A query that an [`crate::InlineUdpForwarder`] has left for an async task to finish, because its
 /// response was late or was not a final answer.
 #[derive(Debug)]
 pub struct UnfinishedQuery {
     question: Arc<Question>,
-    inline_query: InlineQuery,
+    inline_query: InlineUpstreamQuery,
     /// The UDP exchange with the upstream that the worker thread started.
-    exchange: Box<StartedExchange>,
+    exchange: Box<StartedUdpExchange>,
 }
 
 /// A UDP worker thread's classification of a datagram received from an upstream.
-pub(crate) enum InlineVerdict {
+pub(crate) enum UpstreamDatagramKind {
     /// A final answer to the query.
     Answer(Message),
     /// A datagram that does not match the query or cannot be parsed.
@@ -48,16 +48,18 @@ pub(crate) enum InlineVerdict {
     Other,
 }
 
-impl InlineQuery {
+impl InlineUpstreamQuery {
     /// Classifies a datagram with respect to the query with this `question` section and message
     /// `id`.
-    pub(crate) fn read(&self, question: &[u8], datagram: &[u8], id: u16) -> InlineVerdict {
+    pub(crate) fn read(&self, question: &[u8], datagram: &[u8], id: u16) -> UpstreamDatagramKind {
         match question::read(question, datagram, id) {
-            DatagramMatch::Answer(message) if self.first.is_final(message.rcode()) => {
-                InlineVerdict::Answer(message)
+            UdpResponseMatch::Answer(message) if self.first.is_final(message.rcode()) => {
+                UpstreamDatagramKind::Answer(message)
             }
-            DatagramMatch::Answer(_) | DatagramMatch::HeaderError => InlineVerdict::Other,
-            DatagramMatch::Stray => InlineVerdict::Stray,
+            UdpResponseMatch::Answer(_) | UdpResponseMatch::HeaderError => {
+                UpstreamDatagramKind::Other
+            }
+            UdpResponseMatch::Stray => UpstreamDatagramKind::Stray,
         }
     }
 
@@ -100,7 +102,7 @@ impl InlineQuery {
     pub(crate) fn hand_over(
         self,
         question: Question,
-        exchange: Box<StartedExchange>,
+        exchange: Box<StartedUdpExchange>,
     ) -> UnfinishedQuery {
         UnfinishedQuery {
             question: Arc::new(question),
@@ -122,7 +124,7 @@ impl UnfinishedQuery {
             inline_query,
             exchange,
         } = self;
-        let InlineQuery {
+        let InlineUpstreamQuery {
             fetcher,
             guard,
             first,
@@ -132,7 +134,7 @@ impl UnfinishedQuery {
         let start = |timer: Arc<LoopCheckTimer>| async move {
             let answered = async {
                 let _permit = fetcher.permit()?;
-                let late = LateAnswerSink::new(&fetcher, &shared_question, generation);
+                let late = LateAnswerCacher::new(&fetcher, &shared_question, generation);
                 ForwardStanza::resume(&shared_question, first, exchange, late).await
             };
             fetcher

@@ -75,9 +75,9 @@ struct LoopDetectorState {
     /// Whether `held` has entries. It is usually empty, and then its lock is not taken.
     is_holding: AtomicBool,
     /// The queries that have looped, and when each may be forwarded again.
-    held: Mutex<HeldQueries>,
+    held: Mutex<LoopedQueryBlocklist>,
     /// The loop detection queries (markers) that are outstanding.
-    sent: Mutex<PendingMarkers>,
+    sent: Mutex<PendingLoopMarkers>,
 }
 
 /// The source and destination addresses of a query, which help to detect forwarding loops.
@@ -91,9 +91,9 @@ pub struct QueryOrigin {
 
 /// The outstanding loop detection queries by wire-form name, each with the notifier that wakes its
 /// loop check.
-type PendingMarkers = HashMap<Box<[u8]>, Arc<Notify>>;
+type PendingLoopMarkers = HashMap<Box<[u8]>, Arc<Notify>>;
 
-type HeldQueries = HashMap<(Box<[u8]>, Rtype), Instant>;
+type LoopedQueryBlocklist = HashMap<(Box<[u8]>, Rtype), Instant>;
 
 /// An unguessable query name that returns to this server if there is a forwarding loop. It is
 /// unregistered on drop.
@@ -207,7 +207,7 @@ impl LoopDetector {
             })
     }
 
-    fn with_held<R>(&self, change: impl FnOnce(&mut HeldQueries) -> R) -> R {
+    fn with_held<R>(&self, change: impl FnOnce(&mut LoopedQueryBlocklist) -> R) -> R {
         let mut held = self
             .inner
             .held
@@ -220,7 +220,7 @@ impl LoopDetector {
         result
     }
 
-    fn lock(&self) -> MutexGuard<'_, PendingMarkers> {
+    fn lock(&self) -> MutexGuard<'_, PendingLoopMarkers> {
         self.inner
             .sent
             .lock()

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::loops::LoopDetector;
 use super::{Resolver, UpstreamFetcher};
-use crate::{PeekedAnswer, Question, UpstreamStatus};
+use crate::{PeekedCacheAnswer, Question, UpstreamStatus};
 
 /// The `forward` directive and upstreams that would handle a query right now.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ impl Resolver {
     }
 
     /// Returns the answer that the cache would serve, without side effects.
-    pub fn peek(&self, question: &Question, now: Instant) -> Option<PeekedAnswer> {
+    pub fn peek(&self, question: &Question, now: Instant) -> Option<PeekedCacheAnswer> {
         self.fetcher.cache.as_ref()?.peek(question, now)
     }
 

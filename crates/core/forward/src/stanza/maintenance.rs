@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::lookup::BootstrapServers;
-use super::origin::{UpstreamSource, targets};
+use super::origin::{UpstreamAddressSource, targets};
 use super::resolv_conf::CHECK_INTERVAL;
 use super::upstreams::UpstreamSet;
 use super::{ForwardStanza, monitor, upstreams};
@@ -29,31 +29,34 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(4);
 /// A `forward` stanza that has read its files, but has not resolved its host names or started its
 /// tasks.
 #[derive(Debug)]
-pub struct UnstartedStanza {
+pub struct UnstartedForwardStanza {
     pub(super) forward: Arc<ForwardStanza>,
-    pub(super) origins: Vec<UpstreamSource>,
+    pub(super) origins: Vec<UpstreamAddressSource>,
 }
 
 /// The `forward` directives of the running configuration, indexed so that their replacements can
 /// inherit state on reload.
 #[derive(Debug, Default)]
-pub struct PreviousStanzas {
+pub struct PreviousForwardStanzas {
     by_scope: BTreeMap<Vec<Name>, Vec<Arc<ForwardStanza>>>,
 }
 
-struct MaintenanceTask {
+struct UpstreamRefreshTask {
     forward: Weak<ForwardStanza>,
-    origins: Vec<UpstreamSource>,
+    origins: Vec<UpstreamAddressSource>,
     block: Arc<[Weak<ForwardStanza>]>,
     reporter: ProblemReporter,
 }
 
-impl UnstartedStanza {
+impl UnstartedForwardStanza {
     /// Starts the stanzas of one server block, and waits briefly for their host names.
     ///
     /// `previous` are the stanzas that a reload replaces. Their addresses stay in use for the host
     /// names and files that yield none at the moment.
-    pub async fn start(block: Vec<Self>, previous: &PreviousStanzas) -> Vec<Arc<ForwardStanza>> {
+    pub async fn start(
+        block: Vec<Self>,
+        previous: &PreviousForwardStanzas,
+    ) -> Vec<Arc<ForwardStanza>> {
         let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
         let siblings: Arc<[_]> = stanzas.iter().map(Arc::downgrade).collect();
         let mut look_ups = Vec::new();
@@ -65,8 +68,8 @@ impl UnstartedStanza {
             if let Some(predecessors) = previous.by_scope.get(&forward.scope) {
                 inherit(&forward, &mut origins, predecessors);
             }
-            let is_waiting = origins.iter().any(UpstreamSource::awaits_look_up);
-            let maintenance = MaintenanceTask {
+            let is_waiting = origins.iter().any(UpstreamAddressSource::awaits_look_up);
+            let maintenance = UpstreamRefreshTask {
                 forward: Arc::downgrade(&forward),
                 origins,
                 block: Arc::clone(&siblings),
@@ -96,7 +99,7 @@ impl UnstartedStanza {
     }
 }
 
-impl FromIterator<Arc<ForwardStanza>> for PreviousStanzas {
+impl FromIterator<Arc<ForwardStanza>> for PreviousForwardStanzas {
     fn from_iter<I: IntoIterator<Item = Arc<ForwardStanza>>>(stanzas: I) -> Self {
         let mut by_scope = BTreeMap::<_, Vec<_>>::new();
         for stanza in stanzas {
@@ -107,7 +110,7 @@ impl FromIterator<Arc<ForwardStanza>> for PreviousStanzas {
     }
 }
 
-impl MaintenanceTask {
+impl UpstreamRefreshTask {
     /// Runs until the stanza is dropped. Drops `done` when the first lookups have finished.
     async fn run(mut self, done: oneshot::Sender<()>) {
         let mut done = Some(done);
@@ -130,7 +133,7 @@ impl MaintenanceTask {
                 upstream.transports.sweep_idle().await;
             }
             drop(upstreams);
-            let due = self.origins.iter().filter_map(UpstreamSource::due);
+            let due = self.origins.iter().filter_map(UpstreamAddressSource::due);
             sleep_until(due.fold(Instant::now() + CHECK_INTERVAL, Instant::min)).await;
         }
     }
@@ -155,14 +158,14 @@ impl MaintenanceTask {
         let unavailable: Vec<_> = self
             .origins
             .iter()
-            .filter_map(UpstreamSource::outage)
+            .filter_map(UpstreamAddressSource::outage)
             .collect();
         has_changed |= !unavailable.is_empty() || !forward.unavailable.load().is_empty();
         forward.unavailable.store(Arc::new(unavailable));
         forward.origins.store(Arc::new(
             self.origins
                 .iter()
-                .filter_map(UpstreamSource::snapshot)
+                .filter_map(UpstreamAddressSource::snapshot)
                 .collect(),
         ));
         super::origin::report(&self.origins, &forward.scope, &self.reporter);
@@ -176,7 +179,7 @@ impl MaintenanceTask {
 /// Inherits the resolved addresses and the refused clients from the stanzas before a reload.
 fn inherit(
     forward: &ForwardStanza,
-    origins: &mut [UpstreamSource],
+    origins: &mut [UpstreamAddressSource],
     previous: &[Arc<ForwardStanza>],
 ) {
     for old in previous {
@@ -231,7 +234,7 @@ mod tests {
 
     use super::*;
     use crate::stanza::lookup::addresses;
-    use crate::{ForwardConfig, ForwardContext, ForwardFamilies, UpstreamConfig};
+    use crate::{ForwardConfig, ForwardContext, ForwardMetrics, UpstreamConfig};
 
     /// The system resolves this name to 127.0.0.1 without a query, like one in `/etc/hosts`.
     const SYSTEM_NAME: &str = "127.1";
@@ -277,7 +280,7 @@ mod tests {
 
     /// Builds a stanza without starting it.
     async fn stanza(from: &str, upstreams: &[SocketAddr]) -> Arc<ForwardStanza> {
-        let families = ForwardFamilies::register(&Registry::new()).unwrap();
+        let families = ForwardMetrics::register(&Registry::new()).unwrap();
         let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
         let config = ForwardConfig {
             from: from.parse().unwrap(),

@@ -26,7 +26,7 @@ const INTERVAL: Duration = Duration::from_millis(400);
 /// Maximum number of zones per `forward` directive for which the `no_upstream` problem is reported.
 const MAX_ZONES: usize = 16;
 
-struct ProblemMonitor {
+struct UpstreamProblemMonitor {
     reporter: ProblemReporter,
     zones: Vec<Name>,
     /// The upstreams that were failing at the last check. They are remembered so that a single lost
@@ -40,7 +40,7 @@ struct ProblemMonitor {
 
 /// Reports the problems of a `forward` directive until that directive is dropped.
 pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: Arc<Notify>) {
-    let mut monitor = ProblemMonitor {
+    let mut monitor = UpstreamProblemMonitor {
         reporter: ProblemReporter::new(),
         zones,
         suspects: BTreeSet::new(),
@@ -62,7 +62,7 @@ pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: 
     }
 }
 
-impl ProblemMonitor {
+impl UpstreamProblemMonitor {
     /// Raises and clears the problem reports about the upstreams. Returns whether they can change
     /// without a new failure, and so must be checked again.
     fn inspect(

@@ -22,7 +22,7 @@ use crate::{EncryptedTransport, ForwardConfig, StanzaBuildError, UpstreamConfig,
 
 /// One configured source of upstream addresses.
 #[derive(Debug)]
-pub(crate) enum UpstreamSource {
+pub(crate) enum UpstreamAddressSource {
     /// A fixed address.
     Fixed(UpstreamTarget),
     /// A host name that is resolved periodically.
@@ -49,7 +49,7 @@ pub(crate) struct UpstreamHost {
 /// The upstream addresses that a host name or a resolv.conf file has yielded, kept so that a reload
 /// can inherit them.
 #[derive(Debug)]
-pub(crate) enum SourceAddresses {
+pub(crate) enum ResolvedUpstreamAddresses {
     /// A host name and the addresses that it resolved to.
     Host(String, Vec<SocketAddr>),
     /// The path of a resolv.conf file and the addresses in its `nameserver` lines.
@@ -67,7 +67,7 @@ const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// address.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-impl UpstreamSource {
+impl UpstreamAddressSource {
     /// Creates a source for a host name that has not been resolved yet.
     fn host(name: &str, port: u16, protection: UpstreamEncryption) -> Self {
         Self::Host(UpstreamHost {
@@ -121,20 +121,26 @@ impl UpstreamSource {
 
     /// Returns the current addresses of an upstream host name or resolv.conf file, or `None` for a
     /// fixed address.
-    pub(crate) fn snapshot(&self) -> Option<SourceAddresses> {
+    pub(crate) fn snapshot(&self) -> Option<ResolvedUpstreamAddresses> {
         match self {
             Self::Fixed(_) => None,
-            Self::Host(host) => Some(SourceAddresses::Host(host.name.clone(), host.addrs.clone())),
-            Self::File(file) => Some(SourceAddresses::File(file.path.clone(), file.addrs.clone())),
+            Self::Host(host) => Some(ResolvedUpstreamAddresses::Host(
+                host.name.clone(),
+                host.addrs.clone(),
+            )),
+            Self::File(file) => Some(ResolvedUpstreamAddresses::File(
+                file.path.clone(),
+                file.addrs.clone(),
+            )),
         }
     }
 
     /// Inherits the addresses that the same host name or file had before a reload, if it currently
     /// has none.
-    pub(crate) fn inherit(&mut self, snapshots: &[SourceAddresses]) {
+    pub(crate) fn inherit(&mut self, snapshots: &[ResolvedUpstreamAddresses]) {
         for snapshot in snapshots {
             match (&mut *self, snapshot) {
-                (Self::Host(host), SourceAddresses::Host(name, addrs))
+                (Self::Host(host), ResolvedUpstreamAddresses::Host(name, addrs))
                     if host.name == *name && host.addrs.is_empty() =>
                 {
                     host.addrs = addrs
@@ -142,7 +148,7 @@ impl UpstreamSource {
                         .map(|it| SocketAddr::new(it.ip(), host.port))
                         .collect();
                 }
-                (Self::File(file), SourceAddresses::File(path, addrs))
+                (Self::File(file), ResolvedUpstreamAddresses::File(path, addrs))
                     if file.path == *path && file.addrs.is_empty() =>
                 {
                     file.addrs.clone_from(addrs);
@@ -177,7 +183,7 @@ impl UpstreamHost {
     }
 }
 
-impl SourceAddresses {
+impl ResolvedUpstreamAddresses {
     /// Returns whether this is a host name that resolved to `addr`.
     pub(crate) fn is_host_of(&self, addr: SocketAddr) -> bool {
         matches!(self, Self::Host(_, addrs) if addrs.contains(&addr))
@@ -185,16 +191,20 @@ impl SourceAddresses {
 }
 
 /// Raises and clears the problems of the upstream sources of a stanza that forwards `zones`.
-pub(crate) fn report(origins: &[UpstreamSource], zones: &[Name], reporter: &ProblemReporter) {
+pub(crate) fn report(
+    origins: &[UpstreamAddressSource],
+    zones: &[Name],
+    reporter: &ProblemReporter,
+) {
     let scoped = |problem| problems::within(problem, zones);
     let hosts = origins.iter().filter(|it| it.awaits_look_up());
-    let unresolved = hosts.filter_map(UpstreamSource::outage);
+    let unresolved = hosts.filter_map(UpstreamAddressSource::outage);
     let unresolved = unresolved.map(|outage| scoped(problems::upstream_unresolved(&outage)));
     reporter.replace(problems::UPSTREAM_UNRESOLVED, unresolved);
 
     let mut lines = Vec::new();
     for origin in origins {
-        let UpstreamSource::File(file) = origin else {
+        let UpstreamAddressSource::File(file) = origin else {
             continue;
         };
         let skipped = file.skipped.iter();
@@ -226,25 +236,27 @@ pub(crate) fn report(origins: &[UpstreamSource], zones: &[Name], reporter: &Prob
 /// Builds the upstream sources from the configuration, reading files and TLS certificates.
 pub(crate) async fn origins(
     config: &ForwardConfig,
-) -> Result<Vec<UpstreamSource>, StanzaBuildError> {
+) -> Result<Vec<UpstreamAddressSource>, StanzaBuildError> {
     let mut origins = Vec::new();
     let mut connectors = None;
     for upstream in &config.upstreams {
         origins.push(match upstream {
-            UpstreamConfig::Addr(addr) => UpstreamSource::Fixed(UpstreamTarget::plain(*addr)),
+            UpstreamConfig::Addr(addr) => {
+                UpstreamAddressSource::Fixed(UpstreamTarget::plain(*addr))
+            }
             UpstreamConfig::Scoped {
                 address,
                 interface,
                 port,
             } => {
                 let addr = SocketAddrV6::new(*address, *port, 0, interface_index(interface)?);
-                UpstreamSource::Fixed(UpstreamTarget::plain(addr.into()))
+                UpstreamAddressSource::Fixed(UpstreamTarget::plain(addr.into()))
             }
             UpstreamConfig::File(path) => {
-                UpstreamSource::File(ResolvConfFile::open(path.clone()).await)
+                UpstreamAddressSource::File(ResolvConfFile::open(path.clone()).await)
             }
             UpstreamConfig::Hostname { host, port } => {
-                UpstreamSource::host(host, *port, UpstreamEncryption::None)
+                UpstreamAddressSource::host(host, *port, UpstreamEncryption::None)
             }
             UpstreamConfig::Encrypted {
                 transport,
@@ -272,11 +284,11 @@ pub(crate) async fn origins(
                     }
                 };
                 match host.parse::<IpAddr>() {
-                    Ok(address) => UpstreamSource::Fixed(UpstreamTarget {
+                    Ok(address) => UpstreamAddressSource::Fixed(UpstreamTarget {
                         addr: SocketAddr::new(address, *port),
                         encryption,
                     }),
-                    Err(_) => UpstreamSource::host(host, *port, encryption),
+                    Err(_) => UpstreamAddressSource::host(host, *port, encryption),
                 }
             }
         });
@@ -295,12 +307,12 @@ pub fn interface_index(interface: &str) -> Result<u32, StanzaBuildError> {
 }
 
 /// Returns the upstream addresses of all configured sources, with their encryption, in order.
-pub(crate) fn targets(origins: &[UpstreamSource]) -> Vec<UpstreamTarget> {
+pub(crate) fn targets(origins: &[UpstreamAddressSource]) -> Vec<UpstreamTarget> {
     origins
         .iter()
         .flat_map(|origin| match origin {
-            UpstreamSource::Fixed(target) => vec![target.clone()],
-            UpstreamSource::Host(UpstreamHost {
+            UpstreamAddressSource::Fixed(target) => vec![target.clone()],
+            UpstreamAddressSource::Host(UpstreamHost {
                 addrs, protection, ..
             }) => addrs
                 .iter()
@@ -309,7 +321,7 @@ pub(crate) fn targets(origins: &[UpstreamSource]) -> Vec<UpstreamTarget> {
                     encryption: protection.clone(),
                 })
                 .collect(),
-            UpstreamSource::File(followed) => followed
+            UpstreamAddressSource::File(followed) => followed
                 .addrs
                 .iter()
                 .copied()
@@ -348,7 +360,7 @@ mod tests {
             resolver: vec![resolver.addr()],
             ..BootstrapServers::default()
         };
-        let mut origin = UpstreamSource::host("dns.invalid", 53, UpstreamEncryption::None);
+        let mut origin = UpstreamAddressSource::host("dns.invalid", 53, UpstreamEncryption::None);
         origin.check(servers).await;
         last.store(2, Ordering::Relaxed);
         origin.check(servers).await;
@@ -361,7 +373,7 @@ mod tests {
             (0, "127.0.0.2:53"),
         ] {
             last.store(octet, Ordering::Relaxed);
-            if let UpstreamSource::Host(UpstreamHost { due, .. }) = &mut origin {
+            if let UpstreamAddressSource::Host(UpstreamHost { due, .. }) = &mut origin {
                 *due = Instant::now();
             }
             origin.check(servers).await;

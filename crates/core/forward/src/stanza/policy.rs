@@ -1,6 +1,6 @@
 //! Upstream selection: the order of the attempts for one query.
 //!
-//! Each query gets a [`AttemptPlan`]. It goes through the upstreams in the order of the policy,
+//! Each query gets a [`UpstreamAttemptPlan`]. It goes through the upstreams in the order of the policy,
 //! healthier ones first, and starts over until the attempts are used up. An upstream whose response
 //! triggered a failover is not tried again.
 
@@ -10,8 +10,8 @@ use rand::Rng;
 use rand::seq::SliceRandom as _;
 use smallvec::SmallVec;
 
-use crate::upstream::health::HealthState;
-use crate::{MAX_UPSTREAMS, SelectionPolicy};
+use crate::upstream::health::UpstreamHealthState;
+use crate::{MAX_UPSTREAMS, UpstreamSelectionPolicy};
 
 /// Maximum number of times that one query is sent to one upstream over one transport (RFC 9520
 /// §3.1).
@@ -25,14 +25,14 @@ const ROUNDS: usize = MAX_SENDS + 1;
 /// The health and round-trip time of an upstream, as input for planning a query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UpstreamCandidate {
-    pub(crate) health_state: HealthState,
+    pub(crate) health_state: UpstreamHealthState,
     /// The smoothed round-trip time, or `None` before the first response.
     pub(crate) round_trip: Option<Duration>,
 }
 
 /// The sequence of upstream attempts for one query, and its failure budget.
 #[derive(Clone, Debug)]
-pub(crate) struct AttemptPlan {
+pub(crate) struct UpstreamAttemptPlan {
     /// The upstream indexes, in the order in which they are tried.
     order: UpstreamOrder,
     /// A bit set of the upstreams that are not tried again.
@@ -53,14 +53,14 @@ type UpstreamOrder = SmallVec<[usize; 4]>;
 
 /// One attempt to send a query to an upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PlannedAttempt {
+pub(crate) struct PlannedUpstreamAttempt {
     /// Index of the upstream.
     pub(crate) upstream: usize,
     /// The number of earlier passes over all upstreams.
     pub(crate) round: u32,
 }
 
-impl SelectionPolicy {
+impl UpstreamSelectionPolicy {
     /// Returns the order of the upstreams for one query. `turn` increases by one with each query.
     fn order(
         self,
@@ -88,21 +88,23 @@ impl SelectionPolicy {
     /// Returns the key by which upstreams in this health state are sorted. The `sequential` policy
     /// keeps the configured order until a probe fails, because later upstreams may not know the
     /// same names.
-    fn rank(self, health_state: Option<HealthState>) -> Option<HealthState> {
+    fn rank(self, health_state: Option<UpstreamHealthState>) -> Option<UpstreamHealthState> {
         match (self, health_state) {
-            (Self::Sequential, Some(HealthState::Suspect)) => Some(HealthState::Good),
+            (Self::Sequential, Some(UpstreamHealthState::Suspect)) => {
+                Some(UpstreamHealthState::Good)
+            }
             _ => health_state,
         }
     }
 }
 
-impl AttemptPlan {
+impl UpstreamAttemptPlan {
     /// Plans a query. `max_failures` is the configured limit: 0 leaves only the limit of
     /// [`ROUNDS`], and `None` means twice the number of upstreams, not counting slow attempts,
     /// since under packet loss the next datagram may get through. If all upstreams are down, each
     /// is tried once in case one has recovered.
     pub(crate) fn new(
-        policy: SelectionPolicy,
+        policy: UpstreamSelectionPolicy,
         candidates: &[UpstreamCandidate],
         turn: usize,
         max_failures: Option<usize>,
@@ -116,9 +118,9 @@ impl AttemptPlan {
         };
         let all_down = candidates
             .iter()
-            .all(|candidate| candidate.health_state == HealthState::Down);
+            .all(|candidate| candidate.health_state == UpstreamHealthState::Down);
         let policy = if all_down {
-            SelectionPolicy::Random
+            UpstreamSelectionPolicy::Random
         } else {
             policy
         };
@@ -150,7 +152,7 @@ impl AttemptPlan {
     }
 
     /// Returns the next attempt, or `None` if the attempts are used up.
-    pub(crate) fn next(&mut self) -> Option<PlannedAttempt> {
+    pub(crate) fn next(&mut self) -> Option<PlannedUpstreamAttempt> {
         if self.failures >= self.max_failures {
             return None;
         }
@@ -160,7 +162,7 @@ impl AttemptPlan {
             let upstream = *self.order.get(self.cursor % count)?;
             self.cursor += 1;
             if self.settled & bit(upstream) == 0 {
-                return Some(PlannedAttempt {
+                return Some(PlannedUpstreamAttempt {
                     upstream,
                     round: u32::try_from(round).unwrap_or(u32::MAX),
                 });
@@ -205,14 +207,19 @@ mod tests {
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
 
-    use super::HealthState::{Down, Failing, Good, Suspect};
+    use super::UpstreamHealthState::{Down, Failing, Good, Suspect};
     use super::*;
     use crate::upstream::hedge_delay::HedgeDelay;
     use crate::upstream::round_trip::RttEstimate;
 
     #[test]
     fn sequential_keeps_the_order_and_starts_over() {
-        let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good, Good], 0, None);
+        let mut plan = plan(
+            UpstreamSelectionPolicy::Sequential,
+            &[Good, Good, Good],
+            0,
+            None,
+        );
         assert_eq!(all_failing(&mut plan), [0, 1, 2, 0, 1, 2]);
     }
 
@@ -220,7 +227,12 @@ mod tests {
     fn round_robin_begins_one_further_each_time() {
         let firsts: Vec<usize> = (0..5)
             .map(|turn| {
-                let mut plan = plan(SelectionPolicy::RoundRobin, &[Good, Good, Good], turn, None);
+                let mut plan = plan(
+                    UpstreamSelectionPolicy::RoundRobin,
+                    &[Good, Good, Good],
+                    turn,
+                    None,
+                );
                 plan.next().unwrap().upstream
             })
             .collect();
@@ -232,8 +244,8 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(1);
         let mut counts = [0; 3];
         for _ in 0..3000 {
-            let mut plan = AttemptPlan::new(
-                SelectionPolicy::Random,
+            let mut plan = UpstreamAttemptPlan::new(
+                UpstreamSelectionPolicy::Random,
                 &candidates(&[Good; 3]),
                 0,
                 None,
@@ -250,9 +262,9 @@ mod tests {
     #[test]
     fn upstreams_are_ordered_by_health() {
         for policy in [
-            SelectionPolicy::Random,
-            SelectionPolicy::RoundRobin,
-            SelectionPolicy::Sequential,
+            UpstreamSelectionPolicy::Random,
+            UpstreamSelectionPolicy::RoundRobin,
+            UpstreamSelectionPolicy::Sequential,
         ] {
             let mut plan = plan(policy, &[Down, Failing, Good], 0, None);
             let order = all_failing(&mut plan);
@@ -263,10 +275,10 @@ mod tests {
     #[test]
     fn a_fixed_order_is_kept_until_a_probe_has_failed() {
         for (policy, health_state, first) in [
-            (SelectionPolicy::Sequential, Suspect, 0),
-            (SelectionPolicy::Sequential, Failing, 1),
-            (SelectionPolicy::RoundRobin, Suspect, 1),
-            (SelectionPolicy::Random, Suspect, 1),
+            (UpstreamSelectionPolicy::Sequential, Suspect, 0),
+            (UpstreamSelectionPolicy::Sequential, Failing, 1),
+            (UpstreamSelectionPolicy::RoundRobin, Suspect, 1),
+            (UpstreamSelectionPolicy::Random, Suspect, 1),
         ] {
             let mut plan = plan(policy, &[health_state, Good], 0, None);
             assert_eq!(plan.next().unwrap().upstream, first, "{policy:?}");
@@ -282,7 +294,12 @@ mod tests {
             (Some(0), 8),
             (Some(99), 8),
         ] {
-            let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, setting);
+            let mut plan = plan(
+                UpstreamSelectionPolicy::Sequential,
+                &[Good, Good],
+                0,
+                setting,
+            );
             assert_eq!(all_failing(&mut plan).len(), expected, "{setting:?}");
         }
     }
@@ -290,7 +307,12 @@ mod tests {
     #[test]
     fn slow_attempts_count_where_a_number_is_set() {
         for (setting, expected) in [(None, 8), (Some(1), 1), (Some(3), 3), (Some(0), 8)] {
-            let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, setting);
+            let mut plan = plan(
+                UpstreamSelectionPolicy::Sequential,
+                &[Good, Good],
+                0,
+                setting,
+            );
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
@@ -303,7 +325,12 @@ mod tests {
     #[test]
     fn a_slow_attempt_that_fails_counts_once() {
         for (setting, expected) in [(None, 4), (Some(3), 3)] {
-            let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, setting);
+            let mut plan = plan(
+                UpstreamSelectionPolicy::Sequential,
+                &[Good, Good],
+                0,
+                setting,
+            );
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
@@ -319,8 +346,8 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(3);
         let mut latencies = Vec::new();
         for turn in 0..650 {
-            let mut plan = AttemptPlan::new(
-                SelectionPolicy::RoundRobin,
+            let mut plan = UpstreamAttemptPlan::new(
+                UpstreamSelectionPolicy::RoundRobin,
                 &candidates(&[Good; 2]),
                 turn,
                 None,
@@ -344,23 +371,36 @@ mod tests {
 
     #[test]
     fn all_down_tries_each_once() {
-        let mut plan = plan(SelectionPolicy::Sequential, &[Down, Down, Down], 0, None);
+        let mut plan = plan(
+            UpstreamSelectionPolicy::Sequential,
+            &[Down, Down, Down],
+            0,
+            None,
+        );
         assert!(plan.all_down());
         let mut order = all_failing(&mut plan);
         order.sort_unstable();
         assert_eq!(order, [0, 1, 2]);
-        let mut plan = self::plan(SelectionPolicy::Sequential, &[Down, Down], 0, None);
+        let mut plan = self::plan(UpstreamSelectionPolicy::Sequential, &[Down, Down], 0, None);
         plan.next();
         plan.slow();
         plan.next();
         plan.slow();
         assert_eq!(plan.next(), None, "slow or not");
-        assert!(!self::plan(SelectionPolicy::Sequential, &[Down, Suspect], 0, None).all_down());
+        assert!(
+            !self::plan(
+                UpstreamSelectionPolicy::Sequential,
+                &[Down, Suspect],
+                0,
+                None
+            )
+            .all_down()
+        );
     }
 
     #[test]
     fn an_upstream_that_answered_is_not_tried_again() {
-        let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, None);
+        let mut plan = plan(UpstreamSelectionPolicy::Sequential, &[Good, Good], 0, None);
         let first = plan.next().unwrap();
         plan.settle(first.upstream);
         assert_eq!(all_failing(&mut plan), [1, 1, 1, 1]);
@@ -368,7 +408,7 @@ mod tests {
 
     #[test]
     fn failover_responses_do_not_use_up_attempts() {
-        let mut plan = plan(SelectionPolicy::Sequential, &[Good; 4], 0, Some(1));
+        let mut plan = plan(UpstreamSelectionPolicy::Sequential, &[Good; 4], 0, Some(1));
         for expected in 0..4 {
             let attempt = plan.next().unwrap();
             assert_eq!(attempt.upstream, expected);
@@ -379,7 +419,10 @@ mod tests {
 
     #[test]
     fn a_plan_without_upstreams_is_empty() {
-        assert_eq!(plan(SelectionPolicy::RoundRobin, &[], 7, None).next(), None);
+        assert_eq!(
+            plan(UpstreamSelectionPolicy::RoundRobin, &[], 7, None).next(),
+            None
+        );
     }
 
     #[test]
@@ -390,11 +433,23 @@ mod tests {
         };
         let candidates = [with(Some(30)), with(Some(10)), with(None), with(Some(20))];
         let mut rng = StdRng::seed_from_u64(1);
-        let mut plan = AttemptPlan::new(SelectionPolicy::Fastest, &candidates, 0, None, &mut rng);
+        let mut plan = UpstreamAttemptPlan::new(
+            UpstreamSelectionPolicy::Fastest,
+            &candidates,
+            0,
+            None,
+            &mut rng,
+        );
         assert_eq!(all_failing(&mut plan)[..4], [2, 1, 3, 0]);
         let mut candidates = candidates;
         candidates[2].health_state = Suspect;
-        let mut plan = AttemptPlan::new(SelectionPolicy::Fastest, &candidates, 0, None, &mut rng);
+        let mut plan = UpstreamAttemptPlan::new(
+            UpstreamSelectionPolicy::Fastest,
+            &candidates,
+            0,
+            None,
+            &mut rng,
+        );
         assert_eq!(all_failing(&mut plan)[..4], [1, 3, 0, 2]);
     }
 
@@ -408,8 +463,13 @@ mod tests {
         let others = (0..3200)
             .filter(|&turn| {
                 let candidates = [with(10), with(20)];
-                let mut plan =
-                    AttemptPlan::new(SelectionPolicy::Fastest, &candidates, turn, None, &mut rng);
+                let mut plan = UpstreamAttemptPlan::new(
+                    UpstreamSelectionPolicy::Fastest,
+                    &candidates,
+                    turn,
+                    None,
+                    &mut rng,
+                );
                 plan.next().unwrap().upstream == 1
             })
             .count();
@@ -423,7 +483,7 @@ mod tests {
     };
 
     /// Builds candidates with these health states and no round-trip time.
-    fn candidates(health_states: &[HealthState]) -> Vec<UpstreamCandidate> {
+    fn candidates(health_states: &[UpstreamHealthState]) -> Vec<UpstreamCandidate> {
         let candidate = |&health_state| UpstreamCandidate {
             health_state,
             round_trip: None,
@@ -433,13 +493,13 @@ mod tests {
 
     /// Builds a plan with a fixed seed.
     fn plan(
-        policy: SelectionPolicy,
-        health_states: &[HealthState],
+        policy: UpstreamSelectionPolicy,
+        health_states: &[UpstreamHealthState],
         turn: usize,
         max_failures: Option<usize>,
-    ) -> AttemptPlan {
+    ) -> UpstreamAttemptPlan {
         let mut rng = StdRng::seed_from_u64(7);
-        AttemptPlan::new(
+        UpstreamAttemptPlan::new(
             policy,
             &candidates(health_states),
             turn,
@@ -449,7 +509,7 @@ mod tests {
     }
 
     /// Returns the upstreams that are tried when every attempt fails.
-    fn all_failing(plan: &mut AttemptPlan) -> Vec<usize> {
+    fn all_failing(plan: &mut UpstreamAttemptPlan) -> Vec<usize> {
         let mut tried = Vec::new();
         while let Some(attempt) = plan.next() {
             tried.push(attempt.upstream);

@@ -23,13 +23,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
-use crate::stanza::policy::{AttemptPlan, MAX_SENDS, PlannedAttempt};
+use crate::stanza::policy::{MAX_SENDS, PlannedUpstreamAttempt, UpstreamAttemptPlan};
 use crate::upstream::Upstream;
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::upstream::exchange::is_usable_rcode;
 use crate::upstream::hedge_delay::{HedgeDelay, overdue};
-use crate::upstream::transports::SendOptions;
-use crate::upstream::udp::StartedExchange;
+use crate::upstream::transports::UpstreamSendOptions;
+use crate::upstream::udp::StartedUdpExchange;
 use crate::{ForwardAnswer, ForwardContext, ForwardError, Question, Transport};
 
 /// The total time that a query waits for upstreams, across all attempts. The client gets a response
@@ -48,8 +48,8 @@ pub(crate) trait LateAnswerHandler: Clone + Send + 'static {
 
 /// One query to the upstreams of a `forward` directive, which is also sent to the next upstream
 /// (hedged) when an attempt is slow.
-pub(crate) struct UpstreamRace<'a, L> {
-    /// The upstreams, in the order that the indexes in the `AttemptPlan` refer to.
+pub(crate) struct HedgedUpstreamQuery<'a, L> {
+    /// The upstreams, in the order that the indexes in the `UpstreamAttemptPlan` refer to.
     pub(crate) upstreams: &'a [Arc<Upstream>],
     pub(crate) question: &'a Arc<Question>,
     /// Limits how many queries are hedged.
@@ -69,22 +69,22 @@ pub(crate) struct UpstreamRace<'a, L> {
 /// The attempts that are waiting for a response, oldest first. There is usually one, and never
 /// many.
 #[derive(Default)]
-struct RunningAttempts(Vec<BoxFuture<'static, FinishedAttempt>>);
+struct RunningUpstreamAttempts(Vec<BoxFuture<'static, FinishedUpstreamAttempt>>);
 
 /// A finished attempt: its number, the upstream's index and the result.
-type FinishedAttempt = (u32, usize, Result<Message, ExchangeError>);
+type FinishedUpstreamAttempt = (u32, usize, Result<Message, ExchangeError>);
 
 /// The next attempt, its upstream, its send options, and the exchange if a UDP worker thread has
 /// already started it.
-type NextAttempt<'a> = (
-    PlannedAttempt,
+type NextUpstreamAttempt<'a> = (
+    PlannedUpstreamAttempt,
     &'a Arc<Upstream>,
-    SendOptions,
-    Option<Box<StartedExchange>>,
+    UpstreamSendOptions,
+    Option<Box<StartedUdpExchange>>,
 );
 
 /// The most recently started attempt, tracked until it becomes slow.
-struct NewestAttempt<'a> {
+struct NewestUpstreamAttempt<'a> {
     number: u32,
     upstream: &'a Arc<Upstream>,
     /// Determines when the next upstream is queried too.
@@ -105,26 +105,26 @@ pub(crate) struct HedgeTimer {
 /// The latest unusable response and the latest error from the upstreams, which decide a query's
 /// result if no attempt succeeds.
 #[derive(Default)]
-struct RaceFallback {
+struct UpstreamFallbackResult {
     /// The last response that triggered a failover.
     response: Option<ForwardAnswer>,
     error: Option<ExchangeError>,
 }
 
-impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
+impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
     /// Queries the upstreams as planned until an answer arrives or the deadline passes. `resumed`
     /// is the first attempt, if a UDP worker thread has already started it.
     pub(crate) async fn run(
         &self,
-        mut plan: AttemptPlan,
-        mut resumed: Option<(PlannedAttempt, Box<StartedExchange>)>,
+        mut plan: UpstreamAttemptPlan,
+        mut resumed: Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
     ) -> Result<ForwardAnswer, ForwardError> {
         let deadline = self.deadline;
         self.hedging.count_query();
-        let mut outcome = RaceFallback::default();
-        let mut running = RunningAttempts::default();
+        let mut outcome = UpstreamFallbackResult::default();
+        let mut running = RunningUpstreamAttempts::default();
         let mut hedges = 0;
-        let mut newest: Option<NewestAttempt<'_>> = None;
+        let mut newest: Option<NewestUpstreamAttempt<'_>> = None;
         let mut number = 0;
         loop {
             let mut is_refused = false;
@@ -138,7 +138,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
                     .as_ref()
                     .is_some_and(|it| it.is_refused(upstream.refusals()));
                 let is_repeat = is_repeat(number, self.upstreams.len());
-                newest = Some(NewestAttempt {
+                newest = Some(NewestUpstreamAttempt {
                     number,
                     upstream,
                     timer: HedgeTimer::new(
@@ -201,7 +201,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
                     newest.as_mut().is_some_and(|newest| newest.handle_timeout(can_spend))
                 }
             };
-            if is_slow && let Some(NewestAttempt { upstream, .. }) = newest.take() {
+            if is_slow && let Some(NewestUpstreamAttempt { upstream, .. }) = newest.take() {
                 upstream.failed();
                 plan.slow();
                 if plan.has_next() {
@@ -217,13 +217,13 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
     /// datagrams have gone to an upstream, the last attempt uses TCP.
     fn next(
         &self,
-        plan: &mut AttemptPlan,
-        resumed: &mut Option<(PlannedAttempt, Box<StartedExchange>)>,
+        plan: &mut UpstreamAttemptPlan,
+        resumed: &mut Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
         new_socket: bool,
-    ) -> Option<NextAttempt<'_>> {
+    ) -> Option<NextUpstreamAttempt<'_>> {
         if let Some((attempt, resumed)) = resumed.take() {
             let upstream = self.upstreams.get(attempt.upstream)?;
-            let options = SendOptions {
+            let options = UpstreamSendOptions {
                 transport: Transport::Udp,
                 new_socket,
                 edns: resumed.edns,
@@ -244,7 +244,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
                 upstream
                     .transports
                     .is_offered_edns(self.question, attempt.round, Instant::now());
-            let options = SendOptions {
+            let options = UpstreamSendOptions {
                 transport,
                 new_socket,
                 edns,
@@ -264,7 +264,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
     }
 
     /// Continues the attempts after the deadline, so that a late answer can be cached.
-    fn continue_late(&self, mut running: RunningAttempts) {
+    fn continue_late(&self, mut running: RunningUpstreamAttempts) {
         let Some(late) = self.late.clone() else {
             return;
         };
@@ -297,7 +297,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         let upstream = self.upstreams.first()?;
         let target = upstream.target();
         Some(ExchangeError {
-            step: ExchangeStep::Read,
+            step: UpstreamExchangeStep::Read,
             network: target.network(upstream.transports.transport(self.question)),
             local: None,
             peer: target.addr,
@@ -308,7 +308,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
     /// Continues the slow attempts in the background once the query has an answer. For each that
     /// gets no usable response, hedging was necessary, so one hedge is refunded to the budget. If
     /// an upstream stayed silent, checks whether EDNS is the reason.
-    fn continue_in_background(&self, mut running: RunningAttempts, hedges: usize) {
+    fn continue_in_background(&self, mut running: RunningUpstreamAttempts, hedges: usize) {
         if running.0.is_empty() {
             // Every upstream that was queried has responded.
             return;
@@ -357,9 +357,9 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
     }
 }
 
-impl RunningAttempts {
+impl RunningUpstreamAttempts {
     /// Waits for the next attempt to finish. Returns `None` if none is running. Cancel safe.
-    async fn next(&mut self) -> Option<FinishedAttempt> {
+    async fn next(&mut self) -> Option<FinishedUpstreamAttempt> {
         poll_fn(|cx| {
             let mut attempts = self.0.iter_mut().enumerate();
             let found = attempts.find_map(|(index, attempt)| match attempt.poll_unpin(cx) {
@@ -379,7 +379,7 @@ impl RunningAttempts {
     }
 }
 
-impl NewestAttempt<'_> {
+impl NewestUpstreamAttempt<'_> {
     /// Handles the timer, and returns whether to query the next upstream now. `can_spend` is
     /// whether the hedge budget allows that; otherwise the upstream is only probed.
     fn handle_timeout(&mut self, can_spend: bool) -> bool {
@@ -428,7 +428,7 @@ impl HedgeTimer {
     }
 }
 
-impl RaceFallback {
+impl UpstreamFallbackResult {
     /// Returns the result of a query whose upstream attempts are used up without a usable answer.
     fn end(self) -> Result<ForwardAnswer, ForwardError> {
         if let Some(answer) = self.response {

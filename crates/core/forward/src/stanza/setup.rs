@@ -3,10 +3,12 @@
 mod property;
 mod upstream;
 
-use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
-use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm, TomlShape};
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, TomlArgumentFallback,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::parse_zones;
@@ -16,17 +18,17 @@ pub use property::read_allow_from;
 use crate::config::{ForwardConfig, MAX_UPSTREAMS, UpstreamConfig};
 
 /// The syntax of `forward`.
-pub const FORM: DirectiveForm = DirectiveForm::new("forward FROM TO...")
-    .shaped(TomlShape::Tables)
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("forward FROM TO...")
+    .shaped(DirectiveTomlShape::Tables)
     .arguments(&[
-        ArgumentForm::word("from").or(ArgumentFallback::Warn(".")),
-        ArgumentForm::words("to"),
+        ArgumentSyntax::word("from").or(TomlArgumentFallback::Warn(".")),
+        ArgumentSyntax::words("to"),
     ])
     .properties(property::PROPERTIES);
 
 /// Parses the `forward` directives of a server block, in the order in which they are tried.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<ForwardConfig>> {
     written
@@ -36,7 +38,7 @@ pub fn setup(
 }
 
 fn setup_one(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     directive: &RawDirective,
 ) -> Option<Located<ForwardConfig>> {
     let mut words = ArgumentCursor::arguments(scope.plugin, directive);
@@ -66,7 +68,7 @@ fn setup_one(
 /// Parses the `FROM` argument of `forward`, which selects the names to forward.
 fn read_from(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<Name, ConfigError> {
     let token = words.expect()?;
     let zones = parse_zones(&token.text)
@@ -88,7 +90,7 @@ fn read_from(
 /// Parses the `TO…` arguments of `forward`, which list the upstreams.
 fn read_upstreams(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     forward: &mut ForwardConfig,
 ) -> Result<(), ConfigError> {
     let tokens = words.expect_rest()?;
@@ -118,7 +120,7 @@ fn read_upstreams(
 /// Checks the constraints that span several properties of a `forward` directive. `has_tls` is
 /// whether it has the `tls` property.
 fn check(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     directive: &RawDirective,
     forward: &ForwardConfig,
     has_tls: bool,
@@ -154,7 +156,7 @@ fn check(
     if !encrypted && (has_tls || forward.tls.server_name.is_some()) {
         scope.warn_ignored(
             &directive.name,
-            IgnoredExtent::Part,
+            IgnoredDirectiveExtent::Part,
             "tls and tls_servername have no effect: no upstream is tls:// or https://",
         );
     }

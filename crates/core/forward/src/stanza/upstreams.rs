@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portolan_proto::Qname;
 
 use crate::special_use;
-use crate::special_use::SpecialUseKind;
+use crate::special_use::SpecialUseZoneKind;
 use crate::upstream::Upstream;
 
 /// The upstreams of a `forward` directive, with the subset at private addresses.
@@ -34,8 +34,9 @@ impl UpstreamSet {
     /// explicitly. Private names go only to private upstreams: a router may know them, whereas they
     /// would merely leak to public resolvers.
     pub(crate) fn for_name(&self, qname: &Qname) -> &Arc<Vec<Arc<Upstream>>> {
-        let is_private =
-            || special_use::zone(qname).is_some_and(|zone| zone.kind == SpecialUseKind::Private);
+        let is_private = || {
+            special_use::zone(qname).is_some_and(|zone| zone.kind == SpecialUseZoneKind::Private)
+        };
         let is_mixed = self.has_private() && self.private.len() < self.all.len();
         if is_mixed && is_private() {
             &self.private
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
     use crate::upstream::settings::UpstreamSettings;
     use crate::upstream::target::UpstreamTarget;
-    use crate::{ForwardConfig, ForwardContext, ForwardFamilies};
+    use crate::{ForwardConfig, ForwardContext, ForwardMetrics};
 
     #[test]
     fn private_names_go_only_to_private_upstreams() {
@@ -105,7 +106,7 @@ mod tests {
 
     /// Builds upstreams that are never queried.
     fn upstreams_at(addresses: &[&str]) -> UpstreamSet {
-        let families = ForwardFamilies::register(&Registry::new()).unwrap();
+        let families = ForwardMetrics::register(&Registry::new()).unwrap();
         let token = CancellationToken::new();
         let context = ForwardContext::new(TaskTracker::new(), token.clone(), families);
         let settings = Arc::new(UpstreamSettings::new(

@@ -12,7 +12,7 @@ use tokio_rustls::rustls::CertificateError;
 /// 192.0.2.1:40000->192.0.2.53:53: i/o timeout`.
 #[derive(Debug)]
 pub(crate) struct ExchangeError {
-    pub(crate) step: ExchangeStep,
+    pub(crate) step: UpstreamExchangeStep,
     /// `udp`, `tcp`, `tcp-tls` or `https`.
     pub(crate) network: &'static str,
     /// The local address, once a socket exists.
@@ -24,7 +24,7 @@ pub(crate) struct ExchangeError {
 
 /// The step of an upstream exchange at which an error occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ExchangeStep {
+pub(crate) enum UpstreamExchangeStep {
     /// Getting a socket or a connection.
     Dial,
     /// Sending the query.
@@ -35,8 +35,8 @@ pub(crate) enum ExchangeStep {
 
 /// The failed step of an exchange and its cause, without the addresses.
 #[derive(Clone, Debug)]
-pub(crate) struct StepError {
-    pub(crate) step: ExchangeStep,
+pub(crate) struct ExchangeStepError {
+    pub(crate) step: UpstreamExchangeStep,
     pub(crate) cause: ExchangeErrorKind,
 }
 
@@ -127,9 +127,9 @@ impl ExchangeError {
 impl fmt::Display for ExchangeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let step = match self.step {
-            ExchangeStep::Dial => "dial",
-            ExchangeStep::Write => "write",
-            ExchangeStep::Read => "read",
+            UpstreamExchangeStep::Dial => "dial",
+            UpstreamExchangeStep::Write => "write",
+            UpstreamExchangeStep::Read => "read",
         };
         write!(f, "{step} {} ", self.network)?;
         if let Some(local) = self.local {
@@ -139,7 +139,7 @@ impl fmt::Display for ExchangeError {
         match &self.cause {
             // Go names the system call that failed, and operators match on that text.
             ExchangeErrorKind::Io(error) if error.kind() != io::ErrorKind::TimedOut => {
-                let call = if self.step == ExchangeStep::Dial {
+                let call = if self.step == UpstreamExchangeStep::Dial {
                     "connect"
                 } else {
                     step
@@ -153,14 +153,14 @@ impl fmt::Display for ExchangeError {
 
 impl std::error::Error for ExchangeError {}
 
-impl StepError {
-    pub(crate) fn new(step: ExchangeStep, cause: ExchangeErrorKind) -> Self {
+impl ExchangeStepError {
+    pub(crate) fn new(step: UpstreamExchangeStep, cause: ExchangeErrorKind) -> Self {
         Self { step, cause }
     }
 
     /// Returns whether an established connection was lost, so that a new one may succeed.
     pub(crate) fn is_connection_lost(&self) -> bool {
-        self.step != ExchangeStep::Dial
+        self.step != UpstreamExchangeStep::Dial
             && matches!(
                 self.cause,
                 ExchangeErrorKind::Closed | ExchangeErrorKind::Declined | ExchangeErrorKind::Io(_)
@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn error_texts_match_those_of_coredns() {
         let mut error = ExchangeError {
-            step: ExchangeStep::Read,
+            step: UpstreamExchangeStep::Read,
             network: "udp",
             local: Some("127.0.0.1:48495".parse().unwrap()),
             peer: "127.0.0.1:5351".parse().unwrap(),
@@ -270,7 +270,7 @@ mod tests {
             error.to_string(),
             "read udp 127.0.0.1:5351: read: connection refused"
         );
-        error.step = ExchangeStep::Dial;
+        error.step = UpstreamExchangeStep::Dial;
         error.network = "tcp";
         assert_eq!(
             error.to_string(),
@@ -281,7 +281,7 @@ mod tests {
     #[test]
     fn a_lack_of_descriptors_is_not_held_against_the_upstream() {
         let error = |cause| ExchangeError {
-            step: ExchangeStep::Dial,
+            step: UpstreamExchangeStep::Dial,
             network: "udp",
             local: None,
             peer: "127.0.0.1:53".parse().unwrap(),

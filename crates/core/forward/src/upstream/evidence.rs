@@ -48,8 +48,8 @@ const OUTAGE_AFTERMATH: Duration = Duration::from_secs(10);
 
 /// The record of an upstream's recent failures, from which its problems are diagnosed.
 #[derive(Debug, Default)]
-pub(crate) struct FailureEvidence {
-    streak: Option<FailureStreak>,
+pub(crate) struct UpstreamFailureHistory {
+    streak: Option<UpstreamFailureStreak>,
     /// The time at which the last streak of failures ended. Queries that were sent earlier do not
     /// start a new streak.
     recovered: Option<Instant>,
@@ -70,18 +70,18 @@ struct TcpFailures {
     cause: ExchangeErrorKind,
 }
 
-/// A thread-safe [`FailureEvidence`]. Recording a usable answer takes no lock unless something has
+/// A thread-safe [`UpstreamFailureHistory`]. Recording a usable answer takes no lock unless something has
 /// failed.
 #[derive(Debug, Default)]
-pub(crate) struct SharedFailureEvidence {
+pub(crate) struct SharedUpstreamFailures {
     is_clean: AtomicBool,
     has_tcp_failed: AtomicBool,
-    evidence: Mutex<FailureEvidence>,
+    evidence: Mutex<UpstreamFailureHistory>,
 }
 
 /// An upstream's consecutive failures since its last usable answer.
 #[derive(Debug)]
-struct FailureStreak {
+struct UpstreamFailureStreak {
     cause: ExchangeErrorKind,
     last: Instant,
     count: u64,
@@ -93,7 +93,7 @@ struct FailureStreak {
     is_confirmed: bool,
 }
 
-impl FailureEvidence {
+impl UpstreamFailureHistory {
     /// Records a failed query. `name` is `None` if another upstream has failed it before, because
     /// a fallback upstream gets nothing but the queries for broken domains.
     pub(crate) fn failed(
@@ -108,7 +108,7 @@ impl FailureEvidence {
             return;
         }
         self.streak.take_if(|streak| !streak.is_live(now));
-        let streak = self.streak.get_or_insert_with(|| FailureStreak {
+        let streak = self.streak.get_or_insert_with(|| UpstreamFailureStreak {
             cause: cause.clone(),
             last: now,
             count: 0,
@@ -263,7 +263,7 @@ impl FailureEvidence {
     }
 }
 
-impl SharedFailureEvidence {
+impl SharedUpstreamFailures {
     /// Records a usable answer.
     #[inline]
     pub(crate) fn answered(&self, message: &Message) {
@@ -280,7 +280,7 @@ impl SharedFailureEvidence {
     }
 
     /// Runs `change` on the upstream's failure history under the lock.
-    pub(crate) fn with<R>(&self, change: impl FnOnce(&mut FailureEvidence) -> R) -> R {
+    pub(crate) fn with<R>(&self, change: impl FnOnce(&mut UpstreamFailureHistory) -> R) -> R {
         let mut evidence = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut evidence);
         self.is_clean.store(evidence.is_clean(), Ordering::Release);
@@ -299,7 +299,7 @@ impl SharedFailureEvidence {
     }
 }
 
-impl FailureStreak {
+impl UpstreamFailureStreak {
     fn is_live(&self, now: Instant) -> bool {
         self.is_confirmed || now < self.last + FAILURE_LIFETIME
     }
@@ -321,7 +321,7 @@ mod tests {
 
     const SERVFAIL: ExchangeErrorKind = ExchangeErrorKind::ServerFailure(Rcode::SERVFAIL);
 
-    fn fail(evidence: &mut FailureEvidence, pattern: &str, now: Instant) {
+    fn fail(evidence: &mut UpstreamFailureHistory, pattern: &str, now: Instant) {
         for number in 0..2 * MANY_DOMAINS {
             let name = pattern.replace('#', &number.to_string()).parse().unwrap();
             evidence.failed(&SERVFAIL, Some(name), now, now);
@@ -330,7 +330,7 @@ mod tests {
 
     #[test]
     fn one_domain_counts_only_while_control_queries_fail_too() {
-        let (mut evidence, mut now) = (FailureEvidence::default(), Instant::now());
+        let (mut evidence, mut now) = (UpstreamFailureHistory::default(), Instant::now());
         for have_failed in [false, true, false] {
             fail(&mut evidence, "n#.broken.example.", now);
             assert!(evidence.begin_control(now));
@@ -343,7 +343,7 @@ mod tests {
 
     #[test]
     fn many_domains_count_until_an_answer_comes_or_time_passes() {
-        let (mut evidence, now) = (FailureEvidence::default(), Instant::now());
+        let (mut evidence, now) = (UpstreamFailureHistory::default(), Instant::now());
         fail(&mut evidence, "www.d#.example.", now);
         evidence.end_control(false, now);
         assert!(evidence.verdict(now).is_some());
@@ -354,7 +354,7 @@ mod tests {
 
     #[test]
     fn a_loop_expires_without_further_queries() {
-        let (mut evidence, now) = (FailureEvidence::default(), Instant::now());
+        let (mut evidence, now) = (UpstreamFailureHistory::default(), Instant::now());
         evidence.looped(now);
         assert!(evidence.is_looping(now + FAILURE_LIFETIME));
         assert!(!evidence.is_unsettled(now));
@@ -363,7 +363,7 @@ mod tests {
 
     #[test]
     fn failures_around_a_loop_do_not_count() {
-        let (mut evidence, now) = (FailureEvidence::default(), Instant::now());
+        let (mut evidence, now) = (UpstreamFailureHistory::default(), Instant::now());
         fail(&mut evidence, "d#.lan.", now);
         evidence.looped(now);
         fail(&mut evidence, "d#.lan.", now);
@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn tcp_failures_count_if_they_persist_outside_an_outage() {
-        let (mut evidence, start) = (FailureEvidence::default(), Instant::now());
+        let (mut evidence, start) = (UpstreamFailureHistory::default(), Instant::now());
         let now = start + TCP_PERSISTENCE;
         evidence.tcp_failed(&ExchangeErrorKind::Timeout, start);
         assert!(evidence.tcp_error(now).is_none());
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn fallback_queries_and_timeouts_of_a_past_outage_do_not_count() {
-        let (mut evidence, start) = (FailureEvidence::default(), Instant::now());
+        let (mut evidence, start) = (UpstreamFailureHistory::default(), Instant::now());
         let now = start + CONTROL_INTERVAL;
         evidence.probed(false, start);
         fail(&mut evidence, "d#.example.", start);

@@ -43,7 +43,7 @@ const FAILING_THRESHOLD: u32 = 3;
 
 /// The health of an upstream, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum HealthState {
+pub(crate) enum UpstreamHealthState {
     /// There has been no recent failure.
     Good,
     /// A query has failed or was slow.
@@ -56,7 +56,7 @@ pub(crate) enum HealthState {
 
 /// The state machine that tracks one upstream's health and schedules its probes.
 #[derive(Debug)]
-pub(crate) struct HealthTracker {
+pub(crate) struct UpstreamHealthTracker {
     /// The number of consecutive failed probes above which the upstream is down; 0 disables probes.
     max_fails: u32,
     /// Time between probes while they fail.
@@ -66,7 +66,7 @@ pub(crate) struct HealthTracker {
     /// The number of failed queries since the last response.
     misses: u32,
     /// Whether the upstream is suspect, and until when.
-    suspect: SuspectStatus,
+    suspect: UpstreamSuspectStatus,
     /// The time of the next probe, or `None` if none is scheduled.
     next_probe: Option<Instant>,
     last_probe: Option<Instant>,
@@ -74,19 +74,19 @@ pub(crate) struct HealthTracker {
     watched: bool,
 }
 
-/// A thread-safe `HealthTracker` that takes no lock while the upstream is healthy.
+/// A thread-safe `UpstreamHealthTracker` that takes no lock while the upstream is healthy.
 #[derive(Debug)]
-pub(crate) struct SharedHealth {
+pub(crate) struct SharedUpstreamHealth {
     /// Whether the upstream is fully healthy. That is the usual case, and the lock is then not
     /// taken.
     is_healthy: AtomicBool,
-    health: Mutex<HealthTracker>,
+    health: Mutex<UpstreamHealthTracker>,
 }
 
 /// The state of an upstream's "suspect" mark, which a failed or slow query sets, and the condition
 /// that clears the mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SuspectStatus {
+enum UpstreamSuspectStatus {
     /// The upstream is not suspect.
     None,
     /// Suspect until this time.
@@ -95,7 +95,7 @@ enum SuspectStatus {
     Probed,
 }
 
-impl HealthTracker {
+impl UpstreamHealthTracker {
     /// Creates a tracker for an upstream that is assumed to be healthy.
     pub(crate) fn new(max_fails: u32, interval: Duration) -> Self {
         Self {
@@ -103,24 +103,26 @@ impl HealthTracker {
             interval: interval.max(MIN_INTERVAL),
             fails: 0,
             misses: 0,
-            suspect: SuspectStatus::None,
+            suspect: UpstreamSuspectStatus::None,
             next_probe: None,
             last_probe: None,
             watched: false,
         }
     }
 
-    pub(crate) fn health_state(&self, now: Instant) -> HealthState {
+    pub(crate) fn health_state(&self, now: Instant) -> UpstreamHealthState {
         if self.is_down() {
-            return HealthState::Down;
+            return UpstreamHealthState::Down;
         }
         match self.suspect {
-            SuspectStatus::None => HealthState::Good,
-            SuspectStatus::Until(until) if now >= until => HealthState::Good,
-            SuspectStatus::Probed if self.fails > 0 || self.misses >= FAILING_THRESHOLD => {
-                HealthState::Failing
+            UpstreamSuspectStatus::None => UpstreamHealthState::Good,
+            UpstreamSuspectStatus::Until(until) if now >= until => UpstreamHealthState::Good,
+            UpstreamSuspectStatus::Probed if self.fails > 0 || self.misses >= FAILING_THRESHOLD => {
+                UpstreamHealthState::Failing
             }
-            SuspectStatus::Until(_) | SuspectStatus::Probed => HealthState::Suspect,
+            UpstreamSuspectStatus::Until(_) | UpstreamSuspectStatus::Probed => {
+                UpstreamHealthState::Suspect
+            }
         }
     }
 
@@ -129,11 +131,11 @@ impl HealthTracker {
     pub(crate) fn failed(&mut self, now: Instant) -> bool {
         self.misses = self.misses.saturating_add(1);
         if self.max_fails == 0 {
-            self.suspect = SuspectStatus::Until(now + SUSPECT_HOLD);
+            self.suspect = UpstreamSuspectStatus::Until(now + SUSPECT_HOLD);
             return false;
         }
         self.expedite_probe(now);
-        self.suspect = SuspectStatus::Probed;
+        self.suspect = UpstreamSuspectStatus::Probed;
         !std::mem::replace(&mut self.watched, true)
     }
 
@@ -159,7 +161,7 @@ impl HealthTracker {
     pub(crate) fn answered(&mut self) {
         self.fails = 0;
         self.misses = 0;
-        self.suspect = SuspectStatus::None;
+        self.suspect = UpstreamSuspectStatus::None;
         self.next_probe = None;
     }
 
@@ -202,7 +204,7 @@ impl HealthTracker {
     fn is_healthy(&self) -> bool {
         self.fails == 0
             && self.misses == 0
-            && self.suspect == SuspectStatus::None
+            && self.suspect == UpstreamSuspectStatus::None
             && self.next_probe.is_none()
     }
 
@@ -238,17 +240,17 @@ impl HealthTracker {
     }
 }
 
-impl SharedHealth {
-    pub(crate) fn new(health: HealthTracker) -> Self {
+impl SharedUpstreamHealth {
+    pub(crate) fn new(health: UpstreamHealthTracker) -> Self {
         Self {
             is_healthy: AtomicBool::new(health.is_healthy()),
             health: Mutex::new(health),
         }
     }
 
-    pub(crate) fn health_state(&self, now: Instant) -> HealthState {
+    pub(crate) fn health_state(&self, now: Instant) -> UpstreamHealthState {
         if self.is_healthy.load(Ordering::Acquire) {
-            return HealthState::Good;
+            return UpstreamHealthState::Good;
         }
         self.change(|health| health.health_state(now))
     }
@@ -256,12 +258,12 @@ impl SharedHealth {
     /// Records a response to a query.
     pub(crate) fn answered(&self) {
         if !self.is_healthy.load(Ordering::Acquire) {
-            self.change(HealthTracker::answered);
+            self.change(UpstreamHealthTracker::answered);
         }
     }
 
     /// Runs `change` on the tracker under the lock, and updates the lock-free flag.
-    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut HealthTracker) -> R) -> R {
+    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut UpstreamHealthTracker) -> R) -> R {
         let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut health);
         self.is_healthy
@@ -277,34 +279,37 @@ mod tests {
     #[test]
     fn shared_health_follows_the_tracker() {
         let (health, now) = health(1);
-        let shared = SharedHealth::new(health);
-        assert_eq!(shared.health_state(now), HealthState::Good);
+        let shared = SharedUpstreamHealth::new(health);
+        assert_eq!(shared.health_state(now), UpstreamHealthState::Good);
         assert!(shared.change(|health| health.failed(now)));
-        assert_eq!(shared.health_state(now), HealthState::Suspect);
+        assert_eq!(shared.health_state(now), UpstreamHealthState::Suspect);
         shared.answered();
-        assert_eq!(shared.health_state(now), HealthState::Good);
-        for (health_state, at) in [(HealthState::Failing, 2), (HealthState::Down, 4)] {
+        assert_eq!(shared.health_state(now), UpstreamHealthState::Good);
+        for (health_state, at) in [
+            (UpstreamHealthState::Failing, 2),
+            (UpstreamHealthState::Down, 4),
+        ] {
             let at = now + at * MAX_BACKOFF;
             shared.change(|health| health.failed(at - MAX_BACKOFF));
             assert!(shared.change(|health| health.handle_timeout(at, 0.0)));
             shared.change(|health| health.probed(false));
             assert_eq!(shared.health_state(now), health_state);
         }
-        assert_eq!(shared.health_state(now), HealthState::Down);
+        assert_eq!(shared.health_state(now), UpstreamHealthState::Down);
         shared.answered();
-        assert_eq!(shared.health_state(now), HealthState::Good);
+        assert_eq!(shared.health_state(now), UpstreamHealthState::Good);
     }
 
     #[test]
     fn a_failure_makes_the_upstream_suspect_and_triggers_a_probe() {
         let (mut health, now) = health(2);
-        assert_eq!(health.health_state(now), HealthState::Good);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Good);
         assert!(health.failed(now));
-        assert_eq!(health.health_state(now), HealthState::Suspect);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
         assert_eq!(health.poll_timeout(), Some(now));
         assert!(health.handle_timeout(now, 0.5));
         health.probed(true);
-        assert_eq!(health.health_state(now), HealthState::Good);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Good);
         assert_eq!(health.poll_timeout(), None);
     }
 
@@ -312,7 +317,7 @@ mod tests {
     fn an_overdue_response_triggers_a_probe_but_no_suspicion() {
         let (mut health, start) = health(2);
         assert!(health.on_overdue(start));
-        assert_eq!(health.health_state(start), HealthState::Good);
+        assert_eq!(health.health_state(start), UpstreamHealthState::Good);
         assert!(health.handle_timeout(start, 0.5));
         health.probed(true);
         // The next probe is due no sooner than after a failure.
@@ -338,31 +343,31 @@ mod tests {
         assert_eq!(
             states,
             [
-                HealthState::Failing,
-                HealthState::Failing,
-                HealthState::Down,
-                HealthState::Down
+                UpstreamHealthState::Failing,
+                UpstreamHealthState::Failing,
+                UpstreamHealthState::Down,
+                UpstreamHealthState::Down
             ]
         );
-        assert_eq!(health.health_state(now), HealthState::Down);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Down);
         health.probed(true);
-        assert_eq!(health.health_state(now), HealthState::Good);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Good);
     }
 
     #[test]
     fn failures_in_a_row_count_as_a_failed_probe() {
         let (mut health, now) = health(2);
         for expected in [
-            HealthState::Suspect,
-            HealthState::Suspect,
-            HealthState::Failing,
+            UpstreamHealthState::Suspect,
+            UpstreamHealthState::Suspect,
+            UpstreamHealthState::Failing,
         ] {
             health.failed(now);
             assert_eq!(health.health_state(now), expected);
         }
         health.answered();
         health.failed(now);
-        assert_eq!(health.health_state(now), HealthState::Suspect);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
     }
 
     #[test]
@@ -457,7 +462,7 @@ mod tests {
         let interval = Duration::from_secs(30);
         let (_, start) = health(2);
         for (alive, expected) in [(true, MAX_GAP), (false, interval)] {
-            let mut health = HealthTracker::new(2, interval);
+            let mut health = UpstreamHealthTracker::new(2, interval);
             health.failed(start);
             assert!(health.handle_timeout(start, 0.0));
             let meanwhile = start + Duration::from_millis(100);
@@ -488,13 +493,16 @@ mod tests {
             health.probed(false);
         }
         assert_eq!(health.poll_timeout(), None);
-        assert_eq!(health.health_state(now), HealthState::Suspect);
-        assert_eq!(health.health_state(now + SUSPECT_HOLD), HealthState::Good);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
+        assert_eq!(
+            health.health_state(now + SUSPECT_HOLD),
+            UpstreamHealthState::Good
+        );
     }
 
     #[test]
     fn a_zero_interval_causes_no_busy_loop() {
-        let mut health = HealthTracker::new(2, Duration::ZERO);
+        let mut health = UpstreamHealthTracker::new(2, Duration::ZERO);
         let (_, now) = self::health(2);
         health.failed(now);
         health.handle_timeout(now, 0.0);
@@ -503,9 +511,9 @@ mod tests {
 
     /// Returns a tracker that probes every 500 ms, and the current time.
     #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
-    fn health(max_fails: u32) -> (HealthTracker, Instant) {
+    fn health(max_fails: u32) -> (UpstreamHealthTracker, Instant) {
         (
-            HealthTracker::new(max_fails, Duration::from_millis(500)),
+            UpstreamHealthTracker::new(max_fails, Duration::from_millis(500)),
             Instant::now(),
         )
     }

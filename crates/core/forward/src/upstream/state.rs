@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::Upstream;
 use super::error::{ExchangeError, ExchangeErrorKind};
-use super::health::HealthState;
+use super::health::UpstreamHealthState;
 use crate::Transport;
 use crate::problems::UpstreamOutage;
 
@@ -30,7 +30,7 @@ pub struct UpstreamStatus {
 
 /// The cause of an upstream's most recent failure, and its total number of failures.
 #[derive(Debug, Default)]
-pub(super) struct LastFailure(Mutex<(Option<ExchangeErrorKind>, u64)>);
+pub(super) struct LastUpstreamFailure(Mutex<(Option<ExchangeErrorKind>, u64)>);
 
 impl UpstreamStatus {
     /// Returns whether a query to the upstream is likely to fail.
@@ -51,7 +51,7 @@ impl UpstreamStatus {
     }
 }
 
-impl LastFailure {
+impl LastUpstreamFailure {
     /// Records a failed exchange.
     pub(super) fn note(&self, error: &ExchangeError) {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -79,10 +79,10 @@ impl Upstream {
             address: self.label().to_string(),
             via: self.target().encryption.via(),
             state: match health_state {
-                HealthState::Good => "good",
-                HealthState::Suspect => "suspect",
-                HealthState::Failing => "failing",
-                HealthState::Down => "down",
+                UpstreamHealthState::Good => "good",
+                UpstreamHealthState::Suspect => "suspect",
+                UpstreamHealthState::Failing => "failing",
+                UpstreamHealthState::Down => "down",
             },
             round_trip: self.transports.round_trip(transport).map(|it| it.smoothed),
             last_failure: cause.as_ref().map(ExchangeErrorKind::symptom),
@@ -94,7 +94,7 @@ impl Upstream {
     /// [fails](UpstreamStatus::fails).
     pub(crate) fn outage(&self, now: Instant) -> Option<UpstreamOutage> {
         let (health_state, cause, _) = self.condition(now);
-        (health_state >= HealthState::Failing).then(|| {
+        (health_state >= UpstreamHealthState::Failing).then(|| {
             let is_looping = self.evidence.with(|it| it.is_looping(now));
             let cause = cause.unwrap_or(ExchangeErrorKind::Timeout);
             UpstreamOutage::for_address(
@@ -108,18 +108,21 @@ impl Upstream {
 
     /// Returns whether the upstream's status can change over time, without another failure.
     pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
-        self.health_state(now) != HealthState::Good || self.evidence.with(|it| it.is_unsettled(now))
+        self.health_state(now) != UpstreamHealthState::Good
+            || self.evidence.with(|it| it.is_unsettled(now))
     }
 
     /// Combines health checks and failure evidence into a health state, the last cause and the
     /// number of failures.
-    fn condition(&self, now: Instant) -> (HealthState, Option<ExchangeErrorKind>, u64) {
+    fn condition(&self, now: Instant) -> (UpstreamHealthState, Option<ExchangeErrorKind>, u64) {
         let health_state = self.health_state(now);
         let (cause, failures) = self.last_failure.get();
         match self.evidence.with(|it| it.verdict(now)) {
-            Some((cause, count)) if health_state < HealthState::Failing => {
-                (HealthState::Failing, Some(cause), failures.max(count))
-            }
+            Some((cause, count)) if health_state < UpstreamHealthState::Failing => (
+                UpstreamHealthState::Failing,
+                Some(cause),
+                failures.max(count),
+            ),
             _ => (health_state, cause, failures),
         }
     }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use portolan_client::IdentityPaths;
+use portolan_client::CertificateKeyPaths;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::Resumption;
 
@@ -43,7 +43,7 @@ impl TlsConnectors {
         let identity = config
             .identity
             .as_ref()
-            .map(|(certificate, key)| IdentityPaths { certificate, key });
+            .map(|(certificate, key)| CertificateKeyPaths { certificate, key });
         let mut client = portolan_client::client_config(authorities, identity)?;
         client.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
         let mut https = client.clone();

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::metrics::UpstreamMetrics;
 use crate::upstream::edns::EdnsSupport;
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::upstream::exchange::{ExchangeResponse, UpstreamEndpoints, is_usable_rcode};
 use crate::upstream::expiring_flag::ExpiringFlag;
 use crate::upstream::hedge_delay::HedgeDelay;
@@ -22,7 +22,7 @@ use crate::upstream::stream::StreamTransport;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp;
 use crate::upstream::udp::pool::{ConnectedSocket, UdpSocketPool};
-use crate::upstream::udp::{StartedExchange, UdpOptions};
+use crate::upstream::udp::{StartedUdpExchange, UdpOptions};
 use crate::{ForwardContext, Question, Transport};
 
 /// The TTL limit for an answer that lacks requested signatures only because it was fetched without
@@ -53,7 +53,7 @@ pub(crate) struct UpstreamTransports {
 
 /// The options for sending one query to an upstream.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SendOptions {
+pub(crate) struct UpstreamSendOptions {
     pub(crate) transport: Transport,
     /// Whether to use a new socket instead of an idle one.
     pub(crate) new_socket: bool,
@@ -141,8 +141,8 @@ impl UpstreamTransports {
     pub(super) async fn exchange(
         &self,
         question: &Question,
-        options: SendOptions,
-        mut resumed: Option<Box<StartedExchange>>,
+        options: UpstreamSendOptions,
+        mut resumed: Option<Box<StartedUdpExchange>>,
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
         let mut edns = options.edns;
@@ -175,7 +175,7 @@ impl UpstreamTransports {
         // RFC 6895 §2.3: codes above 15 are about EDNS and this hop.
         if message.rcode().0 > 15 {
             return Err(ExchangeError {
-                step: ExchangeStep::Read,
+                step: UpstreamExchangeStep::Read,
                 network,
                 local: None,
                 peer: self.target.addr,
@@ -206,7 +206,7 @@ impl UpstreamTransports {
         }
         let deadline = Instant::now() + PROBE_TIMEOUT;
         let send = |edns| {
-            let options = SendOptions {
+            let options = UpstreamSendOptions {
                 transport: self.transport(question),
                 new_socket: true,
                 edns,
@@ -228,7 +228,7 @@ impl UpstreamTransports {
     fn on_response_without_edns(
         &self,
         question: &Question,
-        options: SendOptions,
+        options: UpstreamSendOptions,
         message: &mut Message,
     ) {
         let now = Instant::now().into_std();
@@ -251,7 +251,7 @@ impl UpstreamTransports {
         question: &Question,
         edns: bool,
         new_socket: bool,
-        resumed: Option<Box<StartedExchange>>,
+        resumed: Option<Box<StartedUdpExchange>>,
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
         let now = Instant::now().into_std();

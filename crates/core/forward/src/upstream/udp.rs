@@ -15,9 +15,9 @@ use portolan_proto::Rcode;
 use tokio::time::Instant;
 
 use crate::Question;
-use crate::question::{DatagramMatch, UpstreamHop, response_rcode};
+use crate::question::{UdpResponseMatch, UpstreamProtocol, response_rcode};
 use crate::upstream::edns::is_refusal;
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
 use crate::upstream::udp::pool::{AsyncUpstreamSocket, ConnectedSocket, UdpSocketPool};
 
@@ -32,10 +32,10 @@ pub(crate) struct UdpOptions {
     pub(crate) new_socket: bool,
 }
 
-/// A UDP exchange that an [`crate::InlineForwarder`] has started and left for an async task to
+/// A UDP exchange that an [`crate::InlineUdpForwarder`] has started and left for an async task to
 /// finish. It never uses case randomization.
 #[derive(Debug)]
-pub(crate) struct StartedExchange {
+pub(crate) struct StartedUdpExchange {
     /// The socket that the query was sent from.
     pub(crate) socket: ConnectedSocket,
     /// The DNS message id.
@@ -55,7 +55,7 @@ pub(crate) async fn exchange(
     pool: &UdpSocketPool,
     question: &Question,
     options: UdpOptions,
-    resumed: Option<Box<StartedExchange>>,
+    resumed: Option<Box<StartedUdpExchange>>,
     deadline: Instant,
 ) -> Result<ExchangeResponse, ExchangeError> {
     let UdpOptions {
@@ -72,7 +72,7 @@ pub(crate) async fn exchange(
                 &mut query,
                 id,
                 edns.then_some(UDP_PAYLOAD),
-                UpstreamHop::Udp,
+                UpstreamProtocol::Udp,
             );
             let idle = if new_socket { None } else { pool.reuse(&query) };
             let socket = idle.map_or_else(|| send(pool, &query), Ok)?;
@@ -85,9 +85,9 @@ pub(crate) async fn exchange(
             return Some(Err(ExchangeErrorKind::CaseMismatch));
         }
         match question.read(datagram, id) {
-            DatagramMatch::Answer(message) => Some(Ok(message)),
-            DatagramMatch::HeaderError if edns => Some(Err(ExchangeErrorKind::NoEdns)),
-            DatagramMatch::HeaderError | DatagramMatch::Stray => None,
+            UdpResponseMatch::Answer(message) => Some(Ok(message)),
+            UdpResponseMatch::HeaderError if edns => Some(Err(ExchangeErrorKind::NoEdns)),
+            UdpResponseMatch::HeaderError | UdpResponseMatch::Stray => None,
         }
     };
     let received = match arrived {
@@ -111,7 +111,7 @@ pub(crate) async fn exchange(
             cause
         }
     };
-    Err(failed(pool, ExchangeStep::Read, Some(local), cause))
+    Err(failed(pool, UpstreamExchangeStep::Read, Some(local), cause))
 }
 
 /// Sends a query from a new socket and waits until `deadline` for any
@@ -124,15 +124,15 @@ pub(crate) async fn probe(
     let id = rand::random();
     let socket = {
         let mut query = Vec::with_capacity(QUERY_BUFFER_SIZE);
-        question.write_query(&mut query, id, None, UpstreamHop::Udp);
+        question.write_query(&mut query, id, None, UpstreamProtocol::Udp);
         send(pool, &query)?
     };
     let read = |datagram: &[u8]| response_rcode(datagram, id);
     let received = socket.receive(deadline, read).await;
-    received.map_err(|cause| failed(pool, ExchangeStep::Read, Some(socket.local), cause))
+    received.map_err(|cause| failed(pool, UpstreamExchangeStep::Read, Some(socket.local), cause))
 }
 
-impl StartedExchange {
+impl StartedUdpExchange {
     /// Returns whether the upstream has refused any query since this one was sent, given its
     /// current count of `refusals`.
     pub(crate) fn is_refused(&self, refusals: u64) -> bool {
@@ -141,28 +141,28 @@ impl StartedExchange {
 
     /// Registers the socket with the tokio runtime, and returns it with the message id and anything
     /// already read.
-    fn adopt(self, pool: &UdpSocketPool) -> Result<AdoptedExchange, ExchangeError> {
+    fn adopt(self, pool: &UdpSocketPool) -> Result<ResumedUdpExchange, ExchangeError> {
         let local = self.socket.registration.local();
         let socket = AsyncUpstreamSocket::new(self.socket)
-            .map_err(|error| failed(pool, ExchangeStep::Dial, Some(local), error.into()))?;
+            .map_err(|error| failed(pool, UpstreamExchangeStep::Dial, Some(local), error.into()))?;
         Ok((socket, self.id, self.arrived))
     }
 }
 
 /// The socket, the message id and any data already read of an exchange that an async task has taken
 /// over from a UDP worker thread.
-type AdoptedExchange = (AsyncUpstreamSocket, u16, Option<io::Result<Vec<u8>>>);
+type ResumedUdpExchange = (AsyncUpstreamSocket, u16, Option<io::Result<Vec<u8>>>);
 
 /// Sends a query from a new socket.
 fn send(pool: &UdpSocketPool, query: &[u8]) -> Result<AsyncUpstreamSocket, ExchangeError> {
     let opened = pool.open();
     let mut socket =
-        opened.map_err(|error| failed(pool, ExchangeStep::Dial, None, error.into()))?;
+        opened.map_err(|error| failed(pool, UpstreamExchangeStep::Dial, None, error.into()))?;
     match socket.send(query) {
         Ok(()) => Ok(socket),
         Err(error) => Err(failed(
             pool,
-            ExchangeStep::Write,
+            UpstreamExchangeStep::Write,
             Some(socket.local),
             error.into(),
         )),
@@ -172,7 +172,7 @@ fn send(pool: &UdpSocketPool, query: &[u8]) -> Result<AsyncUpstreamSocket, Excha
 /// Builds the error for a failed UDP exchange.
 fn failed(
     pool: &UdpSocketPool,
-    step: ExchangeStep,
+    step: UpstreamExchangeStep,
     local: Option<SocketAddr>,
     cause: ExchangeErrorKind,
 ) -> ExchangeError {

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use portolan_forward::{
-    CacheConfig, FlushSelector, PrefetchConfig, Question, Resolver, ResponseCache,
-    ServeStaleConfig, StaleMode, TOTAL_BUDGET,
+    CacheConfig, CacheFlushSelector, PrefetchConfig, Question, Resolver, ResponseCache,
+    ServeStaleConfig, ServeStaleMode, TOTAL_BUDGET,
 };
-use portolan_proto::{Ede, Flags, Name, Rcode, Rtype};
+use portolan_proto::{ExtendedDnsError, Flags, Name, Rcode, Rtype};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
@@ -70,7 +70,7 @@ async fn a_failed_query_is_not_repeated_within_a_second() {
     let sent = setup.counter("coredns_forward_requests_total");
     let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
-    assert_eq!(answer.ede, Some(Ede::CACHED_ERROR));
+    assert_eq!(answer.ede, Some(ExtendedDnsError::CACHED_ERROR));
     assert_eq!(setup.counter("coredns_forward_requests_total"), sent);
 }
 
@@ -91,7 +91,7 @@ async fn stale_answers_are_immediate_and_refreshed_once() {
     setup.query(&question).await.unwrap();
     for _ in 0..10 {
         let stale = setup.resolver.cached(&question, in_seconds(61)).unwrap();
-        assert_eq!(stale.ede, Some(Ede::STALE_ANSWER));
+        assert_eq!(stale.ede, Some(ExtendedDnsError::STALE_ANSWER));
         let record = stale.message.records().next().unwrap();
         assert_eq!((record.ttl, record.rdata()), (1, &[192, 0, 2, 0][..]));
     }
@@ -159,7 +159,7 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
         crate::support::sleep_ms(1100).await;
         let started = Instant::now();
         let answer = setup.query(&question).await.unwrap();
-        assert_eq!(answer.ede, Some(Ede::STALE_ANSWER), "{what}");
+        assert_eq!(answer.ede, Some(ExtendedDnsError::STALE_ANSWER), "{what}");
         assert!(started.elapsed() < Duration::from_secs(1), "{what}");
         if what == "slow" {
             eventually("the late answer is kept", || {
@@ -343,7 +343,7 @@ async fn with_cache(
 /// Returns settings that serve stale answers only after trying the upstreams.
 fn verify(timeout: Duration) -> ServeStaleConfig {
     ServeStaleConfig {
-        mode: StaleMode::Verify { timeout },
+        mode: ServeStaleMode::Verify { timeout },
         ..ServeStaleConfig::default()
     }
 }
@@ -414,7 +414,7 @@ async fn an_answer_in_flight_during_a_flush_is_not_cached() {
     let cache: Arc<OnceLock<Arc<ResponseCache>>> = Arc::default();
     let flushed = Arc::clone(&cache);
     let upstream = FakeUpstream::start(move |query| {
-        let all = FlushSelector {
+        let all = CacheFlushSelector {
             name: Name::root(),
             qtype: None,
             below: true,
@@ -450,7 +450,7 @@ async fn a_subtree_can_be_flushed() {
         setup.query(&question(name)).await.unwrap();
     }
     let cache = setup.cache.as_ref().unwrap();
-    let below = FlushSelector {
+    let below = CacheFlushSelector {
         name: "a.example.org".parse().unwrap(),
         qtype: None,
         below: true,

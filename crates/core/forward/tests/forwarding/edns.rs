@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_forward::SelectionPolicy;
+use portolan_forward::UpstreamSelectionPolicy;
 use portolan_proto::Rcode;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
@@ -76,7 +76,7 @@ async fn one_of_two_upstreams_that_drops_edns_is_detected() {
     let dropping = FakeUpstream::start(dropping_edns).await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&dropping, &good], |config| {
-        config.policy = SelectionPolicy::RoundRobin;
+        config.policy = UpstreamSelectionPolicy::RoundRobin;
         config.read_timeout = Duration::from_millis(300);
         config.max_fails = 0;
     })

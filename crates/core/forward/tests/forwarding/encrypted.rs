@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_forward::{
-    EncryptedTransport, ForwardConfig, ForwardStanza, SelectionPolicy, StanzaBuildError,
-    UpstreamConfig, UpstreamTlsConfig,
+    EncryptedTransport, ForwardConfig, ForwardStanza, StanzaBuildError, UpstreamConfig,
+    UpstreamSelectionPolicy, UpstreamTlsConfig,
 };
-use portolan_proto::{Ede, Rcode};
+use portolan_proto::{ExtendedDnsError, Rcode};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tempfile::TempDir;
@@ -90,7 +90,7 @@ async fn no_query_is_sent_to_an_upstream_with_an_invalid_certificate() {
         let started = Instant::now();
         let failure = setup.query(&question("secret.example")).await.unwrap_err();
         assert_eq!(failure.rcode, Rcode::SERVFAIL, "{what}");
-        assert_eq!(failure.ede, Some(Ede::NETWORK_ERROR), "{what}");
+        assert_eq!(failure.ede, Some(ExtendedDnsError::NETWORK_ERROR), "{what}");
         assert!(failure.message.contains("tls: "), "{what}: {failure}");
         assert!(
             started.elapsed() < FAILOVER,
@@ -251,7 +251,7 @@ async fn a_slow_query_does_not_hold_up_the_others() {
     let front = trust.front(&backend).await;
     let setup = trust
         .setup(&[front.addr()], |config| {
-            config.policy = SelectionPolicy::Random;
+            config.policy = UpstreamSelectionPolicy::Random;
         })
         .await;
     let slow = question("slow.example");
@@ -335,7 +335,7 @@ impl TlsFixture {
         };
         ForwardConfig {
             upstreams: addrs.iter().map(upstream).collect(),
-            policy: SelectionPolicy::Sequential,
+            policy: UpstreamSelectionPolicy::Sequential,
             tls: UpstreamTlsConfig {
                 authority: Some(self.directory.path().join("ca.pem")),
                 ..UpstreamTlsConfig::default()

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use portolan_forward::{
-    AllowFrom, ForwardConfig, ForwardStanza, MAX_UPSTREAMS, SelectionPolicy, StanzaBuildError,
-    TOTAL_BUDGET, Transport, UpstreamConfig,
+    AllowFrom, ForwardConfig, ForwardStanza, MAX_UPSTREAMS, StanzaBuildError, TOTAL_BUDGET,
+    Transport, UpstreamConfig, UpstreamSelectionPolicy,
 };
-use portolan_proto::{Ede, Flags, Qname, Rcode, Rtype};
+use portolan_proto::{ExtendedDnsError, Flags, Qname, Rcode, Rtype};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&dead, &good], |config| {
-        config.policy = SelectionPolicy::RoundRobin;
+        config.policy = UpstreamSelectionPolicy::RoundRobin;
     })
     .await;
     let started = Instant::now();
@@ -81,7 +81,7 @@ async fn two_black_holes_end_in_servfail_within_the_budget() {
     let elapsed = started.elapsed();
     assert!(elapsed < Duration::from_millis(3300), "{elapsed:?}");
     assert_eq!(failure.rcode, Rcode::SERVFAIL);
-    assert_eq!(failure.ede, Some(Ede::NO_REACHABLE_AUTHORITY));
+    assert_eq!(failure.ede, Some(ExtendedDnsError::NO_REACHABLE_AUTHORITY));
     assert!(failure.message.ends_with("i/o timeout"), "{failure}");
     assert!(
         failure.message.starts_with("read udp 127.0.0.1:"),
@@ -163,7 +163,7 @@ async fn an_upstream_that_drops_every_second_query_never_means_servfail() {
     let good = FakeUpstream::answering().await.unwrap();
     let third = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&flaky, &good, &third], |config| {
-        config.policy = SelectionPolicy::Random;
+        config.policy = UpstreamSelectionPolicy::Random;
         config.max_fails = 1;
     })
     .await;
@@ -188,7 +188,7 @@ async fn error_rcodes_are_hidden_while_one_upstream_is_healthy() {
             .unwrap();
         let good = FakeUpstream::answering().await.unwrap();
         let setup = ResolverFixture::new(&[&bad, &good], |config| {
-            config.policy = SelectionPolicy::Random;
+            config.policy = UpstreamSelectionPolicy::Random;
         })
         .await;
         for index in 0..60 {

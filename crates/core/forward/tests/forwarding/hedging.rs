@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_forward::SelectionPolicy;
+use portolan_forward::UpstreamSelectionPolicy;
 use portolan_proto::{Name, Rcode};
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
@@ -19,7 +19,7 @@ async fn a_black_hole_delays_few_queries_and_loses_none() {
     let breaking = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&breaking, &good], |config| {
-        config.policy = SelectionPolicy::Random;
+        config.policy = UpstreamSelectionPolicy::Random;
     })
     .await;
     latencies_at_50_qps(&setup, 25).await;
@@ -40,9 +40,9 @@ async fn an_upstream_that_never_responded_delays_few_queries() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     for policy in [
-        SelectionPolicy::Random,
-        SelectionPolicy::Sequential,
-        SelectionPolicy::Fastest,
+        UpstreamSelectionPolicy::Random,
+        UpstreamSelectionPolicy::Sequential,
+        UpstreamSelectionPolicy::Fastest,
     ] {
         let setup = ResolverFixture::new(&[&dead, &good], |config| config.policy = policy).await;
         let took = latencies_at_50_qps(&setup, 100).await;
@@ -61,7 +61,7 @@ async fn a_refused_port_adds_no_latency() {
     let breaking = FakeUpstream::answering().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&breaking, &good], |config| {
-        config.policy = SelectionPolicy::Random;
+        config.policy = UpstreamSelectionPolicy::Random;
     })
     .await;
     latencies_at_50_qps(&setup, 25).await;
@@ -138,7 +138,7 @@ async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
         let first = FakeUpstream::start(varying).await.unwrap();
         let second = FakeUpstream::start(varying).await.unwrap();
         let setup = ResolverFixture::new(&[&first, &second], |config| {
-            config.policy = SelectionPolicy::Random;
+            config.policy = UpstreamSelectionPolicy::Random;
         })
         .await;
         let took = latencies_at_50_qps(&setup, 400).await;
@@ -173,7 +173,7 @@ async fn no_query_fails_at_a_quarter_packet_loss() {
     let first = FakeUpstream::start(lossy()).await.unwrap();
     let second = FakeUpstream::start(lossy()).await.unwrap();
     let setup = ResolverFixture::new(&[&first, &second], |config| {
-        config.policy = SelectionPolicy::Random;
+        config.policy = UpstreamSelectionPolicy::Random;
     })
     .await;
     let mut took = latencies_at_50_qps(&setup, 300).await;
@@ -193,7 +193,7 @@ async fn the_fastest_upstream_gets_the_queries() {
     let setup = ResolverFixture::with_stanzas(
         None,
         &[config(&[&slow, &fast], |config| {
-            config.policy = SelectionPolicy::Fastest;
+            config.policy = UpstreamSelectionPolicy::Fastest;
         })],
     )
     .await;
@@ -213,7 +213,7 @@ async fn service_recovers_immediately_after_a_total_outage() {
     let first = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
     let second = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
     let setup = ResolverFixture::new(&[&first, &second], |config| {
-        config.policy = SelectionPolicy::Random;
+        config.policy = UpstreamSelectionPolicy::Random;
     })
     .await;
     latencies_at_50_qps(&setup, 10).await;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_forward::{
-    CacheConfig, ForwardAnswer, InlineForwarder, InlineOutcome, Question, SelectionPolicy,
-    Transport,
+    CacheConfig, ForwardAnswer, InlineForwardOutcome, InlineUdpForwarder, Question, Transport,
+    UpstreamSelectionPolicy,
 };
 use portolan_proto::Rcode;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
@@ -41,14 +41,14 @@ async fn an_inline_forwarder_can_block_on_its_own_thread() {
     // The clock stands still during a blocking task, so no answer is late.
     let worker = tokio::task::spawn_blocking(move || {
         let (listener, _client) = UnixDatagram::pair().unwrap();
-        let mut forwarder = InlineForwarder::new();
+        let mut forwarder = InlineUdpForwarder::new();
         for number in 0..QUERIES {
             let question = question(&format!("n{number}.example"));
             let (task, _) = InlineTask::new(&resolver, &question);
             assert!(forwarder.forward(&question, task).is_ok());
             while !forwarder.is_idle() {
                 forwarder.poll(Some(listener.as_fd()), |_, outcome| {
-                    assert!(matches!(outcome, InlineOutcome::Answer { .. }));
+                    assert!(matches!(outcome, InlineForwardOutcome::Answer { .. }));
                 });
             }
         }
@@ -84,7 +84,7 @@ async fn round_robin_is_even_on_both_paths() {
         let (one, other) = (FakeUpstream::answering(), FakeUpstream::answering());
         let (one, other) = (one.await.unwrap(), other.await.unwrap());
         let setup = ResolverFixture::new(&[&one, &other], |config| {
-            config.policy = SelectionPolicy::RoundRobin;
+            config.policy = UpstreamSelectionPolicy::RoundRobin;
             change(config);
         })
         .await;
@@ -126,7 +126,7 @@ async fn a_query_abandoned_inline_is_resent_by_coalesced_waiters() {
     let given_up = async {
         // Drop the unfinished query instead of completing it.
         let arrival = setup.inline.query(&setup.resolver, &asked).await;
-        assert!(matches!(arrival, Some(InlineOutcome::Unfinished(_))));
+        assert!(matches!(arrival, Some(InlineForwardOutcome::Unfinished(_))));
     };
     let ((), others) = tokio::join!(given_up, resolve_duplicates(&setup, &asked));
     assert_eq!(others.len(), 5);

@@ -9,9 +9,9 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use portolan_forward::{
-    CacheConfig, CacheLabels, ForwardAnswer, ForwardConfig, ForwardContext, ForwardError,
-    ForwardFamilies, ForwardStanza, InlineForwarder, InlineOutcome, InlineRequest, QueryOrigin,
-    Question, Resolver, ResponseCache, SocketBudget, UpstreamConfig,
+    CacheConfig, CacheMetricLabels, ForwardAnswer, ForwardConfig, ForwardContext, ForwardError,
+    ForwardMetrics, ForwardStanza, InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder,
+    QueryOrigin, Question, Resolver, ResponseCache, SocketBudget, UpstreamConfig,
 };
 use portolan_proto::{Class, Rtype};
 use portolan_testkit::upstream::FakeUpstream;
@@ -43,10 +43,10 @@ pub(crate) struct InlineWorker {
 pub(crate) struct InlineTask {
     resolver: Resolver,
     question: Question,
-    result_tx: oneshot::Sender<Option<InlineOutcome>>,
+    result_tx: oneshot::Sender<Option<InlineForwardOutcome>>,
 }
 
-impl InlineRequest for InlineTask {
+impl InlineForwardRequest for InlineTask {
     fn resolver(&self) -> Option<&Resolver> {
         Some(&self.resolver)
     }
@@ -65,7 +65,7 @@ impl InlineTask {
     pub(crate) fn new(
         resolver: &Resolver,
         question: &Question,
-    ) -> (Self, oneshot::Receiver<Option<InlineOutcome>>) {
+    ) -> (Self, oneshot::Receiver<Option<InlineForwardOutcome>>) {
         let (result_tx, result) = oneshot::channel();
         (
             Self {
@@ -95,7 +95,7 @@ impl InlineWorker {
             Arc::clone(&is_busy),
         );
         TaskTracker::new().spawn(async move {
-            let mut forwarder = InlineForwarder::new();
+            let mut forwarder = InlineUdpForwarder::new();
             for round in (0..BUSY_ROUNDS).cycle() {
                 let is_busy = busy.load(Ordering::Relaxed);
                 if is_busy && round > 0 {
@@ -124,7 +124,7 @@ impl InlineWorker {
                     forwarder.poll((!is_busy).then(|| listener.as_fd()), each);
                 }
                 for (end, arrival) in arrivals {
-                    let is_answer = matches!(arrival, InlineOutcome::Answer { .. });
+                    let is_answer = matches!(arrival, InlineForwardOutcome::Answer { .. });
                     count.fetch_add(usize::from(is_answer), Ordering::Relaxed);
                     drop(end.send(Some(arrival)));
                 }
@@ -154,7 +154,7 @@ impl InlineWorker {
         &self,
         resolver: &Resolver,
         question: &Question,
-    ) -> Option<InlineOutcome> {
+    ) -> Option<InlineForwardOutcome> {
         let (task, arrival) = InlineTask::new(resolver, question);
         self.tasks.send(task).unwrap();
         arrival.await.unwrap()
@@ -212,7 +212,8 @@ impl ResolverFixture {
                     .unwrap(),
             );
         }
-        let cache = cache.map(|cache| ResponseCache::new(cache, &CacheLabels::default(), &context));
+        let cache =
+            cache.map(|cache| ResponseCache::new(cache, &CacheMetricLabels::default(), &context));
         Self {
             inline,
             resolver: Resolver::new(cache.clone(), stanzas, &context),
@@ -229,8 +230,8 @@ impl ResolverFixture {
             return Ok(answer);
         }
         match self.inline.query(&self.resolver, question).await {
-            Some(InlineOutcome::Answer { answer, .. }) => Ok(answer),
-            Some(InlineOutcome::Unfinished(unfinished)) => unfinished.finish().await,
+            Some(InlineForwardOutcome::Answer { answer, .. }) => Ok(answer),
+            Some(InlineForwardOutcome::Unfinished(unfinished)) => unfinished.finish().await,
             None => {
                 let question = Arc::new(question.clone());
                 self.resolver.resolve(&question, CLIENT).await
@@ -263,7 +264,7 @@ impl ResolverFixture {
 /// Creates a forwarding context with its own metrics registry.
 pub(crate) fn context() -> (ForwardContext, Registry) {
     let registry = Registry::new();
-    let families = ForwardFamilies::register(&registry).unwrap();
+    let families = ForwardMetrics::register(&registry).unwrap();
     let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families)
         .with_socket_budget(SocketBudget::from_limits(1 << 20, u64::MAX, 1));
     (context, registry)
@@ -279,7 +280,7 @@ pub(crate) fn config(
             .iter()
             .map(|upstream| UpstreamConfig::Addr(upstream.addr()))
             .collect(),
-        policy: portolan_forward::SelectionPolicy::Sequential,
+        policy: portolan_forward::UpstreamSelectionPolicy::Sequential,
         ..ForwardConfig::default()
     };
     change(&mut config);

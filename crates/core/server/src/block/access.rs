@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use portolan_proto::{DecodedReply, Flags, Message, Name, Qname, Query, Rcode, Rtype, Section};
 
-use super::{RuntimeBlock, ZoneRoutes, route_query};
+use super::{RuntimeServerBlock, ZoneRoutes, route_query};
 use crate::DnsRequest;
 use crate::pipeline::aliases::covered_type;
 
@@ -27,7 +27,7 @@ impl AccessRules {
     pub(crate) fn from_routes(routes: &ZoneRoutes) -> Option<Arc<Self>> {
         let has_rules = routes.iter().any(|(_, block)| block.has_access_rules());
         has_rules.then(|| {
-            let strip = |(zone, block): &(Name, Arc<RuntimeBlock>)| {
+            let strip = |(zone, block): &(Name, Arc<RuntimeServerBlock>)| {
                 (zone.clone(), Arc::new(block.access_rules_only()))
             };
             let routes = routes.iter().map(strip).collect();

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 
 /// The syntax of the `cancel` directive.
-pub const FORM: DirectiveForm =
-    DirectiveForm::new("cancel [DURATION]").arguments(&[ArgumentForm::word("duration")]);
+pub const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("cancel [DURATION]").arguments(&[ArgumentSyntax::word("duration")]);
 
 /// Returns a one-line description of the `cancel` directive's effect on queries.
 pub fn note(after: &Duration) -> String {
@@ -20,7 +20,7 @@ pub fn note(after: &Duration) -> String {
 
 /// Parses the `cancel` directive of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<Duration>> {
     let directive = scope.last(written)?;

@@ -14,11 +14,11 @@ use portolan_proto::Qname;
 
 /// A rate-limited log of the clients that `forward` refused.
 #[derive(Debug, Default)]
-pub struct RefusedClientLog(Mutex<LoggedClients>);
+pub struct RefusedClientLog(Mutex<LoggedRefusedClients>);
 
 /// The refused clients that were logged in the current period.
 #[derive(Debug, Default)]
-struct LoggedClients {
+struct LoggedRefusedClients {
     /// The logged IPv4 addresses and IPv6 /64 networks.
     networks: BTreeSet<IpAddr>,
     /// The start of the current period.
@@ -36,9 +36,9 @@ const PERIOD: Duration = Duration::from_hours(24);
 impl RefusedClientLog {
     /// Creates a log that records nothing.
     pub(crate) fn silent() -> Self {
-        Self(Mutex::new(LoggedClients {
+        Self(Mutex::new(LoggedRefusedClients {
             is_silent: true,
-            ..LoggedClients::default()
+            ..LoggedRefusedClients::default()
         }))
     }
 
@@ -66,7 +66,7 @@ impl RefusedClientLog {
     }
 }
 
-impl LoggedClients {
+impl LoggedRefusedClients {
     /// Adds a client. Returns whether to log it: it is new, and the limit is not reached.
     fn add(&mut self, client: IpAddr, now: Instant) -> bool {
         let since = *self.since.get_or_insert(now);
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn a_few_clients_a_day_are_logged_once_each() {
         let start = crate::clock::now();
-        let mut logged = LoggedClients::default();
+        let mut logged = LoggedRefusedClients::default();
         for (client, is_new) in [
             ("203.0.113.7", true),
             ("::ffff:203.0.113.7", false),

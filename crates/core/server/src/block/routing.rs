@@ -7,9 +7,9 @@ use portolan_proto::{Name, Qname, Rtype};
 
 use crate::block::access::AccessRules;
 use crate::block::{ZoneRoutes, closest_route, route_query};
-use crate::metrics::BlockMetrics;
+use crate::metrics::ServerBlockMetrics;
 use crate::multisocket::SocketOptions;
-use crate::{BlockHooks, DnsRequest, ListenerSettings, RuntimeBlock};
+use crate::{DnsRequest, ListenerSettings, RuntimeServerBlock, ServerBlockTelemetry};
 
 /// The zones of one listener with the server blocks that serve them, and the listener's settings.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub struct ListenerRouting {
     zones: Arc<ZoneRoutes>,
     /// The logging and metrics hooks for queries that match no server block. Only the metrics hook
     /// is ever set.
-    unrouted: BlockHooks,
+    unrouted: ServerBlockTelemetry,
     /// The options for the listener's UDP sockets.
     sockets: SocketOptions,
     /// The settings that apply before a query reaches a block.
@@ -32,14 +32,14 @@ pub struct ListenerRouting {
 impl ListenerRouting {
     /// Routes each zone to its block. `unrouted` counts the queries that match no block.
     pub fn new(
-        zones: impl IntoIterator<Item = (Name, Arc<RuntimeBlock>)>,
-        unrouted: Option<Arc<BlockMetrics>>,
+        zones: impl IntoIterator<Item = (Name, Arc<RuntimeServerBlock>)>,
+        unrouted: Option<Arc<ServerBlockMetrics>>,
     ) -> Self {
         let mut zones: Vec<_> = zones.into_iter().collect();
         zones.sort_by_key(|(zone, _)| std::cmp::Reverse(zone.label_count()));
-        let unrouted = BlockHooks {
+        let unrouted = ServerBlockTelemetry {
             metrics: unrouted,
-            ..BlockHooks::default()
+            ..ServerBlockTelemetry::default()
         };
         let zones: Arc<ZoneRoutes> = zones.into();
         let access = AccessRules::from_routes(&zones);
@@ -80,7 +80,10 @@ impl ListenerRouting {
     /// Returns the closest enclosing zone of the query's name, and the first of its blocks whose
     /// view matches. A DS query belongs to the parent side of a zone cut (RFC 4035 §3.1.4.1), so it
     /// goes to the shortest matching zone other than the root.
-    pub(crate) fn find(&self, request: &DnsRequest<'_>) -> Option<(&Name, &Arc<RuntimeBlock>)> {
+    pub(crate) fn find(
+        &self,
+        request: &DnsRequest<'_>,
+    ) -> Option<(&Name, &Arc<RuntimeServerBlock>)> {
         route_query(&self.zones, request)
     }
 
@@ -91,7 +94,7 @@ impl ListenerRouting {
         &self,
         qname: &Qname,
         qtype: Rtype,
-    ) -> Option<(&Name, &Arc<RuntimeBlock>)> {
+    ) -> Option<(&Name, &Arc<RuntimeServerBlock>)> {
         closest_route(&self.zones, qname, qtype, |_| true)
     }
 
@@ -114,7 +117,7 @@ impl ListenerRouting {
         has_started
     }
 
-    pub(crate) fn unrouted(&self) -> &BlockHooks {
+    pub(crate) fn unrouted(&self) -> &ServerBlockTelemetry {
         &self.unrouted
     }
 }
@@ -126,13 +129,16 @@ mod tests {
 
     use super::*;
     use crate::testing::{block, name, query};
-    use crate::{BlockComponents, Transport, ViewConditions};
+    use crate::{ServerBlockComponents, Transport, ViewConditions};
 
     /// Returns the zone among `zones` that a query is routed to.
     fn routed_zone(zones: &[&str], qname: &str, qtype: Rtype) -> Option<String> {
-        let zones = zones
-            .iter()
-            .map(|zone| (name(zone), Arc::new(RuntimeBlock::new(block(Vec::new())))));
+        let zones = zones.iter().map(|zone| {
+            (
+                name(zone),
+                Arc::new(RuntimeServerBlock::new(block(Vec::new()))),
+            )
+        });
         let routing = ListenerRouting::new(zones, None);
         routing
             .find_ignoring_views(&(&name(qname)).into(), qtype)
@@ -184,8 +190,8 @@ mod tests {
     #[test]
     fn of_equal_zones_the_first_answers() {
         let (first, second) = (
-            Arc::new(RuntimeBlock::new(block(Vec::new()))),
-            Arc::new(RuntimeBlock::new(block(Vec::new()))),
+            Arc::new(RuntimeServerBlock::new(block(Vec::new()))),
+            Arc::new(RuntimeServerBlock::new(block(Vec::new()))),
         );
         let zones = [(Name::root(), Arc::clone(&first)), (Name::root(), second)];
         let routing = ListenerRouting::new(zones, None);
@@ -211,11 +217,11 @@ mod tests {
             let conditions = conditions.iter();
             let conditions = conditions.map(|text| Expression::parse(text).unwrap());
             let view = ViewConditions(conditions.collect());
-            let parts = BlockComponents {
+            let parts = ServerBlockComponents {
                 view,
                 ..block(Vec::new())
             };
-            (name(zone), Arc::new(RuntimeBlock::new(parts)))
+            (name(zone), Arc::new(RuntimeServerBlock::new(parts)))
         });
         let routing = ListenerRouting::new(blocks.clone(), None);
         for (client, qtype, transport, expected) in [

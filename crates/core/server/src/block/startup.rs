@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 /// A shared handle to the initial loading progress of a server block's record sources, such as
 /// containers and hosts files.
 #[derive(Clone, Debug)]
-pub struct StartupProgress(Arc<StartupState>);
+pub struct SourceStartupProgress(Arc<SourceStartupState>);
 
-/// The state shared by the clones of a `StartupProgress`.
+/// The state shared by the clones of a `SourceStartupProgress`.
 #[derive(Debug)]
-struct StartupState {
+struct SourceStartupState {
     /// The current phase of the initial load: `WAITING`, `PARTIAL` or `OVER`.
     stage: AtomicU8,
     /// The deadline after which queries for unknown names stop waiting, even if some record sources
@@ -50,7 +50,7 @@ const MAX_TTL: u32 = 5;
 /// The interval at which a waiting query looks up its name again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-impl StartupProgress {
+impl SourceStartupProgress {
     /// Starts the phase in which queries for unknown names wait for record sources to load, at most
     /// until `until`.
     pub fn begin(until: Instant) -> Self {
@@ -112,7 +112,7 @@ impl StartupProgress {
     }
 
     fn with_stage(stage: u8, until: Instant) -> Self {
-        Self(Arc::new(StartupState {
+        Self(Arc::new(SourceStartupState {
             stage: AtomicU8::new(stage),
             until,
             reported: CancellationToken::new(),
@@ -122,7 +122,7 @@ impl StartupProgress {
     }
 }
 
-impl Default for StartupProgress {
+impl Default for SourceStartupProgress {
     /// Returns a handle whose startup phase has already ended.
     fn default() -> Self {
         Self::with_stage(OVER, Instant::now())
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn ttls_are_capped_until_startup_is_over() {
-        let startup = StartupProgress::begin(Instant::now());
+        let startup = SourceStartupProgress::begin(Instant::now());
         for (stage, ttls) in [
             (WAITING, [5, 3, 300]),
             (PARTIAL, [5, 3, 300]),
@@ -174,7 +174,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waiting_ends_as_soon_as_all_sources_have_reported() {
         let start = Instant::now();
-        let startup = StartupProgress::begin(start + RETRY_INTERVAL * 5);
+        let startup = SourceStartupProgress::begin(start + RETRY_INTERVAL * 5);
         startup.progress().await;
         assert_eq!(
             (start.elapsed(), startup.is_waiting()),
@@ -186,7 +186,7 @@ mod tests {
             (start.elapsed(), startup.is_waiting()),
             (RETRY_INTERVAL, false)
         );
-        let late = StartupProgress::begin(start + RETRY_INTERVAL * 5);
+        let late = SourceStartupProgress::begin(start + RETRY_INTERVAL * 5);
         tokio::time::sleep(RETRY_INTERVAL * 4).await;
         assert!(!late.is_waiting(), "nobody said that it is over");
         // The stage never goes backwards.

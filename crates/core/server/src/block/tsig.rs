@@ -5,9 +5,9 @@ pub mod setup;
 use std::sync::Arc;
 
 use portolan_proto::{Flags, HEADER_LEN, Name, Opcode, Query, Rtype};
-use portolan_tsig::{RejectedRequest, TsigKeyring, TsigSigner, unix_seconds};
+use portolan_tsig::{RejectedTsigRequest, TsigKeyring, TsigSigner, unix_seconds};
 
-use self::setup::{Tsig, TsigRequirement};
+use self::setup::{TsigDirective, TsigRequirement};
 
 /// The TSIG keys of a server block, and the messages that it requires to be signed. A block without
 /// a policy ignores signatures.
@@ -16,12 +16,12 @@ pub struct TsigPolicy {
     /// The accepted keys, which are those of all server blocks.
     pub keys: Arc<TsigKeyring>,
     /// The zones that the policy applies to, and the messages that must be signed.
-    pub settings: Tsig,
+    pub settings: TsigDirective,
 }
 
 /// The TSIG signer for the response to a signed query, with the response's size limit.
 #[derive(Debug)]
-pub(crate) struct ResponseSigner {
+pub(crate) struct TsigResponseSigner {
     signer: TsigSigner,
     /// The maximum size of the signed response, in octets.
     limit: usize,
@@ -33,7 +33,7 @@ pub(crate) enum TsigRejection {
     /// The message must be signed but is not.
     Missing,
     /// The signature is invalid.
-    Refused(Box<RejectedRequest>),
+    Refused(Box<RejectedTsigRequest>),
 }
 
 impl TsigPolicy {
@@ -44,13 +44,13 @@ impl TsigPolicy {
         query: &Query<'_>,
         message: &[u8],
         limit: usize,
-    ) -> Result<Option<ResponseSigner>, TsigRejection> {
+    ) -> Result<Option<TsigResponseSigner>, TsigRejection> {
         if !self.covers(query) {
             return Ok(None);
         }
         let signer = self.keys.verify(message, unix_seconds());
         match signer.map_err(TsigRejection::Refused)? {
-            Some(signer) => Ok(Some(ResponseSigner { signer, limit })),
+            Some(signer) => Ok(Some(TsigResponseSigner { signer, limit })),
             None if self.requires(query) => Err(TsigRejection::Missing),
             None => Ok(None),
         }
@@ -58,7 +58,7 @@ impl TsigPolicy {
 
     /// Returns whether the policy requires `query` to be signed.
     pub(crate) fn requires(&self, query: &Query<'_>) -> bool {
-        let Tsig {
+        let TsigDirective {
             require,
             require_opcode,
             ..
@@ -86,7 +86,7 @@ impl TsigPolicy {
     }
 }
 
-impl ResponseSigner {
+impl TsigResponseSigner {
     /// Returns the name of the key.
     pub(crate) fn key(&self) -> &Name {
         self.signer.key()

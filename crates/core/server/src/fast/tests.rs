@@ -2,7 +2,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, LazyLock};
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Class, Message, Query, Rdata};
 use portolan_table::RecordTable;
 use prometheus::{Encoder as _, Registry, TextEncoder};
@@ -10,14 +10,14 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::local::rotation::RotationCounters;
-use crate::metrics::top_names::TopNames;
+use crate::local::rotation::RoundRobinCounters;
+use crate::metrics::top_names::TopNamesSampler;
 use crate::pipeline::handle;
-use crate::pipeline::handle::HandleResult;
+use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::tests::{TestComponent, parts, with_components};
 use crate::testing::{a, block, cname, layer, name, query_with, received, table};
-use crate::{BlockHooks, Families, Transport};
+use crate::{ServerBlockTelemetry, ServerMetrics, Transport};
 
 proptest! {
     #[test]
@@ -145,7 +145,7 @@ struct PathFixture {
     registry: Registry,
     shared: ServerState,
     routing: ListenerRouting,
-    scratch: WorkerScratch,
+    scratch: UdpWorkerBuffers,
     /// The number of queries handled so far.
     query_count: usize,
 }
@@ -158,16 +158,16 @@ impl PathFixture {
     /// Creates a server for `table` whose blocks have the extra components `parts`.
     fn with_parts(table: &Arc<RecordTable>, is_fast: bool, parts: &[TestComponent]) -> Self {
         let registry = Registry::new();
-        let families = Families::register(&registry).unwrap();
+        let families = ServerMetrics::register(&registry).unwrap();
         let zones = [
-            ("test", UnknownAction::NxDomain),
-            ("other", UnknownAction::NoData),
-            ("refused", UnknownAction::Refused),
-            ("failed", UnknownAction::ServFail),
-            ("dropped", UnknownAction::Drop),
+            ("test", UnknownNameAction::NxDomain),
+            ("other", UnknownNameAction::NoData),
+            ("refused", UnknownNameAction::Refused),
+            ("failed", UnknownNameAction::ServFail),
+            ("dropped", UnknownNameAction::Drop),
         ];
         let zones = zones.map(|(zone, unknown)| {
-            let first = LocalLayer {
+            let first = LocalRecordLayer {
                 zones: vec![name(zone)],
                 fallthrough: Some(Fallthrough {
                     zones: vec![name("second.test"), name("wild.test")],
@@ -177,13 +177,13 @@ impl PathFixture {
                 ..layer(0)
             };
             let mut block = block(vec![first, layer(1)]);
-            block.hooks = BlockHooks {
+            block.hooks = ServerBlockTelemetry {
                 metrics: Some(families.block("dns://:53", zone, "")),
-                ..BlockHooks::default()
+                ..ServerBlockTelemetry::default()
             };
             (
                 name(zone),
-                Arc::new(RuntimeBlock::new(with_components(parts, block))),
+                Arc::new(RuntimeServerBlock::new(with_components(parts, block))),
             )
         });
         let unrouted = families.block("dns://:53", "", "");
@@ -192,12 +192,12 @@ impl PathFixture {
             shared: ServerState {
                 table: Arc::clone(table),
                 families,
-                rotation: RotationCounters::default(),
-                top_names: TopNames::default(),
+                rotation: RoundRobinCounters::default(),
+                top_names: TopNamesSampler::default(),
             },
             routing: ListenerRouting::new(zones, Some(unrouted)),
             registry,
-            scratch: WorkerScratch::default(),
+            scratch: UdpWorkerBuffers::default(),
             query_count: 0,
         }
     }
@@ -216,13 +216,13 @@ impl PathFixture {
             routing: &self.routing,
             snapshot: &snapshot,
         };
-        let WorkerScratch {
+        let UdpWorkerBuffers {
             qnames,
             response,
             tallies,
             ..
         } = &mut self.scratch;
-        let mut parsed = ParsedBatch::default();
+        let mut parsed = ParsedQueryBatch::default();
         batch.read(messages.iter().copied(), qnames, &mut parsed);
         let mut responses = Vec::new();
         for (message, read) in messages.iter().zip(parsed.queries(qnames)) {
@@ -248,10 +248,12 @@ impl PathFixture {
             match handle::handle(
                 shared, routing, &snapshot, &received, response, &mut None, tallies,
             ) {
-                HandleResult::Respond => responses.push((Some(response.clone()), false)),
-                HandleResult::NoResponse => responses.push((None, false)),
-                HandleResult::Transfer(sending) => panic!("a transfer: {sending:?}"),
-                HandleResult::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
+                MessageDisposition::Respond => responses.push((Some(response.clone()), false)),
+                MessageDisposition::NoResponse => responses.push((None, false)),
+                MessageDisposition::Transfer(sending) => panic!("a transfer: {sending:?}"),
+                MessageDisposition::Resolve(pending) => {
+                    panic!("an upstream is to be asked: {pending:?}")
+                }
             }
         }
         responses

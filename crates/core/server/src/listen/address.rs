@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use nix::sys::socket::{setsockopt, sockopt};
-use portolan_corefile::key::Scheme;
+use portolan_corefile::key::ServerBlockScheme;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::Transport;
@@ -98,13 +98,13 @@ impl ListenScheme {
     }
 }
 
-impl From<Scheme> for ListenScheme {
-    fn from(scheme: Scheme) -> Self {
+impl From<ServerBlockScheme> for ListenScheme {
+    fn from(scheme: ServerBlockScheme) -> Self {
         match scheme {
-            Scheme::Dns => Self::Dns,
-            Scheme::Https => Self::Https,
-            Scheme::Tls => Self::Tls,
-            Scheme::Quic => Self::Quic,
+            ServerBlockScheme::Dns => Self::Dns,
+            ServerBlockScheme::Https => Self::Https,
+            ServerBlockScheme::Tls => Self::Tls,
+            ServerBlockScheme::Quic => Self::Quic,
         }
     }
 }

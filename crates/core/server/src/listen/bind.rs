@@ -6,25 +6,27 @@ use std::fmt;
 use std::net::IpAddr;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 
 pub use self::resolve::{
-    ResolveError, interface_index, interfaces, is_link_local, listeners, listeners_among,
+    BindResolutionError, interface_index, interfaces, is_link_local, listeners, listeners_among,
 };
 
 /// The syntax of the `bind` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("bind ADDRESS|INTERFACE...")
-    .shaped(TomlShape::Arguments)
-    .arguments(&[ArgumentForm::words("bind")])
-    .properties(&[PropertyForm::words("except ADDRESS|INTERFACE...")]);
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("bind ADDRESS|INTERFACE...")
+    .shaped(DirectiveTomlShape::Arguments)
+    .arguments(&[ArgumentSyntax::words("bind")])
+    .properties(&[PropertySyntax::words("except ADDRESS|INTERFACE...")]);
 
 /// One `bind` directive of a server block. If a block has several, their addresses are combined.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Bind {
+pub struct BindDirective {
     /// The addresses and interfaces to listen on. Never empty.
     pub addresses: Vec<BindTarget>,
     /// The addresses and interfaces to exclude from `addresses`.
@@ -62,14 +64,17 @@ impl fmt::Display for BindTarget {
 }
 
 /// Parses the `bind` directives of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<Located<Bind>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<BindDirective>> {
     written
         .iter()
         .map(|directive| {
             let mut words = ArgumentCursor::arguments(scope.plugin, directive);
             let addresses = targets(&mut words);
             let addresses = scope.sink.ok_or_record(addresses).unwrap_or_default();
-            let mut bind = Bind {
+            let mut bind = BindDirective {
                 addresses,
                 except: Vec::new(),
             };

@@ -17,12 +17,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
 use crate::listen::connections::{
-    BufferKind, BufferReservation, BufferedBytes, ConnectionQuota, ConnectionRegistry,
+    BufferReservation, BufferedByteCounters, ConnectionBufferKind, ConnectionQuota,
+    ConnectionRegistry,
 };
 use crate::listen::handshakes;
 use crate::listen::handshakes::HandshakeLimiter;
 use crate::pipeline::handle;
-use crate::pipeline::handle::HandleResult;
+use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
@@ -61,7 +62,7 @@ pub(crate) struct ClientConnection {
     pub(crate) local: SocketAddr,
     pub(crate) limits: ClientLimits,
     /// The bytes currently buffered for this connection.
-    pub(crate) buffered: Arc<BufferedBytes>,
+    pub(crate) buffered: Arc<BufferedByteCounters>,
     /// Cancelled to close the connection.
     pub(crate) close: CancellationToken,
 }
@@ -79,7 +80,10 @@ impl ClientConnection {
         local: SocketAddr,
     ) -> Self {
         let (client, local) = (canonical(client), canonical(local));
-        let (close, buffered) = (listener.stop.child_token(), Arc::<BufferedBytes>::default());
+        let (close, buffered) = (
+            listener.stop.child_token(),
+            Arc::<BufferedByteCounters>::default(),
+        );
         let settings = listener.routing.load().settings().clone();
         let transport = listener.addr.scheme.transport();
         let connections = &listener.connections;
@@ -175,7 +179,11 @@ impl ClientConnection {
 
     /// Handles a message from `client` as far as possible without an upstream. Returns the next
     /// step and the response buffer.
-    pub(crate) fn handle(&self, message: &[u8], client: SocketAddr) -> (HandleResult, Vec<u8>) {
+    pub(crate) fn handle(
+        &self,
+        message: &[u8],
+        client: SocketAddr,
+    ) -> (MessageDisposition, Vec<u8>) {
         let ListenerContext {
             shared,
             routing,
@@ -214,7 +222,7 @@ impl ClientConnection {
 
     /// Charges `octets` of buffer memory to the connection until the returned reservation is
     /// dropped.
-    pub(crate) fn reserve(&self, kind: BufferKind, octets: usize) -> BufferReservation {
+    pub(crate) fn reserve(&self, kind: ConnectionBufferKind, octets: usize) -> BufferReservation {
         let mut reservation =
             BufferReservation::new(kind, &self.buffered, &self.listener.connections);
         reservation.set(octets);
@@ -224,14 +232,17 @@ impl ClientConnection {
     /// Returns the number of response octets that the client has not read yet.
     pub(crate) fn unsent(&self) -> usize {
         self.buffered
-            .counter(BufferKind::Unsent)
+            .counter(ConnectionBufferKind::Unsent)
             .load(Ordering::Relaxed)
     }
 
     /// Waits until evicted connections have released their response buffers, which they do as soon
     /// as their tasks run. No more responses may be buffered until then.
     pub(crate) async fn wait_for_buffer_space(&self) {
-        while self.listener.connections.is_over_limit(BufferKind::Unsent)
+        while self
+            .listener
+            .connections
+            .is_over_limit(ConnectionBufferKind::Unsent)
             && !self.close.is_cancelled()
         {
             tokio::task::yield_now().await;

@@ -8,16 +8,16 @@ use std::time::Instant;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::{ClientLimits, Families, ListenAddr};
+use crate::{ClientLimits, ListenAddr, ServerMetrics};
 
 /// The open connections of all listeners. Evicts connections to enforce the limits on count and
 /// memory.
 pub(crate) struct ConnectionRegistry {
     limits: ClientLimits,
-    pub(crate) families: Families,
+    pub(crate) families: ServerMetrics,
     open: Mutex<ConnectionTable>,
     /// The bytes buffered for all connections, including those that are being closed.
-    pub(crate) buffered: BufferedBytes,
+    pub(crate) buffered: BufferedByteCounters,
 }
 
 /// The most recently assigned connection ID, and the open connections by ID.
@@ -31,7 +31,7 @@ struct ConnectionEntry {
     quota: Option<ConnectionQuota>,
     /// The time at which the last message was read.
     last_active: Instant,
-    buffered: Arc<BufferedBytes>,
+    buffered: Arc<BufferedByteCounters>,
     /// Cancelled to close the connection.
     close: CancellationToken,
 }
@@ -49,7 +49,7 @@ pub(crate) struct ConnectionQuota {
 
 /// Counters of the bytes buffered for one connection or for all of them.
 #[derive(Debug, Default)]
-pub(crate) struct BufferedBytes {
+pub(crate) struct BufferedByteCounters {
     /// Bytes of responses that clients have not read yet.
     unsent: AtomicUsize,
     /// Bytes of messages that clients have sent only in part.
@@ -59,7 +59,7 @@ pub(crate) struct BufferedBytes {
 /// The purpose of a connection's buffered bytes. Each kind has its own limit, so that clients that
 /// never finish a message cannot starve clients that wait for responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BufferKind {
+pub(crate) enum ConnectionBufferKind {
     /// Responses that clients have not read yet.
     Unsent,
     /// Messages that clients have sent only in part.
@@ -70,19 +70,19 @@ pub(crate) enum BufferKind {
 /// it is dropped.
 pub(crate) struct BufferReservation {
     octets: usize,
-    kind: BufferKind,
+    kind: ConnectionBufferKind,
     /// The counters of the owning connection.
-    buffered: Arc<BufferedBytes>,
+    buffered: Arc<BufferedByteCounters>,
     connections: Arc<ConnectionRegistry>,
 }
 
 impl ConnectionRegistry {
-    pub(crate) fn new(limits: ClientLimits, families: Families) -> Self {
+    pub(crate) fn new(limits: ClientLimits, families: ServerMetrics) -> Self {
         Self {
             limits,
             families,
             open: Mutex::default(),
-            buffered: BufferedBytes::default(),
+            buffered: BufferedByteCounters::default(),
         }
     }
 
@@ -91,7 +91,7 @@ impl ConnectionRegistry {
     pub(crate) fn add(
         &self,
         client: IpAddr,
-        buffered: Arc<BufferedBytes>,
+        buffered: Arc<BufferedByteCounters>,
         close: CancellationToken,
         now: Instant,
     ) -> u64 {
@@ -184,7 +184,7 @@ impl ConnectionRegistry {
 
     /// Closes the connections with the most buffered bytes of `kind` until the rest are within the
     /// limit.
-    fn enforce_buffer_limit(&self, kind: BufferKind) {
+    fn enforce_buffer_limit(&self, kind: ConnectionBufferKind) {
         let mut guard = self.lock();
         let open = &mut guard.1;
         let octets = |open: &ConnectionEntry| open.buffered.counter(kind).load(Ordering::Relaxed);
@@ -205,14 +205,14 @@ impl ConnectionRegistry {
 
     /// Returns whether the buffered bytes of `kind` exceed the limit, including those of
     /// connections that are being closed.
-    pub(crate) fn is_over_limit(&self, kind: BufferKind) -> bool {
+    pub(crate) fn is_over_limit(&self, kind: ConnectionBufferKind) -> bool {
         self.buffered.counter(kind).load(Ordering::Relaxed) > self.limit(kind)
     }
 
-    fn limit(&self, kind: BufferKind) -> usize {
+    fn limit(&self, kind: ConnectionBufferKind) -> usize {
         match kind {
-            BufferKind::Unsent => self.limits.unsent,
-            BufferKind::Unfinished => self.limits.unfinished,
+            ConnectionBufferKind::Unsent => self.limits.unsent,
+            ConnectionBufferKind::Unfinished => self.limits.unfinished,
         }
     }
 
@@ -235,11 +235,11 @@ fn longest_idle<'a>(open: impl Iterator<Item = (&'a u64, &'a ConnectionEntry)>) 
         .map(|(id, _)| *id)
 }
 
-impl BufferedBytes {
-    pub(crate) fn counter(&self, kind: BufferKind) -> &AtomicUsize {
+impl BufferedByteCounters {
+    pub(crate) fn counter(&self, kind: ConnectionBufferKind) -> &AtomicUsize {
         match kind {
-            BufferKind::Unsent => &self.unsent,
-            BufferKind::Unfinished => &self.unfinished,
+            ConnectionBufferKind::Unsent => &self.unsent,
+            ConnectionBufferKind::Unfinished => &self.unfinished,
         }
     }
 }
@@ -247,8 +247,8 @@ impl BufferedBytes {
 impl BufferReservation {
     /// Creates an empty reservation for the connection that owns `buffered`.
     pub(crate) fn new(
-        kind: BufferKind,
-        buffered: &Arc<BufferedBytes>,
+        kind: ConnectionBufferKind,
+        buffered: &Arc<BufferedByteCounters>,
         connections: &Arc<ConnectionRegistry>,
     ) -> Self {
         Self {

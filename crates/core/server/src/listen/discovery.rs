@@ -10,13 +10,13 @@ use portolan_proto::{
 };
 
 use crate::listen::https::request::PATH;
-use crate::tls::{ClientAuth, DdrPolicy, DdrSettings, Tls};
-use crate::{DnsRequest, ListenAddr, ListenScheme, Stage, StageResult};
+use crate::tls::{ClientAuth, DdrPolicy, DdrSettings, TlsDirective};
+use crate::{DnsRequest, ListenAddr, ListenScheme, QueryStage, QueryStageResult};
 
 /// A stage that answers DDR queries (RFC 9462): names in `resolver.arpa`, and `_dns.<name>` for the
 /// names of the encrypted listeners.
 #[derive(Debug)]
-pub struct DiscoveryStage {
+pub struct ResolverDiscoveryStage {
     /// The advertised listeners, in order of preference.
     listeners: Vec<DesignatedResolver>,
 }
@@ -39,7 +39,11 @@ pub struct DesignatedResolver {
 impl DesignatedResolver {
     /// Returns the description of an encrypted listener that is advertised to plain DNS clients, or
     /// `None` if it is not advertised.
-    pub fn advertised(directive: &Tls, addr: ListenAddr, tls: &Arc<ServerTls>) -> Option<Self> {
+    pub fn advertised(
+        directive: &TlsDirective,
+        addr: ListenAddr,
+        tls: &Arc<ServerTls>,
+    ) -> Option<Self> {
         let DdrSettings {
             policy,
             name,
@@ -61,7 +65,7 @@ impl DesignatedResolver {
     }
 }
 
-impl DiscoveryStage {
+impl ResolverDiscoveryStage {
     /// Creates a stage that advertises `listeners`, ordered by protocol.
     pub fn new(mut listeners: Vec<DesignatedResolver>) -> Self {
         listeners.sort_by_key(|listener| listener.addr.scheme);
@@ -96,7 +100,7 @@ impl DiscoveryStage {
     }
 }
 
-impl Stage for DiscoveryStage {
+impl QueryStage for ResolverDiscoveryStage {
     fn plugin(&self) -> &'static str {
         "tls"
     }
@@ -109,10 +113,10 @@ impl Stage for DiscoveryStage {
         Some(is_discovery_name)
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let query = request.query;
         if query.qclass != Class::IN || !is_discovery_name(&query.qname) {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         }
         let qname = query.qname.to_name();
         let mut records = Vec::new();
@@ -122,12 +126,12 @@ impl Stage for DiscoveryStage {
         }
         if records.is_empty() {
             if !qname.is_within(&RESOLVER_ARPA) {
-                return StageResult::Next;
+                return QueryStageResult::Next;
             }
             // RFC 9462 §6.4: every other query in the zone gets NODATA.
             records.push(soa_record());
         }
-        StageResult::Reply(
+        QueryStageResult::Reply(
             DecodedReply {
                 rcode: Rcode::NOERROR,
                 flags: Flags(Flags::AUTHORITATIVE),

@@ -31,7 +31,7 @@ struct HttpSession {
 }
 
 /// An RAII guard that counts a request as in progress until it is dropped.
-struct OpenRequest(Arc<HttpSession>);
+struct HttpRequestGuard(Arc<HttpSession>);
 
 /// Answers DNS over HTTPS requests on one connection until the client disconnects or times out.
 pub(crate) fn serve(
@@ -50,7 +50,7 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
     let stream = InspectReader::new(stream, move |octets| reading.activity().read(octets, now()));
     let answering = Arc::clone(&session);
     let service = service_fn(move |request| {
-        let open = OpenRequest::begin(&answering);
+        let open = HttpRequestGuard::begin(&answering);
         async move { Ok::<_, Infallible>(exchange::respond(&open.0.connection, request).await) }
     });
     let builder = builder();
@@ -118,14 +118,14 @@ impl HttpSession {
     }
 }
 
-impl OpenRequest {
+impl HttpRequestGuard {
     fn begin(session: &Arc<HttpSession>) -> Self {
         session.activity().begin();
         Self(Arc::clone(session))
     }
 }
 
-impl Drop for OpenRequest {
+impl Drop for HttpRequestGuard {
     fn drop(&mut self) {
         self.0.activity().end(now());
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::Transport;
-use crate::timeouts::Timeouts;
+use crate::timeouts::ConnectionTimeouts;
 
 /// The limits on the queries, connections and memory that clients may use, and their timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ impl ClientLimits {
     }
 
     /// Returns these limits with a listener's timeouts applied.
-    pub(crate) fn with_overrides(self, timeouts: Timeouts, transport: Transport) -> Self {
+    pub(crate) fn with_overrides(self, timeouts: ConnectionTimeouts, transport: Transport) -> Self {
         let idle = if transport.is_encrypted() {
             self.encrypted_idle
         } else {

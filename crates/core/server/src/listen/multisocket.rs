@@ -3,19 +3,19 @@
 use std::num::NonZeroUsize;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 
 /// The syntax of the `multisocket` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("multisocket [SOCKETS]")
-    .arguments(&[ArgumentForm::word("sockets")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("multisocket [SOCKETS]")
+    .arguments(&[ArgumentSyntax::word("sockets")])
     .properties(&[
-        PropertyForm::word("receive_buffer OCTETS"),
-        PropertyForm::word("send_buffer OCTETS"),
-        PropertyForm::switch("segmentation on|off"),
+        PropertySyntax::word("receive_buffer OCTETS"),
+        PropertySyntax::word("send_buffer OCTETS"),
+        PropertySyntax::switch("segmentation on|off"),
     ]);
 
 /// The UDP socket settings for the addresses of a block. If several blocks share an address, the
@@ -63,7 +63,7 @@ impl Default for SocketOptions {
 
 /// Parses the `multisocket` directive of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<SocketOptions>> {
     let directive = scope.once(written)?;

@@ -9,12 +9,12 @@ use std::sync::LazyLock;
 use portolan_forward::AllowedClients;
 
 use self::header::ParsedProxyHeader;
-use self::setup::{ProxyPolicy, TrustedProxies};
-use crate::Families;
+use self::setup::{ProxyHeaderPolicy, TrustedProxies};
+use crate::ServerMetrics;
 
 /// The result of checking the start of a connection or datagram for a PROXY protocol header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProxyCheck {
+pub(crate) enum ProxyHeaderVerdict {
     /// The connection or datagram is accepted. Its DNS data starts after the PROXY header, if there
     /// is one.
     Accepted {
@@ -41,27 +41,32 @@ impl TrustedProxies {
 
     /// Checks the first octets from `sender` for a PROXY protocol header. Malformed and untrusted
     /// headers are counted in the metrics.
-    pub(crate) fn check(&self, sender: IpAddr, octets: &[u8], families: &Families) -> ProxyCheck {
+    pub(crate) fn check(
+        &self,
+        sender: IpAddr,
+        octets: &[u8],
+        families: &ServerMetrics,
+    ) -> ProxyHeaderVerdict {
         let policy = if self.trusts(sender) {
-            ProxyPolicy::Use
+            ProxyHeaderPolicy::Use
         } else {
             self.others
         };
-        let from_sender = |length| ProxyCheck::Accepted {
+        let from_sender = |length| ProxyHeaderVerdict::Accepted {
             length,
             client: None,
         };
         let untrusted = match (ParsedProxyHeader::read(octets), policy) {
-            (_, ProxyPolicy::Skip) | (ParsedProxyHeader::Absent, _) => return from_sender(0),
-            (ParsedProxyHeader::Incomplete, _) => return ProxyCheck::Incomplete,
-            (ParsedProxyHeader::Complete { length, client }, ProxyPolicy::Use) => {
-                return ProxyCheck::Accepted { length, client };
+            (_, ProxyHeaderPolicy::Skip) | (ParsedProxyHeader::Absent, _) => return from_sender(0),
+            (ParsedProxyHeader::Incomplete, _) => return ProxyHeaderVerdict::Incomplete,
+            (ParsedProxyHeader::Complete { length, client }, ProxyHeaderPolicy::Use) => {
+                return ProxyHeaderVerdict::Accepted { length, client };
             }
-            (ParsedProxyHeader::Complete { length, .. }, ProxyPolicy::Ignore) => {
+            (ParsedProxyHeader::Complete { length, .. }, ProxyHeaderPolicy::Ignore) => {
                 from_sender(length)
             }
-            (ParsedProxyHeader::Complete { .. }, ProxyPolicy::Reject)
-            | (ParsedProxyHeader::Malformed, _) => ProxyCheck::Refused,
+            (ParsedProxyHeader::Complete { .. }, ProxyHeaderPolicy::Reject)
+            | (ParsedProxyHeader::Malformed, _) => ProxyHeaderVerdict::Refused,
         };
         families.listeners.headers_refused.inc();
         untrusted

@@ -8,37 +8,37 @@ use portolan_table::{RecordTable, SnapshotGuard};
 
 use crate::clock::now;
 use crate::fast::{
-    FastPathContext, FastPathResult, MAX_PARSED_BATCH, ParsedBatch, WorkerScratch,
+    FastPathContext, FastPathResult, MAX_PARSED_BATCH, ParsedQueryBatch, UdpWorkerBuffers,
     for_each_catching_panics,
 };
-use crate::local::rotation::RotationCounters;
-use crate::metrics::top_names::TopNames;
-use crate::pipeline::handle::HandleResult;
+use crate::local::rotation::RoundRobinCounters;
+use crate::metrics::top_names::TopNamesSampler;
+use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::{handle, outcome};
-use crate::{Families, ListenerRouting, Transport};
+use crate::{ListenerRouting, ServerMetrics, Transport};
 
 /// Answers messages as a UDP worker does, but without receiving or sending them. Used by
 /// benchmarks.
-pub struct BatchResponder {
+pub struct QueryBatchResponder {
     shared: ServerState,
     routing: ListenerRouting,
-    scratch: WorkerScratch,
+    scratch: UdpWorkerBuffers,
     out: Vec<u8>,
 }
 
-impl BatchResponder {
+impl QueryBatchResponder {
     /// Creates a responder that answers from `table`.
-    pub fn new(table: Arc<RecordTable>, families: Families, routing: ListenerRouting) -> Self {
+    pub fn new(table: Arc<RecordTable>, families: ServerMetrics, routing: ListenerRouting) -> Self {
         Self {
             shared: ServerState {
                 table,
                 families,
-                rotation: RotationCounters::default(),
-                top_names: TopNames::default(),
+                rotation: RoundRobinCounters::default(),
+                top_names: TopNamesSampler::default(),
             },
             routing,
-            scratch: WorkerScratch::default(),
+            scratch: UdpWorkerBuffers::default(),
             out: Vec::with_capacity(4096),
         }
     }
@@ -61,9 +61,9 @@ impl BatchResponder {
             snapshot: &snapshot,
         };
         for messages in messages.chunks(MAX_PARSED_BATCH) {
-            let mut parsed = ParsedBatch::default();
+            let mut parsed = ParsedQueryBatch::default();
             batch.read(messages.iter().copied(), &mut scratch.qnames, &mut parsed);
-            let WorkerScratch {
+            let UdpWorkerBuffers {
                 qnames,
                 missed,
                 tallies,
@@ -89,7 +89,7 @@ impl BatchResponder {
                 let step = handle::continue_after_fast_path(
                     &batch, fast_path, received, out, missed, tallies,
                 );
-                if let HandleResult::Respond = step {
+                if let MessageDisposition::Respond = step {
                     respond(out);
                 }
             });
@@ -100,9 +100,9 @@ impl BatchResponder {
     }
 }
 
-impl fmt::Debug for BatchResponder {
+impl fmt::Debug for QueryBatchResponder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BatchResponder")
+        f.debug_struct("QueryBatchResponder")
             .field("routing", &self.routing)
             .finish_non_exhaustive()
     }

@@ -23,11 +23,11 @@ use portolan_forward::AllowedClients;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Flags, HEADER_LEN, Message, Name, Query, is_private};
 
-use self::accounts::RateAccounts;
-use self::category::ResponseCategory;
+use self::accounts::RateLimitAccounts;
+use self::category::RrlResponseCategory;
 use self::cookie::{CookieSecret, ResponseCookie};
 use self::setup::RateLimits;
-use crate::Families;
+use crate::ServerMetrics;
 use crate::block::{ZoneRoutes, route_query};
 use crate::pipeline::received::{ReceivedMessage, response_params};
 
@@ -50,8 +50,8 @@ pub struct RateLimiter {
     /// The limits by zone, longest zone first.
     zones: Vec<(Name, Arc<RateLimits>)>,
     default: Arc<RateLimits>,
-    accounts: RateAccounts,
-    families: Families,
+    accounts: RateLimitAccounts,
+    families: ServerMetrics,
     problems: ProblemReporter,
     /// The time from which rate limiting may be reported as a problem again, in seconds on the
     /// clock of `accounts`.
@@ -79,7 +79,7 @@ impl RateLimiter {
     pub fn new(
         local: AllowedClients,
         blocks: &[(Vec<&Name>, &[Located<RateLimits>])],
-        families: Families,
+        families: ServerMetrics,
     ) -> Self {
         let directives = || blocks.iter().flat_map(|(_, directives)| *directives);
         let default = Arc::new(RateLimits::default());
@@ -111,7 +111,7 @@ impl RateLimiter {
             local,
             zones,
             default,
-            accounts: RateAccounts::new(table_size, crate::clock::now()),
+            accounts: RateLimitAccounts::new(table_size, crate::clock::now()),
             families,
             problems: ProblemReporter::new(),
             next_report: AtomicU64::new(0),
@@ -231,11 +231,14 @@ impl RateLimitTicket {
 
     fn is_within_limits(&self, response: Option<&Message>, now: Instant) -> bool {
         let (limiter, limits) = (&self.limiter, &self.limits);
-        let category = response.map_or(ResponseCategory::Error, ResponseCategory::from_response);
+        let category = response.map_or(
+            RrlResponseCategory::Error,
+            RrlResponseCategory::from_response,
+        );
         let Some(rate) = category.rate(limits) else {
             return true;
         };
-        let debit = |key: category::AccountKey<'_>| {
+        let debit = |key: category::RateLimitKey<'_>| {
             let account = (self.network, category, key);
             limiter.accounts.debit(&account, rate, limits.window, now)
         };

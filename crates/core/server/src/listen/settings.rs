@@ -7,14 +7,14 @@ use portolan_certificates::ServerTls;
 
 use crate::RateLimiter;
 use crate::proxyproto::TrustedProxies;
-use crate::timeouts::Timeouts;
+use crate::timeouts::ConnectionTimeouts;
 
 /// The settings of a listener that apply before a query reaches a server block. After a reload,
 /// they apply to newly opened connections.
 #[derive(Clone, Debug, Default)]
 pub struct ListenerSettings {
     /// The timeouts and the query limit of the listener's connections.
-    pub timeouts: Timeouts,
+    pub timeouts: ConnectionTimeouts,
     /// The TLS configuration; `None` for plain DNS, or if a proxy terminates TLS.
     pub tls: Option<Arc<ServerTls>>,
     /// The proxies that are trusted to report client addresses.

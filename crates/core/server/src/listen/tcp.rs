@@ -20,7 +20,7 @@ use tokio_rustls::rustls::server::Acceptor;
 
 use crate::ListenScheme;
 use crate::listen::connection::{ByteStream, ClientConnection, ListenerContext};
-use crate::listen::proxyproto::ProxyCheck;
+use crate::listen::proxyproto::ProxyHeaderVerdict;
 use crate::listen::{handshakes, https, problems};
 
 /// Accepts TCP connections until the listener is stopped.
@@ -99,9 +99,9 @@ async fn read_proxy_header(
     let reading = timeout(header_timeout, async {
         loop {
             match proxies.check(connection.client.ip(), &octets, families) {
-                ProxyCheck::Accepted { length, client } => return Some((length, client)),
-                ProxyCheck::Incomplete if stream.read_buf(&mut octets).await.ok()? > 0 => {}
-                ProxyCheck::Incomplete | ProxyCheck::Refused => return None,
+                ProxyHeaderVerdict::Accepted { length, client } => return Some((length, client)),
+                ProxyHeaderVerdict::Incomplete if stream.read_buf(&mut octets).await.ok()? > 0 => {}
+                ProxyHeaderVerdict::Incomplete | ProxyHeaderVerdict::Refused => return None,
             }
         }
     });

@@ -4,24 +4,24 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::{ArgumentCursor, parse_integer};
 
 /// The syntax of the `timeouts` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("timeouts").properties(&[
-    PropertyForm::word("read DURATION"),
-    PropertyForm::word("write DURATION"),
-    PropertyForm::word("idle DURATION"),
-    PropertyForm::word("maxtcpqueries NUMBER").with_key("max-tcp-queries"),
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("timeouts").properties(&[
+    PropertySyntax::word("read DURATION"),
+    PropertySyntax::word("write DURATION"),
+    PropertySyntax::word("idle DURATION"),
+    PropertySyntax::word("maxtcpqueries NUMBER").with_key("max-tcp-queries"),
 ]);
 
 /// The TCP timeouts of a server block's listeners. `None` uses the server's default. If several
 /// blocks share an address, the first one with `timeouts` applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Timeouts {
+pub struct ConnectionTimeouts {
     /// The time allowed for receiving the rest of a message after its first byte.
     pub read: Option<Duration>,
     /// The time allowed for writing a response.
@@ -34,12 +34,12 @@ pub struct Timeouts {
 
 /// Parses the last `timeouts` directive of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<Timeouts>> {
+) -> Option<Located<ConnectionTimeouts>> {
     let directive = scope.last(written)?;
     scope.warn_of_arguments(directive);
-    let mut timeouts = Timeouts::default();
+    let mut timeouts = ConnectionTimeouts::default();
     let mut is_empty = true;
     scope.properties(directive, |words, _| {
         is_empty = false;

@@ -5,39 +5,42 @@ use std::path::PathBuf;
 
 use portolan_certificates::CertificateSource;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
 /// The syntax of the `tls` directive.
-pub const FORM: DirectiveForm =
-    DirectiveForm::new("tls [CERTIFICATE KEY [AUTHORITIES] | self | off]")
+pub const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("tls [CERTIFICATE KEY [AUTHORITIES] | self | off]")
         .negated("off")
         .arguments(&[
-            ArgumentForm::word("certificate"),
-            ArgumentForm::word("key"),
-            ArgumentForm::word("authorities"),
+            ArgumentSyntax::word("certificate"),
+            ArgumentSyntax::word("key"),
+            ArgumentSyntax::word("authorities"),
         ])
         .properties(&[
-            PropertyForm::tables(
+            PropertySyntax::tables(
                 "file CERTIFICATE KEY",
-                &[ArgumentForm::word("certificate"), ArgumentForm::word("key")],
+                &[
+                    ArgumentSyntax::word("certificate"),
+                    ArgumentSyntax::word("key"),
+                ],
             ),
-            PropertyForm::words("traefik FILE..."),
-            PropertyForm::words("caddy DIRECTORY..."),
-            PropertyForm::words("designated off | [always] [NAME [ADDRESS...]]"),
-            PropertyForm::word("client_auth MODE"),
-            PropertyForm::word("client_ca FILE"),
-            PropertyForm::word("keylog FILE"),
+            PropertySyntax::words("traefik FILE..."),
+            PropertySyntax::words("caddy DIRECTORY..."),
+            PropertySyntax::words("designated off | [always] [NAME [ADDRESS...]]"),
+            PropertySyntax::word("client_auth MODE"),
+            PropertySyntax::word("client_ca FILE"),
+            PropertySyntax::word("keylog FILE"),
         ]);
 
 /// The settings of the `tls` directive: server certificates and client authentication. If several
 /// blocks share an address, the first one with `tls` applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tls {
+pub struct TlsDirective {
     /// The certificate sources: plain files first, then the certificate stores of reverse proxies.
     /// Empty if a proxy terminates TLS.
     pub certificates: Vec<CertificateSource>,
@@ -88,9 +91,12 @@ pub enum ClientAuth {
 }
 
 /// Parses the `tls` directive of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<Tls>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<TlsDirective>> {
     let directive = scope.once(written)?;
-    let mut tls = Tls::default();
+    let mut tls = TlsDirective::default();
     let mut is_reported = false;
     match directive.arguments.as_slice() {
         [] => {}
@@ -144,7 +150,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Optio
     Some(Located::new(tls, &directive.name.position))
 }
 
-impl Tls {
+impl TlsDirective {
     /// Returns whether the directive is `tls off`, meaning that a proxy terminates TLS.
     pub fn is_off(&self) -> bool {
         self.certificates.is_empty()
@@ -152,9 +158,9 @@ impl Tls {
 }
 
 fn read_property(
-    tls: &mut Tls,
+    tls: &mut TlsDirective,
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<(), ConfigError> {
     let path = |token: &Token| scope.path(&token.text);
     let certificates = &mut tls.certificates;
@@ -192,7 +198,11 @@ fn read_property(
     words.end()
 }
 
-fn certificate_files(scope: &DirectiveScope<'_>, chain: &Token, key: &Token) -> CertificateSource {
+fn certificate_files(
+    scope: &DirectiveParseContext<'_>,
+    chain: &Token,
+    key: &Token,
+) -> CertificateSource {
     CertificateSource::Files {
         chain: scope.path(&chain.text),
         key: scope.path(&key.text),
@@ -235,7 +245,7 @@ fn read_designated(words: &mut ArgumentCursor<'_>) -> Result<DdrSettings, Config
 /// Parses a `client_auth` mode, using CoreDNS's keywords.
 fn read_client_auth(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<ClientAuth, ConfigError> {
     let token = words.expect()?;
     match token.text.as_str() {

@@ -3,7 +3,7 @@
 //! A worker receives a batch of datagrams ([`inbox`]), answers them with one routing and one
 //! snapshot of the table, and sends the responses together ([`outbox`]). A simple query for a local
 //! name needs no allocation and no waiting. The worker forwards simple queries itself
-//! ([`InlineForwarder`]), and waits for their answers and for new queries at the same time.
+//! ([`InlineUdpForwarder`]), and waits for their answers and for new queries at the same time.
 
 mod inbox;
 mod outbox;
@@ -16,27 +16,28 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use inbox::{QueryDatagram, ReceiveBatch};
+use inbox::{QueryDatagram, UdpReceiveBatch};
 use nix::errno::Errno;
 use nix::sys::socket::{SockaddrIn, SockaddrIn6, setsockopt, sockopt};
-use outbox::SendBatch;
+use outbox::UdpSendBatch;
 use peer::PeerAddr;
-use portolan_datagram::{LocalAddress, SendControl, send_one};
+use portolan_datagram::{LocalAddress, SendControlMessages, send_one};
 use portolan_forward::{
-    InlineForwarder, InlineOutcome, InlineRequest, Question, Resolver, UnfinishedQuery,
+    InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder, Question, Resolver,
+    UnfinishedQuery,
 };
-use remote::RemoteQuery;
+use remote::RemoteClientQuery;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
 use crate::fast::{
-    FastPathContext, FastPathResult, MAX_PARSED_BATCH, ParsedBatch, WorkerScratch,
+    FastPathContext, FastPathResult, MAX_PARSED_BATCH, ParsedQueryBatch, UdpWorkerBuffers,
     for_each_catching_panics,
 };
-use crate::listen::proxyproto::{ProxyCheck, has_header};
-use crate::pipeline::handle::HandleResult;
+use crate::listen::proxyproto::{ProxyHeaderVerdict, has_header};
+use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::pending::PendingQuery;
-use crate::pipeline::queries::{PendingGaugeGuard, QueryRunner};
+use crate::pipeline::queries::{PendingQueryGaugeGuard, QueryRunner};
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::{handle, outcome};
 use crate::proxyproto::TrustedProxies;
@@ -57,12 +58,12 @@ pub(crate) struct UdpWorker {
 
 /// The sending side of a UDP worker: responses to clients, and the queries that it forwards to
 /// upstreams on its own thread.
-struct WorkerOutput<P> {
-    outbox: SendBatch<P>,
+struct UdpWorkerSender<P> {
+    outbox: UdpSendBatch<P>,
     /// The queries that are being forwarded on this thread.
-    forwarder: InlineForwarder<ForwardedQuery<P>>,
+    forwarder: InlineUdpForwarder<ForwardedQuery<P>>,
     /// Counts the queries that this thread is forwarding in the gauge of pending queries.
-    waiting: PendingGaugeGuard,
+    waiting: PendingQueryGaugeGuard,
     /// Whether the worker is stopping and so forwards no more queries on its own thread.
     is_stopping: bool,
 }
@@ -78,7 +79,7 @@ struct ForwardedQuery<P> {
     local: Option<LocalAddress>,
 }
 
-impl<P> InlineRequest for ForwardedQuery<P> {
+impl<P> InlineForwardRequest for ForwardedQuery<P> {
     fn resolver(&self) -> Option<&Resolver> {
         self.pending.resolver()
     }
@@ -107,12 +108,12 @@ impl UdpWorker {
         // Without GRO, the kernel delivers each datagram separately.
         let gro = sockopt::UdpGroSegment;
         let coalesced = self.segments && setsockopt(&self.socket, gro, &true).is_ok();
-        let mut inbox = ReceiveBatch::<P>::new(coalesced);
-        let mut scratch = WorkerScratch::default();
-        let mut outgoing = WorkerOutput::<P> {
-            outbox: SendBatch::new(self.segments),
-            forwarder: InlineForwarder::new(),
-            waiting: PendingGaugeGuard::new(&self.shared, 0),
+        let mut inbox = UdpReceiveBatch::<P>::new(coalesced);
+        let mut scratch = UdpWorkerBuffers::default();
+        let mut outgoing = UdpWorkerSender::<P> {
+            outbox: UdpSendBatch::new(self.segments),
+            forwarder: InlineUdpForwarder::new(),
+            waiting: PendingQueryGaugeGuard::new(&self.shared, 0),
             is_stopping: false,
         };
         for turn in (0..CLEANUP_INTERVAL_BATCHES).cycle() {
@@ -139,9 +140,9 @@ impl UdpWorker {
     /// Answers a received batch and sends the responses.
     fn answer_all<P: PeerAddr>(
         &self,
-        inbox: &ReceiveBatch<P>,
-        outgoing: &mut WorkerOutput<P>,
-        scratch: &mut WorkerScratch,
+        inbox: &UdpReceiveBatch<P>,
+        outgoing: &mut UdpWorkerSender<P>,
+        scratch: &mut UdpWorkerBuffers,
     ) {
         let now = now();
         if self.shared.top_names.is_watched()
@@ -169,9 +170,9 @@ impl UdpWorker {
         }
         for queries in direct.chunks(MAX_PARSED_BATCH) {
             let messages = queries.iter().map(|query| inbox.octets(query));
-            let mut parsed = ParsedBatch::default();
+            let mut parsed = ParsedQueryBatch::default();
             batch.read(messages, &mut scratch.qnames, &mut parsed);
-            let WorkerScratch {
+            let UdpWorkerBuffers {
                 qnames,
                 response,
                 missed,
@@ -181,7 +182,7 @@ impl UdpWorker {
             for_each_catching_panics(queries.iter().zip(read), |(query, read)| {
                 let (client, message) = (query.peer.ip(), inbox.octets(query));
                 if let Some(limiter) = limiter.filter(|it| it.is_remote(client)) {
-                    let query = RemoteQuery {
+                    let query = RemoteClientQuery {
                         datagram: query,
                         received: self.received(query, message, now),
                         read: read.filter(|_| has_started),
@@ -205,14 +206,14 @@ impl UdpWorker {
                     &batch, fast_path, received, response, missed, tallies,
                 );
                 match step {
-                    HandleResult::Respond => {
+                    MessageDisposition::Respond => {
                         outgoing.outbox.push(response, query.peer, query.local);
                     }
-                    HandleResult::Resolve(pending) => {
+                    MessageDisposition::Resolve(pending) => {
                         self.resolve(*pending, missed.as_ref(), query, outgoing);
                     }
                     // Multi-message transfers do not occur over UDP.
-                    HandleResult::NoResponse | HandleResult::Transfer(_) => {}
+                    MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
                 }
                 self.flush_if_full(&mut outgoing.outbox);
             });
@@ -230,12 +231,12 @@ impl UdpWorker {
         &self,
         batch: &FastPathContext<'_>,
         proxies: &TrustedProxies,
-        inbox: &ReceiveBatch<P>,
+        inbox: &UdpReceiveBatch<P>,
         now: Instant,
-        outgoing: &mut WorkerOutput<P>,
-        scratch: &mut WorkerScratch,
+        outgoing: &mut UdpWorkerSender<P>,
+        scratch: &mut UdpWorkerBuffers,
     ) {
-        let WorkerScratch {
+        let UdpWorkerBuffers {
             response,
             missed,
             tallies,
@@ -244,14 +245,14 @@ impl UdpWorker {
         for_each_catching_panics(inbox.queries().iter(), |query| {
             let octets = inbox.octets(query);
             let checked = proxies.check(query.peer.ip(), octets, &self.shared.families);
-            let ProxyCheck::Accepted { length, client } = checked else {
+            let ProxyHeaderVerdict::Accepted { length, client } = checked else {
                 return self.shared.families.malformed.inc();
             };
             let mut received = self.received(query, octets.get(length..).unwrap_or_default(), now);
             received.client = client.unwrap_or(received.client);
             let limiter = batch.routing.settings().rate_limiter.as_ref();
             if let Some(limiter) = limiter.filter(|it| it.is_remote(received.client.ip())) {
-                let query = RemoteQuery {
+                let query = RemoteClientQuery {
                     datagram: query,
                     received,
                     read: None,
@@ -267,11 +268,13 @@ impl UdpWorker {
                 missed,
                 tallies,
             ) {
-                HandleResult::Respond => outgoing.outbox.push(response, query.peer, query.local),
-                HandleResult::Resolve(pending) => {
+                MessageDisposition::Respond => {
+                    outgoing.outbox.push(response, query.peer, query.local);
+                }
+                MessageDisposition::Resolve(pending) => {
                     self.resolve(*pending, missed.as_ref(), query, outgoing);
                 }
-                HandleResult::NoResponse | HandleResult::Transfer(_) => {}
+                MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
             }
             self.flush_if_full(&mut outgoing.outbox);
         });
@@ -279,7 +282,7 @@ impl UdpWorker {
 
     /// Sends the queued responses if the outbox has no room for another one.
     #[inline]
-    fn flush_if_full<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
+    fn flush_if_full<P: PeerAddr>(&self, outbox: &mut UdpSendBatch<P>) {
         if outbox.is_full() {
             self.flush(outbox);
         }
@@ -289,23 +292,23 @@ impl UdpWorker {
     /// With `may_block`, it first waits for the next answer or query.
     fn relay_answers<P: PeerAddr>(
         &self,
-        outgoing: &mut WorkerOutput<P>,
+        outgoing: &mut UdpWorkerSender<P>,
         may_block: bool,
-        scratch: &mut WorkerScratch,
+        scratch: &mut UdpWorkerBuffers,
     ) {
-        let WorkerOutput {
+        let UdpWorkerSender {
             outbox,
             forwarder,
             is_stopping,
             ..
         } = outgoing;
-        let WorkerScratch {
+        let UdpWorkerBuffers {
             response, tallies, ..
         } = scratch;
         *is_stopping = self.stop.is_cancelled();
         for_each_catching_panics(std::iter::once(()), |()| {
             let each = |forwarded: ForwardedQuery<P>, arrival| match arrival {
-                InlineOutcome::Answer { answer, at } => {
+                InlineForwardOutcome::Answer { answer, at } => {
                     response.clear();
                     let tallies = Some(&mut *tallies);
                     forwarded
@@ -316,7 +319,9 @@ impl UdpWorker {
                         self.flush(outbox);
                     }
                 }
-                InlineOutcome::Unfinished(started) => self.hand_off(forwarded, Some(started)),
+                InlineForwardOutcome::Unfinished(started) => {
+                    self.hand_off(forwarded, Some(started));
+                }
             };
             if *is_stopping {
                 forwarder.hand_over_all(each);
@@ -359,7 +364,7 @@ impl UdpWorker {
         pending: PendingQuery,
         missed: Option<&Question>,
         query: &QueryDatagram<P>,
-        outgoing: &mut WorkerOutput<P>,
+        outgoing: &mut UdpWorkerSender<P>,
     ) {
         let forwarded = ForwardedQuery {
             pending,
@@ -400,7 +405,7 @@ impl UdpWorker {
         }
     }
 
-    fn flush<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
+    fn flush<P: PeerAddr>(&self, outbox: &mut UdpSendBatch<P>) {
         let lost = outbox.flush(&self.socket);
         if lost > 0 {
             self.shared.families.send_errors.inc_by(lost);
@@ -419,7 +424,7 @@ fn send(
     peer: SocketAddr,
     local: Option<LocalAddress>,
 ) -> bool {
-    let control = SendControl { local, segment: 0 };
+    let control = SendControlMessages { local, segment: 0 };
     match peer {
         SocketAddr::V4(v4) => send_one(socket, response, &SockaddrIn::from(v4), control),
         SocketAddr::V6(v6) => send_one(socket, response, &SockaddrIn6::from(v6), control),

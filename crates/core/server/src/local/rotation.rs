@@ -10,9 +10,9 @@ use portolan_proto::{Qname, Rtype};
 /// of two addresses would always be first. Questions share a fixed number of counters by
 /// hash.
 #[derive(Debug)]
-pub struct RotationCounters([AtomicUsize; COUNTER_COUNT]);
+pub struct RoundRobinCounters([AtomicUsize; COUNTER_COUNT]);
 
-impl RotationCounters {
+impl RoundRobinCounters {
     /// Returns and increments the round-robin counter for a name and type. The count is approximate
     /// because questions share counters.
     pub fn next_offset(&self, qname: &Qname, qtype: Rtype) -> usize {
@@ -23,7 +23,7 @@ impl RotationCounters {
     }
 }
 
-impl Default for RotationCounters {
+impl Default for RoundRobinCounters {
     fn default() -> Self {
         Self([const { AtomicUsize::new(0) }; COUNTER_COUNT])
     }
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn each_name_and_type_has_its_own_counter() {
-        let rotation = RotationCounters::default();
+        let rotation = RoundRobinCounters::default();
         let turn = |text, qtype| rotation.next_offset(&Qname::from(&name(text)), qtype);
         let turns: Vec<usize> = (0..4)
             .map(|_| {
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn case_makes_no_difference() {
-        let rotation = RotationCounters::default();
+        let rotation = RoundRobinCounters::default();
         let turn = |text| rotation.next_offset(&Qname::from(&name(text)), Rtype::A);
         assert_eq!([turn("a.example"), turn("A.eXample")], [0, 1]);
     }

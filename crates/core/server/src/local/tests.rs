@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use portolan_proto::Rdata;
-use portolan_table::LayerId;
+use portolan_table::TableLayerId;
 
 use super::*;
 use crate::testing::{a, cname, layer, name, table};
@@ -9,7 +9,7 @@ use crate::testing::{a, cname, layer, name, table};
 /// Looks up a question and describes the result as text: the layer and the end of the chain, or the
 /// layer that decides about an unknown name.
 fn describe_lookup(
-    layers: &[LocalLayer],
+    layers: &[LocalRecordLayer],
     rows: &[(u16, &str, Rdata)],
     qname: &str,
     qtype: Rtype,
@@ -18,31 +18,31 @@ fn describe_lookup(
     let qname = Qname::from(&name(qname));
     let find = || snapshot.find(qname.as_wire());
     match look_up(layers, &snapshot, find, &qname, qtype) {
-        LocalLookup::Known { layer, chain, end } => {
+        LocalLookupResult::Known { layer, chain, end } => {
             let end = match end {
-                ChainEnd::Answer(set) => format!("{} {}", set.len(), set.rtype()),
-                ChainEnd::NoData => "nodata".to_owned(),
-                ChainEnd::Any => "any".to_owned(),
-                ChainEnd::External(target) => format!("outside {target}"),
-                ChainEnd::Loop => "loop".to_owned(),
+                CnameChainEnd::Answer(set) => format!("{} {}", set.len(), set.rtype()),
+                CnameChainEnd::NoData => "nodata".to_owned(),
+                CnameChainEnd::Any => "any".to_owned(),
+                CnameChainEnd::External(target) => format!("outside {target}"),
+                CnameChainEnd::Loop => "loop".to_owned(),
             };
             format!("{}: {} cnames, {end}", layer.layer.0, chain.len())
         }
-        LocalLookup::Unknown {
+        LocalLookupResult::Unknown {
             layer,
             exists: true,
         } => format!("{} exists", layer.layer.0),
-        LocalLookup::Unknown {
+        LocalLookupResult::Unknown {
             layer,
             exists: false,
         } => format!("{} unknown", layer.layer.0),
-        LocalLookup::Next => "next".to_owned(),
+        LocalLookupResult::Next => "next".to_owned(),
     }
 }
 
 /// Returns a layer that lets unknown names within `zone` fall through.
-fn fallthrough_layer(id: u16, zone: &str) -> LocalLayer {
-    LocalLayer {
+fn fallthrough_layer(id: u16, zone: &str) -> LocalRecordLayer {
+    LocalRecordLayer {
         fallthrough: Some(Fallthrough {
             zones: vec![name(zone)],
         }),
@@ -64,7 +64,7 @@ fn a_derived_name_yields_to_explicit_names_but_not_to_wildcards() {
         (2, "*.w.test", a(8)),
         (2, "below.n.test", a(9)),
     ];
-    let derived = LocalLayer {
+    let derived = LocalRecordLayer {
         is_derived: true,
         ..layer(2)
     };
@@ -165,7 +165,7 @@ fn an_unknown_name_is_decided_by_the_first_layer_without_fallthrough() {
 #[test]
 fn a_layer_is_consulted_only_for_names_in_its_zones() {
     let rows = [(0, "x.test", a(1)), (0, "x.example", a(2))];
-    let layers = [LocalLayer {
+    let layers = [LocalRecordLayer {
         zones: vec![name("example")],
         ..layer(0)
     }];
@@ -221,7 +221,7 @@ fn a_deeper_name_leaves_no_gap_in_a_wildcard() {
 #[test]
 fn unknown_ptr_names_fall_through_the_hosts_layer() {
     let rows = [(0, "1.2.0.192.in-addr.arpa", Rdata::Ptr(name("x.test")))];
-    let hosts = [LocalLayer {
+    let hosts = [LocalRecordLayer {
         is_hosts: true,
         ..layer(0)
     }];
@@ -253,7 +253,7 @@ fn hosts_answer_for_addresses_outside_their_zones() {
         (0, "nas.home.test", a(1)),
         (0, reverse, Rdata::Ptr(name("nas.home.test"))),
     ];
-    let hosts = [LocalLayer {
+    let hosts = [LocalRecordLayer {
         zones: vec![name("home.test")],
         is_hosts: true,
         ..layer(0)
@@ -308,11 +308,11 @@ fn service_queries_for_a_known_host_get_nodata() {
 #[test]
 fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
     let rows = [(0, "*.home.test", a(1))];
-    let layer = LocalLayer {
+    let layer = LocalRecordLayer {
         fallthrough_unsupported: true,
         ..fallthrough_layer(0, ".")
     };
-    let hosts = LocalLayer {
+    let hosts = LocalRecordLayer {
         is_hosts: true,
         ..layer.clone()
     };
@@ -351,7 +351,7 @@ fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
 #[test]
 fn unsupported_types_of_known_names_fall_through_if_configured() {
     let rows = [(0, "x.test", a(1)), (0, "x.example", a(2))];
-    let layers = [LocalLayer {
+    let layers = [LocalRecordLayer {
         fallthrough_unsupported: true,
         ..fallthrough_layer(0, "test")
     }];
@@ -452,15 +452,15 @@ fn looping_and_overlong_cname_chains_are_cut() {
 #[test]
 fn a_layer_missing_from_the_table_is_empty() {
     let snapshot = Arc::new(portolan_table::RecordTable::new()).load_full();
-    let layers = [LocalLayer {
-        layer: LayerId(9),
+    let layers = [LocalRecordLayer {
+        layer: TableLayerId(9),
         ..layer(0)
     }];
     let qname = Qname::from(&name("x.test"));
     let find = || snapshot.find(qname.as_wire());
     let found = look_up(&layers, &snapshot, find, &qname, Rtype::A);
     assert!(
-        matches!(found, LocalLookup::Unknown { exists: false, .. }),
+        matches!(found, LocalLookupResult::Unknown { exists: false, .. }),
         "{found:?}"
     );
 }

@@ -6,7 +6,7 @@
 use portolan_proto::{Message, Qname, Rcode, Rtype, Section};
 use portolan_table::{NameHistory, TableSnapshot};
 
-use crate::LocalLayer;
+use crate::LocalRecordLayer;
 
 /// Returns the largest TTL, in seconds, with which an upstream's response about `qname` may be
 /// passed on, or `u32::MAX` if there is no limit.
@@ -17,7 +17,7 @@ use crate::LocalLayer;
 /// passes those responses on unchanged.
 #[inline]
 pub(crate) fn ttl_limit(
-    layers: &[LocalLayer],
+    layers: &[LocalRecordLayer],
     snapshot: &TableSnapshot,
     (qname, qtype): (&Qname, Rtype),
     response: &Message,

@@ -4,7 +4,7 @@ use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 
 /// The metric families for TLS handshakes, PROXY headers, DNS over HTTPS and DNS over QUIC.
 #[derive(Clone, Debug)]
-pub(crate) struct ListenerFamilies {
+pub(crate) struct ListenerMetrics {
     /// `portolan_tls_handshakes_failed_total`
     pub(crate) handshakes_failed: IntCounter,
     /// `portolan_proxy_headers_refused_total`
@@ -15,7 +15,7 @@ pub(crate) struct ListenerFamilies {
     pub(crate) quic: IntCounterVec,
 }
 
-impl ListenerFamilies {
+impl ListenerMetrics {
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counter = |name, help| {
             let counter = IntCounter::new(name, help)?;

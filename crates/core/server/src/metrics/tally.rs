@@ -10,17 +10,17 @@ use std::time::Duration;
 use portolan_proto::{Rcode, Rtype};
 
 use crate::metrics::histogram::LocalHistogram;
-use crate::metrics::{BlockMetrics, TYPE_COUNT, nanoseconds, octets, type_index};
+use crate::metrics::{ServerBlockMetrics, TYPE_COUNT, nanoseconds, octets, type_index};
 use crate::{QueryEvent, Transport};
 
 /// The metrics that one UDP worker has accumulated since its last flush, by server block.
 #[derive(Default)]
-pub(crate) struct WorkerMetrics(Vec<BlockTally>);
+pub(crate) struct WorkerMetrics(Vec<WorkerBlockMetrics>);
 
 /// The metrics that one UDP worker has accumulated for one server block.
-struct BlockTally {
+struct WorkerBlockMetrics {
     /// The shared metrics that the counts are flushed to.
-    metrics: Arc<BlockMetrics>,
+    metrics: Arc<ServerBlockMetrics>,
     duration: LocalHistogram,
     request_size: LocalHistogram,
     response_size: LocalHistogram,
@@ -71,10 +71,10 @@ pub(crate) struct QuerySample {
 impl WorkerMetrics {
     /// Records one UDP query for the server block that owns `metrics`.
     #[inline]
-    pub(crate) fn observe(&mut self, metrics: &Arc<BlockMetrics>, count: QuerySample) {
-        let is_same = |tally: &BlockTally| Arc::ptr_eq(&tally.metrics, metrics);
+    pub(crate) fn observe(&mut self, metrics: &Arc<ServerBlockMetrics>, count: QuerySample) {
+        let is_same = |tally: &WorkerBlockMetrics| Arc::ptr_eq(&tally.metrics, metrics);
         let index = self.0.iter().position(is_same).unwrap_or_else(|| {
-            self.0.push(BlockTally::new(Arc::clone(metrics)));
+            self.0.push(WorkerBlockMetrics::new(Arc::clone(metrics)));
             self.0.len() - 1
         });
         if let Some(tally) = self.0.get_mut(index) {
@@ -113,8 +113,8 @@ impl QuerySample {
     }
 }
 
-impl BlockTally {
-    fn new(metrics: Arc<BlockMetrics>) -> Self {
+impl WorkerBlockMetrics {
+    fn new(metrics: Arc<ServerBlockMetrics>) -> Self {
         let (request_size, response_size) = metrics.size_histograms(Transport::Udp);
         Self {
             duration: metrics.duration().local(),
@@ -205,7 +205,7 @@ mod tests {
     use prometheus::{Encoder as _, Registry, TextEncoder};
 
     use super::*;
-    use crate::Families;
+    use crate::ServerMetrics;
     use crate::pipeline::outcome;
     use crate::testing::{query, received};
 
@@ -223,7 +223,7 @@ mod tests {
         let mut texts = Vec::new();
         for is_tallied in [false, true] {
             let registry = Registry::new();
-            let families = Families::register(&registry).unwrap();
+            let families = ServerMetrics::register(&registry).unwrap();
             let metrics = families.block("dns://:54", ".", "");
             let mut tallies = WorkerMetrics::default();
             for _ in 0..3 {
@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn tallies_of_removed_blocks_are_dropped() {
-        let families = Families::register(&Registry::new()).unwrap();
+        let families = ServerMetrics::register(&Registry::new()).unwrap();
         let metrics = ["dns://:54", "dns://:55"].map(|server| families.block(server, ".", ""));
         let message = query("a.test", Rtype::A);
         let read = Query::read(&message).unwrap();

@@ -13,15 +13,15 @@ use portolan_proto::{Name, Query};
 
 /// A sampler that counts the most frequently queried names while a viewer keeps polling it.
 #[derive(Debug, Default)]
-pub(crate) struct TopNames {
+pub(crate) struct TopNamesSampler {
     /// Whether query names are being sampled, because a viewer polled them recently.
     is_watched: AtomicBool,
-    samples: Mutex<NameSamples>,
+    samples: Mutex<QueryNameSamples>,
 }
 
 /// The sampled name counts and the state of the sampling rate limit.
 #[derive(Debug, Default)]
-struct NameSamples {
+struct QueryNameSamples {
     /// The time at which sampling stops unless a viewer polls the top names again.
     until: Option<Instant>,
     /// The end of the current rate-limit period.
@@ -32,7 +32,7 @@ struct NameSamples {
     counts: BTreeMap<Name, u64>,
 }
 
-impl TopNames {
+impl TopNamesSampler {
     /// Returns up to `limit` of the most frequently sampled names, in descending order. Each call
     /// also starts sampling, or keeps it on for a few more seconds.
     pub(crate) fn watch(&self, now: Instant, limit: usize) -> Vec<(Name, u64)> {
@@ -65,7 +65,7 @@ impl TopNames {
         };
         if samples.until.is_none_or(|until| until < now) {
             self.is_watched.store(false, Ordering::Relaxed);
-            *samples = NameSamples::default();
+            *samples = QueryNameSamples::default();
             return;
         }
         if samples.period_end.is_none_or(|end| end <= now) {
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn names_are_sampled_only_while_watched() {
-        let (top_names, start) = (TopNames::default(), crate::clock::now());
+        let (top_names, start) = (TopNamesSampler::default(), crate::clock::now());
         let after = |seconds| start + Duration::from_secs(seconds);
         assert!(!top_names.is_watched());
         assert_eq!(top_names.watch(start, 10), []);
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn sampling_is_rate_limited() {
-        let (top_names, now) = (TopNames::default(), crate::clock::now());
+        let (top_names, now) = (TopNamesSampler::default(), crate::clock::now());
         top_names.watch(now, 1);
         for now in [now, now + PERIOD] {
             for _ in 0..1_000 {
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_flood_of_names_is_bounded_and_keeps_the_frequent_ones() {
-        let (top_names, mut now) = (TopNames::default(), crate::clock::now());
+        let (top_names, mut now) = (TopNamesSampler::default(), crate::clock::now());
         for number in 0..3 * MAX_NAMES {
             now += PERIOD / 4;
             if number % 1_000 == 0 {

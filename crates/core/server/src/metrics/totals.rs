@@ -3,7 +3,7 @@
 use prometheus::core::Collector as _;
 use prometheus::proto::Metric;
 
-use super::Families;
+use super::ServerMetrics;
 
 /// The number of queries since the start, by outcome, with their latency distribution.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -25,7 +25,7 @@ pub struct QueryTotals {
     pub times: Vec<(f64, u64)>,
 }
 
-impl Families {
+impl ServerMetrics {
     /// Returns the totals of all queries counted in these metrics.
     pub fn totals(&self) -> QueryTotals {
         self.added_to(QueryTotals::default())
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn totals_are_grouped_by_the_answering_directive() {
-        let families = Families::register(&Registry::new()).unwrap();
+        let families = ServerMetrics::register(&Registry::new()).unwrap();
         let block = families.block("dns://:53", ".", "");
         for (rcode, plugin, count) in [
             ("NOERROR", "hosts", 3),

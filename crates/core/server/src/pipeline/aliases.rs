@@ -6,7 +6,7 @@ use portolan_proto::{
     DecodedReply, Flags, HEADER_LEN, Message, Name, Query, Rcode, ReplyRecord, Rtype, Section,
 };
 
-use crate::{Chase, ChaseKind, ResponseRewriter};
+use crate::{PartialResponse, PartialResponseKind, ResponseRewriter};
 
 /// The CNAME records that led to a name. Prepending them turns the response for that name into a
 /// response to the original question.
@@ -97,7 +97,7 @@ pub(crate) fn may_redirect(reverts: &[Arc<dyn ResponseRewriter>]) -> bool {
 pub(crate) fn redirected(
     reverts: &[Arc<dyn ResponseRewriter>],
     message: &Message,
-) -> Option<Chase> {
+) -> Option<PartialResponse> {
     let mut reply = DecodedReply::from_message(message);
     let mut records = reply.records.iter_mut().enumerate();
     let (last, target) = records.find_map(|(at, record)| {
@@ -109,8 +109,8 @@ pub(crate) fn redirected(
     })?;
     reply.records.truncate(last + 1);
     reply.rcode = Rcode::NOERROR;
-    let kind = ChaseKind::Alias;
-    Some(Chase {
+    let kind = PartialResponseKind::Alias;
+    Some(PartialResponse {
         reply,
         target,
         kind,

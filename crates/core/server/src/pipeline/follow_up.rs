@@ -9,17 +9,17 @@ use portolan_proto::{Message, Query};
 use portolan_table::TableSnapshot;
 
 use super::QueryProgress::{Done, Pending};
-use super::outcome::OutcomeKind;
-use super::{QueryContext, QueryProgress, RewriteChain, write_flags};
+use super::outcome::QueryOutcomeKind;
+use super::{QueryContext, QueryProgress, QueryRewriteChain, write_flags};
 use crate::pipeline::aliases::with_question;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
-use crate::{DnsRequest, RewrittenQuery, RuntimeBlock};
+use crate::{DnsRequest, RewrittenQuery, RuntimeServerBlock};
 
 /// Returns the first follow-up query that a response filter such as `dns64` requests, or `None` if
 /// no filter does. `response` is `None` if the upstreams failed.
 fn requested_follow_up(
-    block: &RuntimeBlock,
+    block: &RuntimeServerBlock,
     request: &DnsRequest<'_>,
     response: Option<&Message>,
 ) -> Option<RewrittenQuery> {
@@ -48,7 +48,9 @@ impl QueryContext<'_> {
         *self.missed = None;
         // A follow-up query must not reveal what a query filter refused.
         let outcome = match progress {
-            Done(outcome) if outcome.rcode.is_some() && outcome.kind != OutcomeKind::Filtered => {
+            Done(outcome)
+                if outcome.rcode.is_some() && outcome.kind != QueryOutcomeKind::Filtered =>
+            {
                 outcome
             }
             Done(outcome) => return Done(outcome),
@@ -73,7 +75,7 @@ impl QueryContext<'_> {
     fn run_follow_up(&mut self, next: RewrittenQuery) -> QueryProgress {
         let mut message = with_question(self.received.message, self.query, &next.question);
         write_flags(&mut message, next.flags);
-        let changed = RewriteChain {
+        let changed = QueryRewriteChain {
             message,
             reverts: vec![next.revert],
         };
@@ -87,7 +89,7 @@ impl QueryContext<'_> {
 pub(crate) fn follow_up_after_upstream(
     shared: &ServerState,
     snapshot: &TableSnapshot,
-    block: &Arc<RuntimeBlock>,
+    block: &Arc<RuntimeServerBlock>,
     received: &ReceivedMessage<'_>,
     response: Option<&Message>,
     out: &mut Vec<u8>,

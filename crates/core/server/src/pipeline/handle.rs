@@ -18,14 +18,14 @@ use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
-use crate::pipeline::stages::StageRunner;
+use crate::pipeline::stages::QueryStageRunner;
 use crate::pipeline::{QueryContext, writer};
 use crate::zones::transfer::OutgoingTransfer;
-use crate::{ListenerRouting, RuntimeBlock, pipeline};
+use crate::{ListenerRouting, RuntimeServerBlock, pipeline};
 
 /// The result of handling a message, which determines the listener's next action.
 #[derive(Debug)]
-pub(crate) enum HandleResult {
+pub(crate) enum MessageDisposition {
     /// The response is in the buffer.
     Respond,
     /// No response is to be sent.
@@ -46,7 +46,7 @@ pub(crate) fn handle(
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
     tallies: Option<&mut WorkerMetrics>,
-) -> HandleResult {
+) -> MessageDisposition {
     *missed = None;
     let query = match Query::read(received.message) {
         Ok(query) => query,
@@ -59,10 +59,10 @@ pub(crate) fn handle(
             }
             shared.families.malformed.inc();
             return match error {
-                QueryReadError::Ignore => HandleResult::NoResponse,
+                QueryReadError::Ignore => MessageDisposition::NoResponse,
                 QueryReadError::Answer { id, flags, rcode } => {
                     ResponseWriter::header_only(out, id, flags, rcode);
-                    HandleResult::Respond
+                    MessageDisposition::Respond
                 }
             };
         }
@@ -77,7 +77,7 @@ pub(crate) fn handle(
             Ok(verified) => signing = verified,
             Err(outcome) => {
                 outcome.report(block.hooks(), tallies, &query, received, out);
-                return HandleResult::Respond;
+                return MessageDisposition::Respond;
             }
         }
         if let Some(transfers) = block.transfer_handler_for(&query) {
@@ -113,19 +113,19 @@ pub(crate) fn handle(
             let hooks = block.map_or_else(|| routing.unrouted(), |block| block.hooks());
             outcome.report(hooks, tallies, &query, received, out);
             if outcome.rcode.is_none() {
-                return HandleResult::NoResponse;
+                return MessageDisposition::NoResponse;
             }
             if let Some(signing) = &mut signing {
                 signing.sign(out);
             }
-            HandleResult::Respond
+            MessageDisposition::Respond
         }
         Pending(pending) if let Some(signing) = signing => {
             // The inline forwarder cannot sign responses.
             *missed = None;
-            HandleResult::Resolve(pending.signed(signing))
+            MessageDisposition::Resolve(pending.signed(signing))
         }
-        Pending(pending) => HandleResult::Resolve(pending),
+        Pending(pending) => MessageDisposition::Resolve(pending),
     }
 }
 
@@ -138,14 +138,14 @@ pub(crate) fn continue_after_fast_path<'m>(
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
     tallies: &mut WorkerMetrics,
-) -> HandleResult {
+) -> MessageDisposition {
     let FastPathContext {
         shared,
         routing,
         snapshot,
     } = *batch;
     match fast_path {
-        FastPathResult::Response => HandleResult::Respond,
+        FastPathResult::Response => MessageDisposition::Respond,
         FastPathResult::Upstreams(block) => {
             forward(shared, snapshot, block, &received(), out, missed, tallies)
         }
@@ -161,18 +161,18 @@ pub(crate) fn continue_after_fast_path<'m>(
 fn forward(
     shared: &ServerState,
     snapshot: &TableSnapshot,
-    block: &Arc<RuntimeBlock>,
+    block: &Arc<RuntimeServerBlock>,
     received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
     tallies: &mut WorkerMetrics,
-) -> HandleResult {
+) -> MessageDisposition {
     // Borrow the query from the result, because it is too large to move.
     let query = Query::read(received.message);
     let (Ok(query), Some(resolver)) = (&query, block.resolver()) else {
         // Unreachable: a simple query always parses, and a block that forwards has a resolver.
         shared.families.malformed.inc();
-        return HandleResult::NoResponse;
+        return MessageDisposition::NoResponse;
     };
     let context = QueryContext {
         shared,
@@ -183,12 +183,12 @@ fn forward(
         out,
         missed,
     };
-    match StageRunner::new(&context).forward(resolver, context.out, context.missed) {
+    match QueryStageRunner::new(&context).forward(resolver, context.out, context.missed) {
         Done(outcome) => {
             outcome.report(block.hooks(), Some(tallies), query, received, out);
-            HandleResult::Respond
+            MessageDisposition::Respond
         }
-        Pending(pending) => HandleResult::Resolve(pending),
+        Pending(pending) => MessageDisposition::Resolve(pending),
     }
 }
 
@@ -196,14 +196,14 @@ fn forward(
 /// queried name by now.
 pub(crate) fn retry(
     shared: &ServerState,
-    block: &Arc<RuntimeBlock>,
+    block: &Arc<RuntimeServerBlock>,
     received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
-) -> HandleResult {
+) -> MessageDisposition {
     let query = Query::read(received.message);
     let Ok(query) = &query else {
         // Unreachable: the query has been parsed before.
-        return HandleResult::NoResponse;
+        return MessageDisposition::NoResponse;
     };
     let received = &ReceivedMessage {
         snapshot_time: now(),
@@ -222,11 +222,11 @@ pub(crate) fn retry(
     match progress {
         Done(outcome) => {
             outcome.report(block.hooks(), None, query, received, out);
-            outcome
-                .rcode
-                .map_or(HandleResult::NoResponse, |_| HandleResult::Respond)
+            outcome.rcode.map_or(MessageDisposition::NoResponse, |_| {
+                MessageDisposition::Respond
+            })
         }
-        Pending(pending) => HandleResult::Resolve(pending),
+        Pending(pending) => MessageDisposition::Resolve(pending),
     }
 }
 

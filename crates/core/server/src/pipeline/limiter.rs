@@ -37,16 +37,16 @@ pub(crate) struct QueryLimiter {
     per_client: usize,
     /// The time after its arrival during which a waiting query cannot be evicted.
     grace: Duration,
-    state: Mutex<LimiterState>,
+    state: Mutex<QueryLimiterState>,
 }
 
 /// The permits in use and the queries that hold them.
 #[derive(Debug)]
-struct LimiterState {
+struct QueryLimiterState {
     /// The permits in use by all clients.
-    permits: PermitCount,
+    permits: QueryPermitCount,
     /// The number of waiting queries in each hash bucket of client addresses.
-    clients: Box<[PermitCount]>,
+    clients: Box<[QueryPermitCount]>,
     /// The waiting queries by ID, which is their order of arrival.
     queries: BTreeMap<u64, WaitingQuery>,
     /// The ID of the next query.
@@ -55,7 +55,7 @@ struct LimiterState {
 
 /// A count of permits or queries, and how many of them are protected from eviction.
 #[derive(Clone, Copy, Debug, Default)]
-struct PermitCount {
+struct QueryPermitCount {
     total: usize,
     protected: usize,
 }
@@ -86,7 +86,7 @@ pub(crate) struct QueryPermit {
 
 /// The limit that prevented a query from getting a permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LimitExceeded {
+pub(crate) enum QueryLimitExceeded {
     /// All permits are in use.
     Total,
     /// The client has reached its own limit.
@@ -101,9 +101,9 @@ impl QueryLimiter {
             max_permits: limits.pending,
             per_client: limits.pending_per_client,
             grace: limits.pending_grace,
-            state: Mutex::new(LimiterState {
-                permits: PermitCount::default(),
-                clients: vec![PermitCount::default(); CLIENT_BUCKETS].into(),
+            state: Mutex::new(QueryLimiterState {
+                permits: QueryPermitCount::default(),
+                clients: vec![QueryPermitCount::default(); CLIENT_BUCKETS].into(),
                 queries: BTreeMap::new(),
                 next_id: 0,
             }),
@@ -117,7 +117,7 @@ impl QueryLimiter {
         client: IpAddr,
         size: usize,
         now: Instant,
-    ) -> Result<QueryPermit, LimitExceeded> {
+    ) -> Result<QueryPermit, QueryLimitExceeded> {
         let hash = self.hasher.hash_one(client_key(client));
         let client = usize::try_from(hash % CLIENT_BUCKETS as u64).unwrap_or_default();
         let is_past_grace =
@@ -127,12 +127,12 @@ impl QueryLimiter {
             let is_theirs = |waiter: &WaitingQuery| waiter.client == client;
             state
                 .evict_oldest(is_past_grace, is_theirs)
-                .ok_or(LimitExceeded::PerClient)?;
+                .ok_or(QueryLimitExceeded::PerClient)?;
         }
         while state.permits.total + size > self.max_permits {
             state
                 .evict_oldest(is_past_grace, |_| true)
-                .ok_or(LimitExceeded::Total)?;
+                .ok_or(QueryLimitExceeded::Total)?;
         }
         let is_protected = state.client(client).protected < self.per_client / 2
             && state.permits.protected + size <= self.max_permits / 2;
@@ -151,14 +151,14 @@ impl QueryLimiter {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, LimiterState> {
+    fn lock(&self) -> MutexGuard<'_, QueryLimiterState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl LimiterState {
+impl QueryLimiterState {
     /// Returns the number of waiting queries in one hash bucket of client addresses.
-    fn client(&self, client: usize) -> PermitCount {
+    fn client(&self, client: usize) -> QueryPermitCount {
         self.clients.get(client).copied().unwrap_or_default()
     }
 
@@ -200,7 +200,7 @@ impl LimiterState {
     }
 }
 
-impl PermitCount {
+impl QueryPermitCount {
     fn add(&mut self, size: usize, is_protected: bool) {
         self.total += size;
         self.protected += if is_protected { size } else { 0 };
@@ -227,7 +227,7 @@ impl Drop for QueryPermit {
     }
 }
 
-impl LimitExceeded {
+impl QueryLimitExceeded {
     /// Returns the message for the error log.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
@@ -263,11 +263,11 @@ mod tests {
         let enter = || limiter.try_acquire(client(1), 1, now);
         let first = enter().unwrap();
         let _second = enter().unwrap();
-        assert_eq!(enter().unwrap_err(), LimitExceeded::PerClient);
-        assert_eq!(enter().unwrap_err(), LimitExceeded::PerClient);
+        assert_eq!(enter().unwrap_err(), QueryLimitExceeded::PerClient);
+        assert_eq!(enter().unwrap_err(), QueryLimitExceeded::PerClient);
         drop(first);
         let _third = enter().unwrap();
-        assert_eq!(enter().unwrap_err(), LimitExceeded::PerClient);
+        assert_eq!(enter().unwrap_err(), QueryLimitExceeded::PerClient);
     }
 
     #[test]
@@ -301,7 +301,7 @@ mod tests {
         let now = now();
         let large = limiter.try_acquire(client(1), 16, now).unwrap();
         let full = limiter.try_acquire(client(2), 1, now).unwrap_err();
-        assert_eq!(full, LimitExceeded::Total);
+        assert_eq!(full, QueryLimitExceeded::Total);
         drop(large);
         let _small = limiter.try_acquire(client(2), 1, now).unwrap();
     }
@@ -318,15 +318,15 @@ mod tests {
         ];
         let mut first = enter(Duration::ZERO).unwrap();
         let mut second = enter(GRACE / 2).unwrap();
-        assert_eq!(enter(GRACE / 2).unwrap_err(), LimitExceeded::Total);
+        assert_eq!(enter(GRACE / 2).unwrap_err(), QueryLimitExceeded::Total);
         assert!(!is_evicted(&mut first));
         let mut third = enter(GRACE).unwrap();
         assert!(is_evicted(&mut first));
         assert!(!is_evicted(&mut second));
-        assert_eq!(enter(GRACE).unwrap_err(), LimitExceeded::Total);
+        assert_eq!(enter(GRACE).unwrap_err(), QueryLimitExceeded::Total);
         // An evicted permit is not released a second time when it is dropped.
         drop(first);
-        assert_eq!(enter(GRACE).unwrap_err(), LimitExceeded::Total);
+        assert_eq!(enter(GRACE).unwrap_err(), QueryLimitExceeded::Total);
         let _fourth = enter(GRACE * 3 / 2).unwrap();
         assert!(is_evicted(&mut second));
         assert!(!is_evicted(&mut third));

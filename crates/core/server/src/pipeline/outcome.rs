@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-use portolan_proto::{Ede, Flags, Query, Rcode};
+use portolan_proto::{ExtendedDnsError, Flags, Query, Rcode};
 
 use crate::metrics::tally::{QuerySample, WorkerMetrics};
 use crate::pipeline::received::ReceivedMessage;
-use crate::{BlockHooks, QueryEvent};
+use crate::{QueryEvent, ServerBlockTelemetry};
 
 /// The outcome of a query in a server block: the answering directive, the response code and any
 /// error.
@@ -20,14 +20,14 @@ pub(crate) struct QueryOutcome {
     /// The message for the error log, if any.
     pub(crate) error: Option<Cow<'static, str>>,
     /// The extended DNS error of the response, with its text.
-    pub(crate) ede: Option<(Ede, Cow<'static, str>)>,
-    pub(crate) kind: OutcomeKind,
+    pub(crate) ede: Option<(ExtendedDnsError, Cow<'static, str>)>,
+    pub(crate) kind: QueryOutcomeKind,
 }
 
 /// The kinds of query outcome that need special handling by follow-up queries, such as those of
 /// `dns64`, and by query traces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OutcomeKind {
+pub(crate) enum QueryOutcomeKind {
     Other,
     /// A query filter rejected the query.
     Filtered,
@@ -45,7 +45,7 @@ impl QueryOutcome {
             rcode: Some(rcode),
             error: None,
             ede: None,
-            kind: OutcomeKind::Other,
+            kind: QueryOutcomeKind::Other,
         }
     }
 
@@ -65,7 +65,7 @@ impl QueryOutcome {
     /// Reports the outcome to the server block's metrics and logs.
     pub(crate) fn report(
         &self,
-        hooks: &BlockHooks,
+        hooks: &ServerBlockTelemetry,
         tallies: Option<&mut WorkerMetrics>,
         query: &Query<'_>,
         received: &ReceivedMessage<'_>,
@@ -113,7 +113,7 @@ pub(crate) fn event<'a>(
 /// Passes a query event to the server block's logs and metrics. Metrics are updated directly, or
 /// accumulated in the UDP worker's `tallies` if given.
 pub(crate) fn observe(
-    hooks: &BlockHooks,
+    hooks: &ServerBlockTelemetry,
     event: &QueryEvent<'_>,
     error: Option<&str>,
     tallies: Option<&mut WorkerMetrics>,

@@ -12,16 +12,16 @@ use portolan_proto::{HEADER_LEN, Message, Name, Query, Rrset};
 use smallvec::SmallVec;
 use tokio::time::sleep_until;
 
-use crate::block::tsig::ResponseSigner;
+use crate::block::tsig::TsigResponseSigner;
 use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::wait_condition::WaitCondition;
-use crate::{ResponseRewriter, RuntimeBlock, Transport};
+use crate::pipeline::wait_condition::QueryWaitCondition;
+use crate::{ResponseRewriter, RuntimeServerBlock, Transport};
 
 /// A query that cannot be answered yet, copied out of the receive buffer with everything needed to
 /// finish it.
 #[derive(Debug)]
 pub(crate) struct PendingQuery {
-    block: Arc<RuntimeBlock>,
+    block: Arc<RuntimeServerBlock>,
     message: SmallVec<[u8; INLINE_MESSAGE_SIZE]>,
     /// The length of the question section, in octets.
     question_len: usize,
@@ -42,12 +42,12 @@ pub(crate) struct PendingQuery {
     /// The name to resolve, if it differs from the query's name.
     target: Option<Name>,
     /// The condition to wait for before the query is processed again.
-    condition: Option<WaitCondition>,
+    condition: Option<QueryWaitCondition>,
     /// The queries from which this one was derived by rewriting or by following CNAMEs, most recent
     /// first. The last is the client's original query.
     originals: Vec<OriginalQuery>,
     /// The TSIG signer for the response.
-    signing: Option<Box<ResponseSigner>>,
+    signing: Option<Box<TsigResponseSigner>>,
     /// A finished response, and the delay before it is sent.
     delayed: Option<Box<(Message, Duration)>>,
     /// Whether a response filter may send a follow-up query after seeing the response.
@@ -58,7 +58,7 @@ pub(crate) struct PendingQuery {
 /// converted back.
 #[derive(Clone, Debug)]
 pub(crate) struct OriginalQuery {
-    pub(crate) block: Arc<RuntimeBlock>,
+    pub(crate) block: Arc<RuntimeServerBlock>,
     pub(crate) message: Vec<u8>,
     /// The rewriters that turn the response into one for this query.
     pub(crate) reverts: Vec<Arc<dyn ResponseRewriter>>,
@@ -66,7 +66,7 @@ pub(crate) struct OriginalQuery {
 
 impl PendingQuery {
     pub(crate) fn new(
-        block: Arc<RuntimeBlock>,
+        block: Arc<RuntimeServerBlock>,
         query: &Query<'_>,
         received: &ReceivedMessage<'_>,
         plugin: &'static str,
@@ -96,13 +96,13 @@ impl PendingQuery {
     }
 
     /// Attaches the TSIG signer for the response.
-    pub(crate) fn signed(mut self: Box<Self>, signing: ResponseSigner) -> Box<Self> {
+    pub(crate) fn signed(mut self: Box<Self>, signing: TsigResponseSigner) -> Box<Self> {
         self.signing = Some(Box::new(signing));
         self
     }
 
     /// Takes the TSIG signer, for the caller that sends the response.
-    pub(crate) fn take_signing(&mut self) -> Option<Box<ResponseSigner>> {
+    pub(crate) fn take_signing(&mut self) -> Option<Box<TsigResponseSigner>> {
         self.signing.take()
     }
 
@@ -152,12 +152,12 @@ impl PendingQuery {
     }
 
     /// Returns the condition to wait for before the query is processed again, if any.
-    pub(crate) fn wait_condition(&self) -> Option<WaitCondition> {
+    pub(crate) fn wait_condition(&self) -> Option<QueryWaitCondition> {
         self.condition.clone()
     }
 
     /// Makes the query wait for `condition` and then be processed again.
-    pub(crate) fn retry_after(mut self: Box<Self>, condition: WaitCondition) -> Box<Self> {
+    pub(crate) fn retry_after(mut self: Box<Self>, condition: QueryWaitCondition) -> Box<Self> {
         self.condition = Some(condition);
         self
     }
@@ -172,14 +172,14 @@ impl PendingQuery {
     }
 
     /// Returns the client's original query message and the server block that received it.
-    fn origin(&self) -> (&Arc<RuntimeBlock>, &[u8]) {
+    fn origin(&self) -> (&Arc<RuntimeServerBlock>, &[u8]) {
         match self.originals.last() {
             Some(sent) => (&sent.block, &sent.message),
             None => (&self.block, &self.message),
         }
     }
 
-    pub(crate) fn block(&self) -> &Arc<RuntimeBlock> {
+    pub(crate) fn block(&self) -> &Arc<RuntimeServerBlock> {
         &self.block
     }
 

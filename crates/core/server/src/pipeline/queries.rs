@@ -7,7 +7,7 @@ use tokio::runtime::{EnterGuard, Handle};
 use tokio_util::task::TaskTracker;
 
 use crate::ClientLimits;
-use crate::pipeline::limiter::{LimitExceeded, QueryLimiter};
+use crate::pipeline::limiter::{QueryLimitExceeded, QueryLimiter};
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::ServerState;
 
@@ -88,7 +88,7 @@ impl QueryRunner {
         };
         let shared = Arc::clone(shared);
         let task = async move {
-            let waiting = PendingGaugeGuard::new(&shared, 1);
+            let waiting = PendingQueryGaugeGuard::new(&shared, 1);
             let mut out = Vec::new();
             let is_evicted = tokio::select! {
                 biased;
@@ -98,7 +98,7 @@ impl QueryRunner {
             };
             match is_evicted {
                 None => {}
-                Some(true) => reject(&shared, &pending, LimitExceeded::Total, &mut out),
+                Some(true) => reject(&shared, &pending, QueryLimitExceeded::Total, &mut out),
                 Some(false) => pending.reject(TIMEOUT_MESSAGE, &mut out),
             }
             drop(waiting);
@@ -130,19 +130,24 @@ const LARGE_RESPONSE_SIZE: usize = 4096;
 const TIMEOUT_MESSAGE: &str = "the query exceeded the timeout set by 'cancel'";
 
 /// Writes SERVFAIL for a query that got no permit or was evicted, and counts the rejection.
-fn reject(shared: &ServerState, pending: &PendingQuery, limit: LimitExceeded, out: &mut Vec<u8>) {
+fn reject(
+    shared: &ServerState,
+    pending: &PendingQuery,
+    limit: QueryLimitExceeded,
+    out: &mut Vec<u8>,
+) {
     shared.families.pending_rejected.inc();
     pending.reject(limit.as_str(), out);
 }
 
 /// An RAII guard that adds a number of queries to the gauge of pending queries until it is dropped.
-pub(crate) struct PendingGaugeGuard {
+pub(crate) struct PendingQueryGaugeGuard {
     gauge: prometheus::IntGauge,
     /// This guard's contribution to the gauge.
     count: i64,
 }
 
-impl PendingGaugeGuard {
+impl PendingQueryGaugeGuard {
     /// Adds `count` queries to the gauge.
     pub(crate) fn new(shared: &ServerState, count: usize) -> Self {
         let mut waiting = Self {
@@ -163,7 +168,7 @@ impl PendingGaugeGuard {
     }
 }
 
-impl Drop for PendingGaugeGuard {
+impl Drop for PendingQueryGaugeGuard {
     fn drop(&mut self) {
         self.set(0);
     }

@@ -7,19 +7,19 @@ use std::time::Instant;
 use portolan_proto::{OPTION_NSID, OPTION_TCP_KEEPALIVE, Query};
 use portolan_table::RecordTable;
 
-use crate::local::rotation::RotationCounters;
-use crate::metrics::top_names::TopNames;
+use crate::local::rotation::RoundRobinCounters;
+use crate::metrics::top_names::TopNamesSampler;
 use crate::pipeline::writer::{ResponseParams, UDP_PAYLOAD};
-use crate::{DnsRequest, Families, RuntimeBlock, Transport};
+use crate::{DnsRequest, RuntimeServerBlock, ServerMetrics, Transport};
 
 /// The state that all listeners share to answer queries.
 pub(crate) struct ServerState {
     pub(crate) table: Arc<RecordTable>,
-    pub(crate) families: Families,
+    pub(crate) families: ServerMetrics,
     /// The round-robin counters for the order of addresses.
-    pub(crate) rotation: RotationCounters,
+    pub(crate) rotation: RoundRobinCounters,
     /// The sampler of the most frequently queried names.
-    pub(crate) top_names: TopNames,
+    pub(crate) top_names: TopNamesSampler,
 }
 
 /// A DNS message with the details of how it was received.
@@ -58,7 +58,7 @@ impl ReceivedMessage<'_> {
 /// Returns the parameters of the response to `query`: its size limit, RA flag and EDNS options.
 /// `block` is `None` if no block matches.
 pub(crate) fn response_params<'a>(
-    block: Option<&'a RuntimeBlock>,
+    block: Option<&'a RuntimeServerBlock>,
     query: &Query<'_>,
     received: &ReceivedMessage<'_>,
 ) -> ResponseParams<'a> {
@@ -69,8 +69,8 @@ pub(crate) fn response_params<'a>(
         edns.is_some_and(|edns| edns.options.find(option).is_some())
     };
     let keepalive = tcp && has_option(OPTION_TCP_KEEPALIVE);
-    let nsid = block.and_then(RuntimeBlock::nsid);
-    let is_compact = |block: &RuntimeBlock| {
+    let nsid = block.and_then(RuntimeServerBlock::nsid);
+    let is_compact = |block: &RuntimeServerBlock| {
         block
             .zones()
             .iter()
@@ -83,7 +83,7 @@ pub(crate) fn response_params<'a>(
             let client = received.client.ip();
             query.udp_limit(block.map_or(UDP_PAYLOAD, |block| block.udp_payload(client)))
         },
-        recursion_available: block.is_some_and(RuntimeBlock::recursion_available),
+        recursion_available: block.is_some_and(RuntimeServerBlock::recursion_available),
         tcp_keepalive: keepalive.then_some(received.tcp_idle),
         ede: None,
         nsid: nsid.filter(|_| has_option(OPTION_NSID)),

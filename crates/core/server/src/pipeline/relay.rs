@@ -2,7 +2,8 @@
 
 use portolan_forward::CacheHit;
 use portolan_proto::{
-    Ede, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter, Rrset, RrsetRef, Section,
+    ExtendedDnsError, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter, Rrset,
+    RrsetRef, Section,
 };
 
 use crate::pipeline::writer::{ResponseParams, truncate_to_limit, write_chain};
@@ -13,7 +14,7 @@ pub(crate) fn write(
     query: &Query<'_>,
     params: &ResponseParams<'_>,
     message: &Message,
-    ede: Option<Ede>,
+    ede: Option<ExtendedDnsError>,
 ) -> Rcode {
     let params = ede.map_or(*params, |ede| params.with_ede(ede, ""));
     let head = head(query, message);
@@ -46,7 +47,7 @@ pub(crate) fn write_after_cnames(
     params: &ResponseParams<'_>,
     chain: &[Rrset],
     message: &Message,
-    ede: Option<Ede>,
+    ede: Option<ExtendedDnsError>,
 ) -> Rcode {
     let rcode = representable(message.rcode(), query);
     let params = ede.map_or(*params, |ede| params.with_ede(ede, ""));
@@ -285,11 +286,14 @@ mod tests {
     #[test]
     fn an_extended_error_goes_to_clients_with_edns() {
         let chain = [Rrset::encode([&cname("host.example")], 60).unwrap()];
-        for (opt, expected) in [(opt(false), Some(Ede::STALE_ANSWER)), (Vec::new(), None)] {
+        for (opt, expected) in [
+            (opt(false), Some(ExtendedDnsError::STALE_ANSWER)),
+            (Vec::new(), None),
+        ] {
             let octets = query_with("www.test", Rtype::A, Class::IN, &opt);
             let query = Query::read(&octets).unwrap();
             let (mut plain, mut chained) = (Vec::new(), Vec::new());
-            let ede = Some(Ede::STALE_ANSWER);
+            let ede = Some(ExtendedDnsError::STALE_ANSWER);
             let upstream = message("www.test", 0, &[]);
             write(&mut plain, &query, &params_with_limit(512), &upstream, ede);
             let upstream = message("host.example", 0, &[]);

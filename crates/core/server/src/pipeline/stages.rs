@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use portolan_forward::Question;
 use portolan_proto::{
-    Class, DecodedReply, Ede, Flags, Name, Query, Rcode, Rdata, ReplyRecord, ResponseWriter, Rrset,
-    Rtype, Section,
+    Class, DecodedReply, ExtendedDnsError, Flags, Name, Query, Rcode, Rdata, ReplyRecord,
+    ResponseWriter, Rrset, Rtype, Section,
 };
 use portolan_table::TableSnapshot;
 
@@ -22,21 +22,21 @@ use crate::pipeline::aliases::may_redirect;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
-use crate::pipeline::wait_condition::WaitCondition;
+use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
 use crate::pipeline::{QueryContext, QueryProgress, writer};
-use crate::{ResponseRewriter, RuntimeBlock, Stage, StageResult, local};
+use crate::{QueryStage, QueryStageResult, ResponseRewriter, RuntimeServerBlock, local};
 
 /// A negative response that is sent only if no later directive has the queried name, with the
 /// directive that produced it.
-type FallbackDenial = Option<(&'static str, DecodedReply)>;
+type FallbackNegativeReply = Option<(&'static str, DecodedReply)>;
 
 /// Runs the stages of a server block for one query, and writes the response.
-pub(crate) struct StageRunner<'a> {
+pub(crate) struct QueryStageRunner<'a> {
     shared: &'a ServerState,
     /// The snapshot of the record table, shared by all queries of a batch.
     snapshot: &'a TableSnapshot,
-    block: &'a Arc<RuntimeBlock>,
+    block: &'a Arc<RuntimeServerBlock>,
     query: &'a Query<'a>,
     received: &'a ReceivedMessage<'a>,
     /// The size limit, flags and EDNS options of the response.
@@ -45,7 +45,7 @@ pub(crate) struct StageRunner<'a> {
     reverts: &'a [Arc<dyn ResponseRewriter>],
 }
 
-impl<'a> StageRunner<'a> {
+impl<'a> QueryStageRunner<'a> {
     pub(crate) fn new(context: &QueryContext<'a>) -> Self {
         Self {
             shared: context.shared,
@@ -147,8 +147,8 @@ impl<'a> StageRunner<'a> {
     /// Runs `stages` in order until one answers. Returns `None` if none does.
     fn run_stages(
         &self,
-        stages: &[Arc<dyn Stage>],
-        denial: &mut FallbackDenial,
+        stages: &[Arc<dyn QueryStage>],
+        denial: &mut FallbackNegativeReply,
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
         let request = self.received.request(self.query);
@@ -156,8 +156,8 @@ impl<'a> StageRunner<'a> {
         stages.iter().find_map(|stage| {
             let plugin = stage.plugin();
             match stage.answer(&request) {
-                StageResult::Next => None,
-                StageResult::Reply(mut reply, ede) => {
+                QueryStageResult::Next => None,
+                QueryStageResult::Reply(mut reply, ede) => {
                     // Zones include the names of the local layers, so select their addresses by
                     // network too.
                     if let Some(networks) = self.block.networks() {
@@ -175,20 +175,20 @@ impl<'a> StageRunner<'a> {
                     }
                     Some(self.reply(&**stage, &reply, ede, out))
                 }
-                StageResult::Delayed(reply, after) => {
+                QueryStageResult::Delayed(reply, after) => {
                     Some(self.delay_reply(plugin, &reply, after, out))
                 }
-                StageResult::NoResponse => Some(Done(QueryOutcome {
+                QueryStageResult::NoResponse => Some(Done(QueryOutcome {
                     rcode: None,
                     ..QueryOutcome::answered(plugin, Rcode::NOERROR)
                 })),
-                StageResult::Denied(reply) => {
+                QueryStageResult::Denied(reply) => {
                     denial.get_or_insert((plugin, reply));
                     None
                 }
-                StageResult::Chase(chase) => Some(self.redirect_and_chase(plugin, chase, out)),
-                StageResult::Unsigned(job) => Some(self.await_signatures(job, out)),
-                StageResult::Failed(why) => {
+                QueryStageResult::Chase(chase) => Some(self.redirect_and_chase(plugin, chase, out)),
+                QueryStageResult::Unsigned(job) => Some(self.await_signatures(job, out)),
+                QueryStageResult::Failed(why) => {
                     let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
                     Some(Done(outcome.with_error(why)))
                 }
@@ -216,7 +216,11 @@ impl<'a> StageRunner<'a> {
     /// Answers from the server block's zones, which include the local names within them. Returns
     /// `None` if the query goes on to the next stage. During startup, an NXDOMAIN is delayed or
     /// gets a short TTL.
-    fn run_zones(&self, denial: &mut FallbackDenial, out: &mut Vec<u8>) -> Option<QueryProgress> {
+    fn run_zones(
+        &self,
+        denial: &mut FallbackNegativeReply,
+        out: &mut Vec<u8>,
+    ) -> Option<QueryProgress> {
         let zones = self.block.zones();
         let done = self.run_stages(zones, denial, out)?;
         let is_denied = matches!(&done, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN));
@@ -232,7 +236,7 @@ impl<'a> StageRunner<'a> {
         {
             let pending = self.pending("", Vec::new(), None);
             return Some(Pending(
-                pending.retry_after(WaitCondition::Sources(startup.clone())),
+                pending.retry_after(QueryWaitCondition::Sources(startup.clone())),
             ));
         }
         cap_ttls(out);
@@ -259,9 +263,9 @@ impl<'a> StageRunner<'a> {
     /// first.
     fn reply(
         &self,
-        stage: &dyn Stage,
+        stage: &dyn QueryStage,
         reply: &DecodedReply,
-        ede: Option<(Ede, String)>,
+        ede: Option<(ExtendedDnsError, String)>,
         out: &mut Vec<u8>,
     ) -> QueryProgress {
         if let Some(aliases) = cnames_to_follow(reply, self.query.qtype) {
@@ -275,7 +279,7 @@ impl<'a> StageRunner<'a> {
         &self,
         plugin: &'static str,
         reply: &DecodedReply,
-        ede: Option<(Ede, String)>,
+        ede: Option<(ExtendedDnsError, String)>,
         out: &mut Vec<u8>,
     ) -> QueryOutcome {
         let Some(message) = reply.to_message(self.query.question) else {

@@ -7,7 +7,9 @@ use crate::testing::{
     AnswersOnlyFilter, EmptyAnswerStage, a, answer, block, layer, name, query, query_with, routing,
     run_query, shared, table,
 };
-use crate::{BlockComponents, LocalLayer, QueryEvent, QueryLog, Stage, StageResult};
+use crate::{
+    LocalRecordLayer, QueryEvent, QueryLog, QueryStage, QueryStageResult, ServerBlockComponents,
+};
 
 /// A query filter that refuses all queries of one type.
 #[derive(Debug)]
@@ -18,12 +20,12 @@ impl QueryFilter for RefuseTypeFilter {
         "refuses"
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         if request.query.qtype != self.0 {
-            return FilterVerdict::Pass;
+            return QueryFilterVerdict::Pass;
         }
-        let (rcode, ede) = (Rcode::REFUSED, Ede::BLOCKED);
-        FilterVerdict::Deny { rcode, ede }
+        let (rcode, ede) = (Rcode::REFUSED, ExtendedDnsError::BLOCKED);
+        QueryFilterVerdict::Deny { rcode, ede }
     }
 }
 
@@ -39,11 +41,11 @@ impl QueryFilter for RenameFilter {
         "renames"
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         if request.query.qname.to_name() != self.from {
-            return FilterVerdict::Pass;
+            return QueryFilterVerdict::Pass;
         }
-        FilterVerdict::Rewrite(RewrittenQuery {
+        QueryFilterVerdict::Rewrite(RewrittenQuery {
             options: None,
             flags: request.query.flags,
             question: query(&self.to.to_string(), request.query.qtype)[12..].to_vec(),
@@ -66,15 +68,15 @@ impl ResponseRewriter for RenameFilter {
 #[derive(Clone, Debug)]
 struct SingleRecordStage(Name, Rdata);
 
-impl Stage for SingleRecordStage {
+impl QueryStage for SingleRecordStage {
     fn plugin(&self) -> &'static str {
         "knows"
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let Self(owner, rdata) = self;
         if request.query.qname.to_name() != *owner {
-            return StageResult::Next;
+            return QueryStageResult::Next;
         }
         let mut octets = Vec::new();
         rdata.write_to(&mut octets);
@@ -91,13 +93,13 @@ impl Stage for SingleRecordStage {
             records: vec![record],
             ..DecodedReply::default()
         };
-        StageResult::Reply(reply, Some((Ede(0), "as asked".to_owned())))
+        QueryStageResult::Reply(reply, Some((ExtendedDnsError(0), "as asked".to_owned())))
     }
 }
 
 /// Returns a layer that lets all unknown names fall through.
-fn open_layer() -> LocalLayer {
-    LocalLayer {
+fn open_layer() -> LocalRecordLayer {
+    LocalRecordLayer {
         fallthrough: Some(Fallthrough {
             zones: vec![Name::root()],
         }),
@@ -117,7 +119,7 @@ fn answers(message: &Message) -> Vec<(String, u8)> {
 #[test]
 fn query_filters_run_before_all_stages() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         query_filters: vec![Arc::new(RefuseTypeFilter(Rtype::A))],
         early_stages: vec![Arc::new(SingleRecordStage(name("y.test"), a(2)))],
         ..block(vec![layer(0)])
@@ -138,7 +140,7 @@ fn the_response_to_a_rewritten_query_has_the_original_question() {
         from: name("a-longer-one.test"),
         to: name("b.test"),
     };
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         query_filters: vec![Arc::new(RefuseTypeFilter(Rtype::TXT)), Arc::new(renames)],
         ..block(vec![layer(0)])
     });
@@ -162,7 +164,7 @@ fn a_query_that_cannot_be_rewritten_fails() {
         from: name("a-longer-one.test"),
         to: name("b.test"),
     };
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         query_filters: vec![Arc::new(renames)],
         ..block(vec![layer(0)])
     });
@@ -183,7 +185,7 @@ fn a_response_is_truncated_after_it_is_rewritten() {
         from: name("a.test"),
         to: name("b.test"),
     };
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         query_filters: vec![Arc::new(renames)],
         ..block(vec![layer(0)])
     });
@@ -197,7 +199,7 @@ fn a_response_is_truncated_after_it_is_rewritten() {
 fn a_stage_response_keeps_its_extended_error_and_its_cname_is_followed() {
     let shared = shared(table(&[(0, "b.test", a(1))]));
     let alias = Rdata::Cname(name("b.test"));
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         early_stages: vec![
             Arc::new(SingleRecordStage(name("a.test"), alias)),
             Arc::new(SingleRecordStage(name("c.test"), a(3))),
@@ -212,7 +214,7 @@ fn a_stage_response_keeps_its_extended_error_and_its_cname_is_followed() {
     let octets = answer(&shared, &routing, &message).unwrap();
     assert!(octets.ends_with(b"as asked"));
     let response = Message::parse(octets).unwrap();
-    assert_eq!(response.ede(), Some(Ede(0)));
+    assert_eq!(response.ede(), Some(ExtendedDnsError(0)));
 }
 
 proptest! {
@@ -221,7 +223,7 @@ proptest! {
         let is_open = |part: &TestComponent| matches!(part, TestComponent::Any | TestComponent::LateStage);
         let is_open = parts.iter().all(is_open);
         let block = with_components(&parts, block(vec![open_layer()]));
-        prop_assert_eq!(RuntimeBlock::new(block).allows_fast_path(&Default::default()), is_open);
+        prop_assert_eq!(RuntimeServerBlock::new(block).allows_fast_path(&Default::default()), is_open);
     }
 }
 
@@ -257,8 +259,8 @@ pub(crate) fn parts() -> impl Strategy<Value = Vec<TestComponent>> {
 /// Adds `parts` to the components of a block.
 pub(crate) fn with_components(
     parts: &[TestComponent],
-    mut block: BlockComponents,
-) -> BlockComponents {
+    mut block: ServerBlockComponents,
+) -> ServerBlockComponents {
     for part in parts {
         match part {
             TestComponent::QueryFilter => block

@@ -2,20 +2,20 @@
 
 use tokio_util::sync::CancellationToken;
 
-use crate::StartupProgress;
+use crate::SourceStartupProgress;
 
 /// A condition, other than an upstream response, that a query waits for before it is processed
 /// again.
 #[derive(Clone, Debug)]
-pub(crate) enum WaitCondition {
+pub(crate) enum QueryWaitCondition {
     /// Record sources, such as Docker, that are still loading and may soon provide the queried
     /// name.
-    Sources(StartupProgress),
+    Sources(SourceStartupProgress),
     /// DNSSEC signatures that are being computed. The token is cancelled when they are ready.
     Signatures(CancellationToken),
 }
 
-impl WaitCondition {
+impl QueryWaitCondition {
     /// Waits until the record sources have made progress or the signatures are ready, so that the
     /// query should be tried again.
     pub(crate) async fn progress(&self) {

@@ -1,11 +1,11 @@
 //! Writing of responses for local names.
 
 use portolan_proto::{
-    Ede, EdnsReply, Flags, Message, NegativeSoa, Qname, Query, Rcode, ResponseHeader,
+    EdnsReply, ExtendedDnsError, Flags, Message, NegativeSoa, Qname, Query, Rcode, ResponseHeader,
     ResponseWriter, RrsetRef, Section,
 };
 
-use crate::local::LocalLayer;
+use crate::local::LocalRecordLayer;
 
 /// The UDP payload size that this server advertises, and the largest UDP response without
 /// `bufsize`, in octets. It avoids fragmentation on any path (RFC 9715 §3.2).
@@ -27,7 +27,7 @@ pub(crate) struct ResponseParams<'a> {
     /// The connection's idle timeout in units of 100 ms, if the client sent the keepalive option.
     pub(crate) tcp_keepalive: Option<u16>,
     /// The extended DNS error, with its text.
-    pub(crate) ede: Option<(Ede, &'a str)>,
+    pub(crate) ede: Option<(ExtendedDnsError, &'a str)>,
     /// The server identifier, if the client sent the NSID option.
     pub(crate) nsid: Option<&'a [u8]>,
     /// Whether the EDNS Compact Answers OK (CO) flag is echoed (RFC 9824).
@@ -49,7 +49,7 @@ pub(crate) struct NegativeSoaParams {
 
 impl<'a> ResponseParams<'a> {
     /// Returns these parameters with an extended DNS error.
-    pub(crate) fn with_ede(self, ede: Ede, text: &'a str) -> Self {
+    pub(crate) fn with_ede(self, ede: ExtendedDnsError, text: &'a str) -> Self {
         Self {
             ede: Some((ede, text)),
             ..self
@@ -57,7 +57,10 @@ impl<'a> ResponseParams<'a> {
     }
 
     /// Returns these parameters with `ede` as the extended DNS error, or unchanged if it is `None`.
-    pub(crate) fn with_optional_ede(self, ede: Option<&'a (Ede, impl AsRef<str>)>) -> Self {
+    pub(crate) fn with_optional_ede(
+        self,
+        ede: Option<&'a (ExtendedDnsError, impl AsRef<str>)>,
+    ) -> Self {
         ede.map_or(self, |(ede, text)| self.with_ede(*ede, text.as_ref()))
     }
 
@@ -86,7 +89,7 @@ impl NegativeSoaParams {
     /// Computes the SOA values for a name that is absent from the record table layer `layer`. The
     /// SOA's owner is the layer's zone. If that is the root zone, the owner is the name itself, so
     /// that the response covers only that name.
-    pub(crate) fn for_name(absent: &Qname, layer: &LocalLayer, serial: u32) -> Self {
+    pub(crate) fn for_name(absent: &Qname, layer: &LocalRecordLayer, serial: u32) -> Self {
         let length = absent.as_wire().len();
         let zone = layer
             .zones

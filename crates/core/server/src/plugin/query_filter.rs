@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::{DecodedReply, Ede, Flags, Name, Rcode};
+use portolan_proto::{DecodedReply, ExtendedDnsError, Flags, Name, Rcode};
 
 use crate::DnsRequest;
 
@@ -14,7 +14,7 @@ pub trait QueryFilter: fmt::Debug + Send + Sync {
     fn plugin(&self) -> &'static str;
 
     /// Decides whether a query passes, is rejected or is rewritten.
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict;
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict;
 
     /// Returns whether the filter has access rules that apply not only to the queried name, but
     /// also to the other names in a response.
@@ -47,7 +47,7 @@ pub trait QueryFilter: fmt::Debug + Send + Sync {
 
 /// A query filter's decision about a query.
 #[derive(Debug)]
-pub enum FilterVerdict {
+pub enum QueryFilterVerdict {
     /// Let the query pass.
     Pass,
     /// Send no response.
@@ -57,7 +57,7 @@ pub enum FilterVerdict {
         /// Response code.
         rcode: Rcode,
         /// The extended DNS error for clients that use EDNS.
-        ede: Ede,
+        ede: ExtendedDnsError,
     },
     /// Fail the query with this error message.
     Fail(String),

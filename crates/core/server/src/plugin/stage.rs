@@ -6,12 +6,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use portolan_proto::{DecodedReply, Ede, Name, Qname};
+use portolan_proto::{DecodedReply, ExtendedDnsError, Name, Qname};
 
 use crate::{DnsRequest, SigningJob};
 
 /// A directive that answers a query itself or passes it on to the next stage.
-pub trait Stage: fmt::Debug + Send + Sync {
+pub trait QueryStage: fmt::Debug + Send + Sync {
     /// Returns the name of the directive, for metrics and logs.
     fn plugin(&self) -> &'static str;
 
@@ -51,17 +51,17 @@ pub trait Stage: fmt::Debug + Send + Sync {
     }
 
     /// Answers a query or passes it on to the next stage.
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult;
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult;
 }
 
 /// The result of running a stage on a query.
 #[derive(Debug)]
-pub enum StageResult {
+pub enum QueryStageResult {
     /// The stage does not handle the query, so the next stage runs.
     Next,
     /// A response, with an optional extended error for clients that use EDNS. A CNAME at its end is
     /// followed.
-    Reply(DecodedReply, Option<(Ede, String)>),
+    Reply(DecodedReply, Option<(ExtendedDnsError, String)>),
     /// A response to be sent after a delay.
     Delayed(DecodedReply, Duration),
     /// No response is to be sent.
@@ -69,7 +69,7 @@ pub enum StageResult {
     /// A negative response that is sent only if no later stage can answer for the queried name.
     Denied(DecodedReply),
     /// A partial response whose CNAME or referral must be followed.
-    Chase(Chase),
+    Chase(PartialResponse),
     /// The answer lacks DNSSEC signatures. The query must be retried once the job has computed
     /// them.
     Unsigned(SigningJob),
@@ -80,18 +80,18 @@ pub enum StageResult {
 /// A partial response that ends in a CNAME or a referral, and the name to resolve next. A client
 /// that may not recurse gets the response as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Chase {
+pub struct PartialResponse {
     /// The response so far.
     pub reply: DecodedReply,
     /// The name to resolve next.
     pub target: Name,
     /// The kind of record that leads to `target`.
-    pub kind: ChaseKind,
+    pub kind: PartialResponseKind,
 }
 
 /// The kind of record that leads from a response to another name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChaseKind {
+pub enum PartialResponseKind {
     /// A CNAME, whose target may be answered by any directive of the server block.
     Alias,
     /// A delegation. The names below it are resolved through upstreams.

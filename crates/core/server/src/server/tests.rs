@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use portolan_forward::UpstreamConfig;
 use portolan_proto::{Message, Rcode, Rdata, Rtype};
-use portolan_testkit::process::{free_port, pause};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::process::free_port;
+use portolan_testkit::wait::{eventually, pause};
 use prometheus::Registry;
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::BlockComponents;
+use crate::ServerBlockComponents;
 use crate::testing::{a, block, layer, query, routing, table};
 
 fn server() -> (Server, tokio::runtime::Runtime) {
@@ -25,14 +25,14 @@ fn server_with(table: Arc<RecordTable>, limits: ClientLimits) -> (Server, tokio:
         .enable_all()
         .build()
         .unwrap();
-    let families = Families::register(&Registry::new()).unwrap();
+    let families = ServerMetrics::register(&Registry::new()).unwrap();
     let server = Server::new(runtime.handle().clone(), table, families, limits, 2);
     (server, runtime)
 }
 
 /// Returns a block that always forwards over UDP to an upstream that never responds, and that
 /// upstream's socket.
-fn silent_upstream_block(runtime: &tokio::runtime::Runtime) -> (BlockComponents, UdpSocket) {
+fn silent_upstream_block(runtime: &tokio::runtime::Runtime) -> (ServerBlockComponents, UdpSocket) {
     silent_upstream_block_with(runtime, true)
 }
 
@@ -41,9 +41,9 @@ fn silent_upstream_block(runtime: &tokio::runtime::Runtime) -> (BlockComponents,
 fn silent_upstream_block_with(
     runtime: &tokio::runtime::Runtime,
     prefer_udp: bool,
-) -> (BlockComponents, UdpSocket) {
+) -> (ServerBlockComponents, UdpSocket) {
     let upstream = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let families = portolan_forward::ForwardFamilies::register(&Registry::new()).unwrap();
+    let families = portolan_forward::ForwardMetrics::register(&Registry::new()).unwrap();
     let context = {
         let _runtime = runtime.enter();
         portolan_forward::ForwardContext::new(
@@ -60,7 +60,7 @@ fn silent_upstream_block_with(
     let forward = portolan_forward::ForwardStanza::build(config, &context);
     let forward = runtime.block_on(forward).unwrap();
     let resolver = portolan_forward::Resolver::new(None, vec![forward], &context);
-    let block = BlockComponents {
+    let block = ServerBlockComponents {
         resolver: Some(resolver),
         ..block(Vec::new())
     };

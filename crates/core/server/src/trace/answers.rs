@@ -3,7 +3,7 @@
 use portolan_proto::{DecodedReply, Rtype, Section};
 use portolan_zone::value_text;
 
-use super::{QueryTrace, TraceResult};
+use super::{QueryTrace, QueryTraceResult};
 
 /// One answer record of a traced response, in presentation format.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl QueryTrace {
     /// Returns the records of the answer section, or nothing if there is no response yet.
     /// Unreadable records are omitted.
     pub fn answers(&self) -> Vec<AnswerRecord> {
-        let TraceResult::Response(message) = &self.result else {
+        let QueryTraceResult::Response(message) = &self.result else {
             return Vec::new();
         };
         let records = DecodedReply::from_message(message).records.into_iter();

@@ -8,30 +8,31 @@ use portolan_forward::Resolver;
 use portolan_proto::{Name, Query, Rcode, Rtype};
 
 use crate::{
-    BlockComponents, BlockHooks, DnsRequest, ErrorLog, FilterVerdict, ListenerRouting, QueryFilter,
-    RefusedClientLog, RuntimeBlock, Stage, StageResult, StartupProgress,
+    DnsRequest, ErrorLog, ListenerRouting, QueryFilter, QueryFilterVerdict, QueryStage,
+    QueryStageResult, RefusedClientLog, RuntimeServerBlock, ServerBlockComponents,
+    ServerBlockTelemetry, SourceStartupProgress,
 };
 
 /// Instrumented copies of a listener's server blocks, used to trace a query without side effects.
-pub(super) struct TracedBlocks {
+pub(super) struct TracedServerBlocks {
     /// The routes from zones to the instrumented copies of the server blocks.
     pub(super) routing: ListenerRouting,
     /// Each original server block with its instrumented copy.
-    blocks: Vec<(Arc<RuntimeBlock>, Arc<RuntimeBlock>)>,
+    blocks: Vec<(Arc<RuntimeServerBlock>, Arc<RuntimeServerBlock>)>,
 }
 
 /// The result of one query filter or stage in a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TraceStep {
+pub struct QueryTraceStep {
     /// Name of the directive.
     pub plugin: &'static str,
     /// The directive's effect on the query.
-    pub outcome: StepOutcome,
+    pub outcome: TraceStepOutcome,
 }
 
 /// The effect of one query filter or stage on a traced query.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StepOutcome {
+pub enum TraceStepOutcome {
     /// The directive passes the query on to the next directive.
     Passes,
     /// The directive answers, refuses or drops the query.
@@ -47,9 +48,9 @@ pub enum StepOutcome {
 
 /// A shared collector of the steps of one trace. Clones record into the same list.
 #[derive(Clone, Debug, Default)]
-pub(super) struct TraceRecorder {
+pub(super) struct QueryTraceRecorder {
     /// The results of the query filters and stages so far.
-    steps: Arc<Mutex<Vec<TraceStep>>>,
+    steps: Arc<Mutex<Vec<QueryTraceStep>>>,
     /// The question that the query filters passed on to the stages.
     question: Arc<Mutex<Option<(Name, Rtype)>>>,
     /// The reason why forwarding produced no answer.
@@ -57,15 +58,15 @@ pub(super) struct TraceRecorder {
 }
 
 /// A wrapper around a query filter or stage that records its results in a trace.
-struct Traced<T: ?Sized> {
+struct TracedDirective<T: ?Sized> {
     inner: Arc<T>,
-    recorder: TraceRecorder,
+    recorder: QueryTraceRecorder,
 }
 
-impl TracedBlocks {
+impl TracedServerBlocks {
     /// Copies the blocks of a listener so that their filters and stages report to `recorder`.
-    pub(super) fn new(routing: &ListenerRouting, recorder: &TraceRecorder) -> Self {
-        let mut blocks: Vec<(Arc<RuntimeBlock>, Arc<RuntimeBlock>)> = Vec::new();
+    pub(super) fn new(routing: &ListenerRouting, recorder: &QueryTraceRecorder) -> Self {
+        let mut blocks: Vec<(Arc<RuntimeServerBlock>, Arc<RuntimeServerBlock>)> = Vec::new();
         let zones = routing.zones().iter().map(|(zone, block)| {
             let known = blocks.iter().find(|(it, _)| Arc::ptr_eq(it, block));
             let copy =
@@ -81,7 +82,10 @@ impl TracedBlocks {
     }
 
     /// Returns the original server block of the instrumented `copy`.
-    pub(super) fn original(&self, copy: &Arc<RuntimeBlock>) -> Option<&Arc<RuntimeBlock>> {
+    pub(super) fn original(
+        &self,
+        copy: &Arc<RuntimeServerBlock>,
+    ) -> Option<&Arc<RuntimeServerBlock>> {
         let mut blocks = self.blocks.iter();
         let found = blocks.find(|(_, it)| Arc::ptr_eq(it, copy));
         found.map(|(original, _)| original)
@@ -89,8 +93,8 @@ impl TracedBlocks {
 }
 
 /// Returns an instrumented copy of a block without metrics, logs or cache.
-fn copy(block: &RuntimeBlock, recorder: &TraceRecorder) -> RuntimeBlock {
-    let stages = |stages: &[Arc<dyn Stage>]| -> Vec<Arc<dyn Stage>> {
+fn copy(block: &RuntimeServerBlock, recorder: &QueryTraceRecorder) -> RuntimeServerBlock {
+    let stages = |stages: &[Arc<dyn QueryStage>]| -> Vec<Arc<dyn QueryStage>> {
         let stages = stages.iter().map(|stage| recorder.wrap(Arc::clone(stage)));
         stages.map(|stage| Arc::new(stage) as Arc<_>).collect()
     };
@@ -107,7 +111,7 @@ fn copy(block: &RuntimeBlock, recorder: &TraceRecorder) -> RuntimeBlock {
     let response_filters = block.response_filters().iter();
     let response_filters =
         response_filters.map(|it| it.without_metrics().unwrap_or_else(|| Arc::clone(it)));
-    RuntimeBlock::new(BlockComponents {
+    RuntimeServerBlock::new(ServerBlockComponents {
         view: block.view().clone(),
         query_timeout: block.query_timeout(),
         query_filters,
@@ -123,20 +127,20 @@ fn copy(block: &RuntimeBlock, recorder: &TraceRecorder) -> RuntimeBlock {
         notify_handler: None,
         // A trace reports the current state instead of waiting for sources.
         startup: match block.startup() {
-            startup if startup.is_waiting() => StartupProgress::default(),
+            startup if startup.is_waiting() => SourceStartupProgress::default(),
             startup => startup.clone(),
         },
-        hooks: BlockHooks {
+        hooks: ServerBlockTelemetry {
             errors: Some(Arc::new(recorder.clone())),
             refused_clients: Arc::new(RefusedClientLog::silent()),
-            ..BlockHooks::default()
+            ..ServerBlockTelemetry::default()
         },
     })
 }
 
-impl TraceRecorder {
+impl QueryTraceRecorder {
     /// Removes and returns the recorded steps.
-    pub(super) fn take(&self) -> Vec<TraceStep> {
+    pub(super) fn take(&self) -> Vec<QueryTraceStep> {
         std::mem::take(&mut *self.steps.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -156,25 +160,25 @@ impl TraceRecorder {
     }
 
     /// Wraps a query filter or stage so that its results are recorded here.
-    fn wrap<T: ?Sized>(&self, inner: Arc<T>) -> Traced<T> {
+    fn wrap<T: ?Sized>(&self, inner: Arc<T>) -> TracedDirective<T> {
         let recorder = self.clone();
-        Traced { inner, recorder }
+        TracedDirective { inner, recorder }
     }
 
-    fn add(&self, plugin: &'static str, outcome: StepOutcome) {
+    fn add(&self, plugin: &'static str, outcome: TraceStepOutcome) {
         let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        steps.push(TraceStep { plugin, outcome });
+        steps.push(QueryTraceStep { plugin, outcome });
     }
 }
 
 /// The recorder runs as the last query filter, so that it sees each question that reaches the
 /// stages.
-impl QueryFilter for TraceRecorder {
+impl QueryFilter for QueryTraceRecorder {
     fn plugin(&self) -> &'static str {
         "explain"
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let mut question = self.question.lock().unwrap_or_else(PoisonError::into_inner);
         // A different name is a CNAME target, which is ignored. A different type is a response
         // filter's follow-up.
@@ -183,36 +187,36 @@ impl QueryFilter for TraceRecorder {
         {
             *question = Some((name, request.query.qtype));
         }
-        FilterVerdict::Pass
+        QueryFilterVerdict::Pass
     }
 }
 
-impl ErrorLog for TraceRecorder {
+impl ErrorLog for QueryTraceRecorder {
     fn report(&self, _: &Query<'_>, _: Rcode, reason: &str) {
         *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason.to_owned());
     }
 }
 
-impl<T: ?Sized + fmt::Debug> fmt::Debug for Traced<T> {
+impl<T: ?Sized + fmt::Debug> fmt::Debug for TracedDirective<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.inner.fmt(f)
     }
 }
 
-impl QueryFilter for Traced<dyn QueryFilter> {
+impl QueryFilter for TracedDirective<dyn QueryFilter> {
     fn plugin(&self) -> &'static str {
         self.inner.plugin()
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let verdict = self.inner.check(request);
         let outcome = match &verdict {
-            FilterVerdict::Pass => StepOutcome::Passes,
-            FilterVerdict::Drop | FilterVerdict::Deny { .. } | FilterVerdict::Fail(_) => {
-                StepOutcome::Decides
-            }
-            FilterVerdict::Rewrite(rewritten) => question_name(&rewritten.question)
-                .map_or(StepOutcome::Passes, StepOutcome::Rewrites),
+            QueryFilterVerdict::Pass => TraceStepOutcome::Passes,
+            QueryFilterVerdict::Drop
+            | QueryFilterVerdict::Deny { .. }
+            | QueryFilterVerdict::Fail(_) => TraceStepOutcome::Decides,
+            QueryFilterVerdict::Rewrite(rewritten) => question_name(&rewritten.question)
+                .map_or(TraceStepOutcome::Passes, TraceStepOutcome::Rewrites),
         };
         self.recorder.add(self.plugin(), outcome);
         verdict
@@ -235,7 +239,7 @@ impl QueryFilter for Traced<dyn QueryFilter> {
     }
 }
 
-impl Stage for Traced<dyn Stage> {
+impl QueryStage for TracedDirective<dyn QueryStage> {
     fn plugin(&self) -> &'static str {
         self.inner.plugin()
     }
@@ -256,26 +260,26 @@ impl Stage for Traced<dyn Stage> {
         self.inner.always_resolves_cnames()
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let mut result = self.inner.answer(request);
         // No client is waiting for this thread, so it computes the signatures itself.
         let mut tries = 0..MAX_SIGNINGS;
-        while let StageResult::Unsigned(job) = &result {
+        while let QueryStageResult::Unsigned(job) = &result {
             result = match tries.next().map(|_| job.run()) {
                 Some(Ok(())) => self.inner.answer(request),
-                Some(Err(error)) => StageResult::Failed(error.to_string()),
-                None => StageResult::Failed("the cache of signatures is too small".to_owned()),
+                Some(Err(error)) => QueryStageResult::Failed(error.to_string()),
+                None => QueryStageResult::Failed("the cache of signatures is too small".to_owned()),
             };
         }
         let outcome = match &result {
-            StageResult::Next => StepOutcome::Passes,
-            StageResult::Reply(..)
-            | StageResult::Delayed(..)
-            | StageResult::NoResponse
-            | StageResult::Failed(_)
-            | StageResult::Unsigned(_) => StepOutcome::Decides,
-            StageResult::Denied(_) => StepOutcome::Denies,
-            StageResult::Chase(chase) => StepOutcome::Chases(chase.target.clone()),
+            QueryStageResult::Next => TraceStepOutcome::Passes,
+            QueryStageResult::Reply(..)
+            | QueryStageResult::Delayed(..)
+            | QueryStageResult::NoResponse
+            | QueryStageResult::Failed(_)
+            | QueryStageResult::Unsigned(_) => TraceStepOutcome::Decides,
+            QueryStageResult::Denied(_) => TraceStepOutcome::Denies,
+            QueryStageResult::Chase(chase) => TraceStepOutcome::Chases(chase.target.clone()),
         };
         self.recorder.add(self.plugin(), outcome);
         result

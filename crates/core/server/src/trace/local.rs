@@ -1,30 +1,30 @@
 //! The result of the local layers for a traced query.
 
 use portolan_proto::{Name, Qname, RrsetRef, Rtype};
-use portolan_table::{LayerId, LayerLookup, TableSnapshot};
+use portolan_table::{LayerLookupResult, TableLayerId, TableSnapshot};
 
-use crate::local::{ChainEnd, LocalLookup};
-use crate::{LocalLayer, local};
+use crate::local::{CnameChainEnd, LocalLookupResult};
+use crate::{LocalRecordLayer, local};
 
 /// The result of looking up a traced query in all record table layers of its server block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LocalTrace {
+pub struct LocalLookupTrace {
     /// The result for each record table layer, in lookup order.
-    pub layers: Vec<LayerTrace>,
+    pub layers: Vec<LayerLookupTrace>,
     /// The record table layer that contains the name, or that determines the response for an
     /// unknown name.
-    pub decider: Option<LayerId>,
+    pub decider: Option<TableLayerId>,
     /// The result at the end of any CNAME chain; `None` if no record table layer contains the name.
-    pub end: Option<LocalTraceResult>,
+    pub end: Option<TracedLookupResult>,
     /// The targets of the CNAME chain, in order.
     pub aliases: Vec<Name>,
 }
 
 /// The result of looking up a traced query in one layer of the record table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LayerTrace {
+pub struct LayerLookupTrace {
     /// The ID of the record table layer.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The directive whose records the table layer holds.
     pub plugin: &'static str,
     /// Whether the record table layer is consulted for the queried name and type.
@@ -35,7 +35,7 @@ pub struct LayerTrace {
 
 /// The result of a traced local lookup, after following CNAMEs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LocalTraceResult {
+pub enum TracedLookupResult {
     /// There are records of the requested type.
     Answer,
     /// The name has no records of the requested type.
@@ -46,39 +46,42 @@ pub enum LocalTraceResult {
     Loop,
 }
 
-impl LocalTrace {
+impl LocalLookupTrace {
     /// Looks up a name and type in each of `layers`.
     pub(super) fn look_up(
         name: &Name,
         qtype: Rtype,
-        layers: &[LocalLayer],
+        layers: &[LocalRecordLayer],
         snapshot: &TableSnapshot,
     ) -> Self {
         let qname = Qname::from(name);
         let find = || snapshot.find(name.as_wire());
-        let trace_layer = |layer: &LocalLayer| {
+        let trace_layer = |layer: &LocalRecordLayer| {
             let found = snapshot.lookup(layer.layer, name.as_wire(), qtype);
-            LayerTrace {
+            LayerLookupTrace {
                 layer: layer.layer,
                 plugin: layer.plugin,
                 serves: layer.serves(&qname, qtype),
-                has_name: !matches!(found, LayerLookup::Unknown | LayerLookup::EmptyNonTerminal),
+                has_name: !matches!(
+                    found,
+                    LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal
+                ),
             }
         };
         let target = |alias: &RrsetRef<'_>| alias.target().map(Qname::to_name);
         let (decider, end, aliases) = match local::look_up(layers, snapshot, find, &qname, qtype) {
-            LocalLookup::Known { layer, chain, end } => {
+            LocalLookupResult::Known { layer, chain, end } => {
                 let end = match end {
-                    ChainEnd::Answer(_) | ChainEnd::Any => LocalTraceResult::Answer,
-                    ChainEnd::NoData => LocalTraceResult::NoData,
-                    ChainEnd::External(_) => LocalTraceResult::External,
-                    ChainEnd::Loop => LocalTraceResult::Loop,
+                    CnameChainEnd::Answer(_) | CnameChainEnd::Any => TracedLookupResult::Answer,
+                    CnameChainEnd::NoData => TracedLookupResult::NoData,
+                    CnameChainEnd::External(_) => TracedLookupResult::External,
+                    CnameChainEnd::Loop => TracedLookupResult::Loop,
                 };
                 let aliases = chain.iter().filter_map(target).collect();
                 (Some(layer.layer), Some(end), aliases)
             }
-            LocalLookup::Unknown { layer, .. } => (Some(layer.layer), None, Vec::new()),
-            LocalLookup::Next => (None, None, Vec::new()),
+            LocalLookupResult::Unknown { layer, .. } => (Some(layer.layer), None, Vec::new()),
+            LocalLookupResult::Next => (None, None, Vec::new()),
         };
         Self {
             layers: layers.iter().map(trace_layer).collect(),

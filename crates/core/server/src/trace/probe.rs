@@ -6,23 +6,25 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Qname, Query, RrsetRef, Rtype};
-use portolan_table::{LayerId, TableSnapshot};
+use portolan_table::{TableLayerId, TableSnapshot};
 
 use super::blocks::question_name;
 use super::{CLIENT_PORT, LOCALHOST, query};
 use crate::local::{
-    ChainEnd, LocalLookup, {self},
+    CnameChainEnd, LocalLookupResult, {self},
 };
-use crate::{DnsRequest, FilterVerdict, RuntimeBlock, Stage, StageResult, Transport};
+use crate::{
+    DnsRequest, QueryFilterVerdict, QueryStage, QueryStageResult, RuntimeServerBlock, Transport,
+};
 
-impl RuntimeBlock {
+impl RuntimeServerBlock {
     /// Returns the name that the stages look up for a query, after `rewrite`.
     pub fn rewritten(&self, name: &Name, qtype: Rtype) -> Name {
         let rewritten = with_request(name, qtype, |request| {
             self.query_filters().iter().find_map(|guard| {
                 let uncounted = guard.without_metrics();
                 match uncounted.as_ref().unwrap_or(guard).check(request) {
-                    FilterVerdict::Rewrite(rewrite) => {
+                    QueryFilterVerdict::Rewrite(rewrite) => {
                         question_name(&rewrite.question).filter(|other| other != name)
                     }
                     _ => None,
@@ -43,7 +45,7 @@ impl RuntimeBlock {
     }
 
     /// Returns whether the record table layer `layer` is searched for this name and type.
-    pub fn searches(&self, layer: LayerId, name: &Name, qtype: Rtype) -> bool {
+    pub fn searches(&self, layer: TableLayerId, name: &Name, qtype: Rtype) -> bool {
         let mut layers = self.local().iter();
         layers.any(|it| it.layer == layer && it.serves(&name.into(), qtype))
     }
@@ -55,22 +57,23 @@ impl RuntimeBlock {
         snapshot: &'a TableSnapshot,
         name: &Name,
         qtype: Rtype,
-    ) -> Option<(LayerId, Option<RrsetRef<'a>>)> {
+    ) -> Option<(TableLayerId, Option<RrsetRef<'a>>)> {
         let find = || snapshot.find(name.as_wire());
         match local::look_up(self.local(), snapshot, find, &Qname::from(name), qtype) {
-            LocalLookup::Known { layer, chain, end } => Some(match end {
-                ChainEnd::Answer(set) if chain.is_empty() => (layer.layer, Some(set)),
+            LocalLookupResult::Known { layer, chain, end } => Some(match end {
+                CnameChainEnd::Answer(set) if chain.is_empty() => (layer.layer, Some(set)),
                 _ => (layer.layer, None),
             }),
-            LocalLookup::Unknown { .. } | LocalLookup::Next => None,
+            LocalLookupResult::Unknown { .. } | LocalLookupResult::Next => None,
         }
     }
 }
 
-fn any_answers(stages: &[Arc<dyn Stage>], name: &Name, qtype: Rtype) -> bool {
+fn any_answers(stages: &[Arc<dyn QueryStage>], name: &Name, qtype: Rtype) -> bool {
     let answers = |request: &DnsRequest<'_>| {
         let mut results = stages.iter().map(|stage| stage.answer(request));
-        results.any(|result| !matches!(result, StageResult::Next | StageResult::Denied(_)))
+        results
+            .any(|result| !matches!(result, QueryStageResult::Next | QueryStageResult::Denied(_)))
     };
     !stages.is_empty() && with_request(name, qtype, answers) == Some(true)
 }

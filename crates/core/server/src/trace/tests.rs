@@ -1,10 +1,10 @@
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use proptest::prelude::*;
 
 use super::*;
 use crate::testing::{a, block, cname, layer, name, routing};
-use crate::{LocalLayer, testing};
+use crate::{LocalRecordLayer, testing};
 
 /// Returns a table with names in two layers, and a block whose first layer lets names in zone `y`
 /// fall through.
@@ -18,14 +18,14 @@ fn fixture() -> (Arc<RecordTable>, ListenerRouting) {
         (1, "*.y", a(3)),
         (1, "a.x", a(4)),
     ]);
-    let first = LocalLayer {
+    let first = LocalRecordLayer {
         fallthrough: Some(Fallthrough {
             zones: vec![name("y")],
         }),
         ..layer(0)
     };
-    let second = LocalLayer {
-        unknown: UnknownAction::Drop,
+    let second = LocalRecordLayer {
+        unknown: UnknownNameAction::Drop,
         ..layer(1)
     };
     (table, routing(block(vec![first, second])))
@@ -44,7 +44,7 @@ fn traced(
         port: 54,
         scheme: crate::ListenScheme::Dns,
     };
-    let request = TraceRequest {
+    let request = QueryTraceRequest {
         qname: name(qname),
         qtype,
         client: Ipv4Addr::LOCALHOST.into(),
@@ -56,10 +56,10 @@ fn traced(
 fn a_trace_names_the_deciding_layer() {
     let (table, routing) = fixture();
     for (qname, decider, end, aliases) in [
-        ("a.x", Some(0), Some(LocalTraceResult::Answer), 0),
-        ("b.x", Some(0), Some(LocalTraceResult::Answer), 1),
-        ("c.x", Some(0), Some(LocalTraceResult::Loop), 9),
-        ("z.y", Some(1), Some(LocalTraceResult::Answer), 0),
+        ("a.x", Some(0), Some(TracedLookupResult::Answer), 0),
+        ("b.x", Some(0), Some(TracedLookupResult::Answer), 1),
+        ("c.x", Some(0), Some(TracedLookupResult::Loop), 9),
+        ("z.y", Some(1), Some(TracedLookupResult::Answer), 0),
         ("nobody.x", Some(0), None, 0),
     ] {
         let trace = traced(&table, &routing, qname, Rtype::A);
@@ -102,7 +102,7 @@ proptest! {
             message.records().map(|record| (record.rtype, record.ttl, record.rdata().to_vec())).collect()
         };
         let traced_response = match &trace.result {
-            TraceResult::Response(message) => Some((message.rcode(), records(message))),
+            QueryTraceResult::Response(message) => Some((message.rcode(), records(message))),
             _ => None,
         };
         prop_assert_eq!(traced_response, answer.map(|message| (message.rcode(), records(&message))));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 pub use limiter::TransferLimiter;
 use portolan_proto::{Name, Rcode, Rtype};
-use portolan_zone::{JournalSet, TransferContent, Zone, is_newer};
+use portolan_zone::{TransferContent, Zone, ZoneJournalSet, is_newer};
 use prometheus::IntCounterVec;
 pub(crate) use sending::OutgoingTransfer;
 
@@ -21,19 +21,19 @@ pub struct TransferHandler {
     /// The zones that can be transferred.
     pub zones: ServedZones,
     /// The change history of the zones, for IXFR.
-    pub journals: Arc<ArcSwap<JournalSet>>,
+    pub journals: Arc<ArcSwap<ZoneJournalSet>>,
     /// Zones at or below these names are always sent in full (AXFR), because a client may have
     /// received different records with the same serial from another server.
     pub always_axfr: Vec<Name>,
     /// Decides whether a zone may be transferred to a client address with a TSIG key.
-    pub is_allowed: Box<AccessCheck>,
+    pub is_allowed: Box<TransferAccessCheck>,
     /// The limit on concurrent transfers.
     pub limiter: Arc<TransferLimiter>,
     /// `portolan_transfers_total`: zone, direction, kind, result.
     pub count: IntCounterVec,
 }
 
-type AccessCheck = dyn Fn(&Name, IpAddr, Option<&Name>) -> bool + Send + Sync;
+type TransferAccessCheck = dyn Fn(&Name, IpAddr, Option<&Name>) -> bool + Send + Sync;
 
 /// The decision on a zone transfer request.
 #[derive(Debug)]
@@ -163,7 +163,7 @@ mod tests {
 
     /// Returns a handler whose journal contains versions 1 and 2.
     fn with_journal() -> TransferHandler {
-        let (mut zones, mut journals) = (ZoneMap::default(), JournalSet::default());
+        let (mut zones, mut journals) = (ZoneMap::default(), ZoneJournalSet::default());
         for zone in [version(1), version(2)] {
             zones.insert(zone.apex().clone(), Ok(zone));
             journals.update(&zones);

@@ -8,11 +8,11 @@ use portolan_proto::Name;
 
 use crate::counts::is_reverse;
 use crate::snapshot::LayerLookupParams;
-use crate::{LayerId, LayerOptions, LayerStats, NameHistory, wire};
+use crate::{NameHistory, TableLayerId, TableLayerOptions, TableLayerStats, wire};
 
 /// The table builder's counters and name index for one layer of the record table.
-pub(super) struct LayerState {
-    pub(super) options: LayerOptions,
+pub(super) struct TableLayerState {
+    pub(super) options: TableLayerOptions,
     /// The layer's recently removed names and the parents of its names, shared with the snapshots.
     pub(super) history: Arc<NameHistory>,
     /// The number of rows of all sources.
@@ -30,8 +30,8 @@ pub(super) struct LayerState {
     hidden: usize,
 }
 
-impl LayerState {
-    pub(super) fn new(options: LayerOptions) -> Self {
+impl TableLayerState {
+    pub(super) fn new(options: TableLayerOptions) -> Self {
         Self {
             options,
             history: Arc::default(),
@@ -108,7 +108,7 @@ impl LayerState {
     }
 
     /// Returns the layer's lookup parameters for a snapshot.
-    pub(super) fn view(&self, id: LayerId) -> LayerLookupParams {
+    pub(super) fn view(&self, id: TableLayerId) -> LayerLookupParams {
         LayerLookupParams {
             id,
             wildcard_depth: self.options.wildcard_depth,
@@ -117,8 +117,8 @@ impl LayerState {
     }
 
     /// Returns the layer's size statistics.
-    pub(super) fn stats(&self, layer: LayerId) -> LayerStats {
-        LayerStats {
+    pub(super) fn stats(&self, layer: TableLayerId) -> TableLayerStats {
+        TableLayerStats {
             layer,
             names: self.names,
             reverse_names: self.reverse_names,

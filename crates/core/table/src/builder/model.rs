@@ -14,7 +14,7 @@ use proptest::{prop_assert, prop_assert_eq, prop_oneof, proptest};
 
 use super::*;
 use crate::row::{DOWN, STANDBY, seconds};
-use crate::{LayerLookup, NameEntries, RecordRow, WildcardDepth};
+use crate::{LayerLookupResult, NameEntries, RecordRow, WildcardDepth};
 
 proptest! {
     #[test]
@@ -23,47 +23,47 @@ proptest! {
         for action in actions {
             pair.act(action)?;
         }
-        pair.act(TableAction::Publish)?;
+        pair.act(TableTestOperation::Publish)?;
         pair.check_held()?;
     }
 }
 
 /// An operation that a test applies to both the table and the model.
 #[derive(Clone, Debug)]
-enum TableAction {
+enum TableTestOperation {
     /// Replaces the rows of a source.
-    Apply(SourceChange),
+    Apply(SourceRecordsUpdate),
     /// Adds a table layer, or changes how many labels its wildcards match.
-    Add(LayerId, WildcardDepth),
+    Add(TableLayerId, WildcardDepth),
     /// Removes a table layer.
-    Remove(LayerId),
+    Remove(TableLayerId),
     /// Publishes the pending changes.
     Publish,
 }
 
 /// An owned copy of a lookup result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum OwnedLookup {
-    /// `LayerLookup::Answer`.
+enum OwnedLookupResult {
+    /// `LayerLookupResult::Answer`.
     Answer(Rrset),
-    /// `LayerLookup::Cname`.
+    /// `LayerLookupResult::Cname`.
     Cname(Rrset),
-    /// `LayerLookup::Any`.
+    /// `LayerLookupResult::Any`.
     Any,
-    /// `LayerLookup::NoData`.
+    /// `LayerLookupResult::NoData`.
     NoData,
-    /// `LayerLookup::EmptyNonTerminal`.
+    /// `LayerLookupResult::EmptyNonTerminal`.
     EmptyNonTerminal,
-    /// `LayerLookup::Unknown`.
+    /// `LayerLookupResult::Unknown`.
     Unknown,
 }
 
 /// The reference model of the table: its layers and the rows of each source.
 #[derive(Default)]
-struct ReferenceModel {
-    layers: BTreeMap<LayerId, WildcardDepth>,
+struct TableReferenceModel {
+    layers: BTreeMap<TableLayerId, WildcardDepth>,
     /// The rows of each source.
-    rows: BTreeMap<(LayerId, RecordSource), Vec<RecordRow>>,
+    rows: BTreeMap<(TableLayerId, RecordSource), Vec<RecordRow>>,
 }
 
 /// The records of one table layer, keyed by the labels of their owner name, last label first.
@@ -73,18 +73,18 @@ type RowsByOwner<'a> = BTreeMap<Vec<Vec<u8>>, Vec<&'a RecordRow>>;
 struct TableAndModel {
     table: Arc<RecordTable>,
     builder: TableBuilder,
-    model: ReferenceModel,
+    model: TableReferenceModel,
     /// Every snapshot so far, with its lookup results at the time it was published.
-    held: Vec<(Arc<TableSnapshot>, Vec<OwnedLookup>)>,
+    held: Vec<(Arc<TableSnapshot>, Vec<OwnedLookupResult>)>,
 }
 
 impl TableAndModel {
     fn new() -> Self {
         let table = Arc::new(RecordTable::new());
         let mut builder = TableBuilder::new(Arc::clone(&table));
-        let mut model = ReferenceModel::default();
-        builder.add_layer(LayerId(0), LayerOptions::default());
-        model.layers.insert(LayerId(0), WildcardDepth::Any);
+        let mut model = TableReferenceModel::default();
+        builder.add_layer(TableLayerId(0), TableLayerOptions::default());
+        model.layers.insert(TableLayerId(0), WildcardDepth::Any);
         let held = vec![(table.load_full(), dump(&table.load()))];
         Self {
             table,
@@ -95,9 +95,9 @@ impl TableAndModel {
     }
 
     /// Applies an action to both the table and the model.
-    fn act(&mut self, action: TableAction) -> Result<(), TestCaseError> {
+    fn act(&mut self, action: TableTestOperation) -> Result<(), TestCaseError> {
         match action {
-            TableAction::Apply(change) => {
+            TableTestOperation::Apply(change) => {
                 let is_known = self.model.layers.contains_key(&change.layer);
                 prop_assert_eq!(self.builder.apply(change.clone()), is_known);
                 if is_known {
@@ -105,17 +105,17 @@ impl TableAndModel {
                     self.model.rows.insert(key, change.rows);
                 }
             }
-            TableAction::Add(layer, wildcard_depth) => {
+            TableTestOperation::Add(layer, wildcard_depth) => {
                 self.builder
-                    .add_layer(layer, LayerOptions { wildcard_depth });
+                    .add_layer(layer, TableLayerOptions { wildcard_depth });
                 self.model.layers.insert(layer, wildcard_depth);
             }
-            TableAction::Remove(layer) => {
+            TableTestOperation::Remove(layer) => {
                 self.builder.remove_layer(layer);
                 self.model.layers.remove(&layer);
                 self.model.rows.retain(|(of, _), _| *of != layer);
             }
-            TableAction::Publish => self.publish()?,
+            TableTestOperation::Publish => self.publish()?,
         }
         Ok(())
     }
@@ -180,7 +180,7 @@ impl TableAndModel {
             for owner in rows.iter().map(|row| &row.owner).collect::<BTreeSet<_>>() {
                 names.insert(owner);
                 *origins
-                    .entry(crate::SourceGroup::from_source(source))
+                    .entry(crate::RecordSourceGroup::from_source(source))
                     .or_default() += 1;
             }
         }
@@ -209,9 +209,9 @@ impl TableAndModel {
     }
 }
 
-impl ReferenceModel {
+impl TableReferenceModel {
     /// Returns the records of one table layer, by owner name.
-    fn zone(&self, layer: LayerId) -> RowsByOwner<'_> {
+    fn zone(&self, layer: TableLayerId) -> RowsByOwner<'_> {
         let mut zone = RowsByOwner::new();
         for ((of, _), rows) in &self.rows {
             for row in rows.iter().filter(|_| *of == layer) {
@@ -224,12 +224,12 @@ impl ReferenceModel {
     fn lookup(
         &self,
         zone: &RowsByOwner<'_>,
-        layer: LayerId,
+        layer: TableLayerId,
         qname: &Name,
         qtype: Rtype,
-    ) -> OwnedLookup {
+    ) -> OwnedLookupResult {
         let Some(&depth) = self.layers.get(&layer) else {
-            return OwnedLookup::Unknown;
+            return OwnedLookupResult::Unknown;
         };
         let qname = labels(qname);
         if let Some(rows) = zone.get(&qname) {
@@ -252,21 +252,21 @@ impl ReferenceModel {
         };
         match encloser.and_then(wildcard) {
             Some(rows) => answer(rows, qtype),
-            None if exists(&qname) => OwnedLookup::EmptyNonTerminal,
-            None => OwnedLookup::Unknown,
+            None if exists(&qname) => OwnedLookupResult::EmptyNonTerminal,
+            None => OwnedLookupResult::Unknown,
         }
     }
 }
 
 /// Returns the expected result for `qtype`, given the rows of one owner.
-fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookup {
+fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookupResult {
     if qtype == Rtype::ANY {
-        return OwnedLookup::Any;
+        return OwnedLookupResult::Any;
     }
     let rank = |row: &RecordRow| (row.is_standby(), !row.is_down());
     let real = || rows.iter().copied().filter(|row| !row.is_placeholder());
     let Some(best) = real().map(rank).min() else {
-        return OwnedLookup::NoData;
+        return OwnedLookupResult::NoData;
     };
     let rows: Vec<&RecordRow> = real().filter(|row| rank(row) == best).collect();
     let of_type = |rtype: Rtype| -> BTreeMap<&Rdata, u32> {
@@ -286,19 +286,19 @@ fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookup {
     if rows.iter().all(|row| row.rdata.rtype() == Rtype::CNAME) {
         let alias = encode(aliases.into_iter().take(1).collect());
         return match qtype {
-            Rtype::CNAME => OwnedLookup::Answer(alias),
-            _ => OwnedLookup::Cname(alias),
+            Rtype::CNAME => OwnedLookupResult::Answer(alias),
+            _ => OwnedLookupResult::Cname(alias),
         };
     }
     let values = of_type(qtype);
     if values.is_empty() || qtype == Rtype::CNAME {
-        return OwnedLookup::NoData;
+        return OwnedLookupResult::NoData;
     }
-    OwnedLookup::Answer(encode(values))
+    OwnedLookupResult::Answer(encode(values))
 }
 
 /// Looks up every test name and type in every layer of a snapshot.
-fn dump(snapshot: &TableSnapshot) -> Vec<OwnedLookup> {
+fn dump(snapshot: &TableSnapshot) -> Vec<OwnedLookupResult> {
     let qnames = qnames();
     let wires: Vec<&[u8]> = qnames.iter().map(|qname| qname.as_wire()).collect();
     let mut entries = vec![NameEntries::default(); wires.len()];
@@ -311,12 +311,12 @@ fn dump(snapshot: &TableSnapshot) -> Vec<OwnedLookup> {
                 let by_name = snapshot.lookup(layer, qname.as_wire(), qtype);
                 assert_eq!(together, by_name, "{qname} {qtype}");
                 found.push(match by_name {
-                    LayerLookup::Answer(rrset) => OwnedLookup::Answer(rrset.to_rrset()),
-                    LayerLookup::Cname(rrset) => OwnedLookup::Cname(rrset.to_rrset()),
-                    LayerLookup::Any => OwnedLookup::Any,
-                    LayerLookup::NoData => OwnedLookup::NoData,
-                    LayerLookup::EmptyNonTerminal => OwnedLookup::EmptyNonTerminal,
-                    LayerLookup::Unknown => OwnedLookup::Unknown,
+                    LayerLookupResult::Answer(rrset) => OwnedLookupResult::Answer(rrset.to_rrset()),
+                    LayerLookupResult::Cname(rrset) => OwnedLookupResult::Cname(rrset.to_rrset()),
+                    LayerLookupResult::Any => OwnedLookupResult::Any,
+                    LayerLookupResult::NoData => OwnedLookupResult::NoData,
+                    LayerLookupResult::EmptyNonTerminal => OwnedLookupResult::EmptyNonTerminal,
+                    LayerLookupResult::Unknown => OwnedLookupResult::Unknown,
                 });
             }
         }
@@ -361,7 +361,7 @@ fn qnames() -> Vec<Name> {
 }
 
 /// Generates a random action.
-fn action() -> impl Strategy<Value = TableAction> {
+fn action() -> impl Strategy<Value = TableTestOperation> {
     let layer = || select(&LAYERS[..]);
     let depth = select(&[WildcardDepth::Any, WildcardDepth::One][..]);
     prop_oneof![
@@ -369,11 +369,11 @@ fn action() -> impl Strategy<Value = TableAction> {
             // A source that gives one value two TTLs is tested separately.
             rows.sort();
             rows.dedup_by(|a, b| a.owner == b.owner && a.rdata == b.rdata);
-            TableAction::Apply(SourceChange { layer, source, rows })
+            TableTestOperation::Apply(SourceRecordsUpdate { layer, source, rows })
         }),
-        1 => (layer(), depth).prop_map(|(layer, depth)| TableAction::Add(layer, depth)),
-        1 => layer().prop_map(TableAction::Remove),
-        4 => Just(TableAction::Publish),
+        1 => (layer(), depth).prop_map(|(layer, depth)| TableTestOperation::Add(layer, depth)),
+        1 => layer().prop_map(TableTestOperation::Remove),
+        4 => Just(TableTestOperation::Publish),
     ]
 }
 
@@ -409,7 +409,7 @@ fn row() -> impl Strategy<Value = RecordRow> {
 }
 
 /// The table layers that the tests use. The second one does not exist at first.
-const LAYERS: [LayerId; 2] = [LayerId(0), LayerId(9)];
+const LAYERS: [TableLayerId; 2] = [TableLayerId(0), TableLayerId(9)];
 
 /// The types that the tests query.
 const QTYPES: [Rtype; 6] = [

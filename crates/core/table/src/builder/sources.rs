@@ -5,33 +5,33 @@ use std::sync::Arc;
 
 use crate::listing::SourcesByNumber;
 use crate::packed::PackedRows;
-use crate::snapshot::HashSlot;
-use crate::{LayerId, NameCounts, RecordSource};
+use crate::snapshot::NameHashSlot;
+use crate::{NameCounts, RecordSource, TableLayerId};
 
 /// A slab of all record sources, which assigns each a reusable number.
 #[derive(Default)]
-pub(super) struct SourceRegistry {
+pub(super) struct RecordSourceRegistry {
     /// The slab number assigned to each record source.
-    numbers: BTreeMap<Arc<SourceKey>, u32>,
-    slots: Vec<Option<SourceState>>,
+    numbers: BTreeMap<Arc<TableSourceKey>, u32>,
+    slots: Vec<Option<RecordSourceState>>,
     /// The numbers that can be reused.
     free: Vec<u32>,
 }
 
 /// The unique identity of a record source: its table layer and description.
-type SourceKey = (LayerId, RecordSource);
+type TableSourceKey = (TableLayerId, RecordSource);
 
 /// The builder's bookkeeping for one source.
-struct SourceState {
-    key: Arc<SourceKey>,
+struct RecordSourceState {
+    key: Arc<TableSourceKey>,
     /// The sorted hash slots of the names for which the source has records. Two names may share a
     /// slot.
-    hash_slots: Box<[HashSlot]>,
+    hash_slots: Box<[NameHashSlot]>,
     /// The number of names for which the source has records, excluding reverse names.
     names: usize,
 }
 
-impl SourceRegistry {
+impl RecordSourceRegistry {
     pub(super) fn len(&self) -> usize {
         self.numbers.len()
     }
@@ -40,7 +40,7 @@ impl SourceRegistry {
     /// without rows.
     pub(super) fn find_or_open(
         &mut self,
-        layer: LayerId,
+        layer: TableLayerId,
         source: RecordSource,
         rows: &PackedRows,
     ) -> Option<u32> {
@@ -52,14 +52,14 @@ impl SourceRegistry {
     }
 
     /// Returns the number of a registered source.
-    fn find(&self, layer: LayerId, source: &RecordSource) -> Option<u32> {
+    fn find(&self, layer: TableLayerId, source: &RecordSource) -> Option<u32> {
         self.numbers.get(&(layer, source.clone())).copied()
     }
 
     /// Registers a record source that has no names yet, and returns its number.
-    fn open(&mut self, layer: LayerId, source: RecordSource) -> u32 {
+    fn open(&mut self, layer: TableLayerId, source: RecordSource) -> u32 {
         let key = Arc::new((layer, source));
-        let slot = SourceState {
+        let slot = RecordSourceState {
             key: Arc::clone(&key),
             hash_slots: Box::default(),
             names: 0,
@@ -85,7 +85,7 @@ impl SourceRegistry {
     }
 
     /// Returns the record sources of one table layer.
-    pub(super) fn of_layer(&self, layer: LayerId) -> Vec<RecordSource> {
+    pub(super) fn of_layer(&self, layer: TableLayerId) -> Vec<RecordSource> {
         // `RecordSource::Inline` sorts first, so it starts the range.
         self.numbers
             .range((layer, RecordSource::Inline)..)
@@ -108,7 +108,11 @@ impl SourceRegistry {
     }
 
     /// Stores the hash slots of a source's owner names and returns the previous ones.
-    pub(super) fn replace(&mut self, number: u32, hash_slots: Box<[HashSlot]>) -> Box<[HashSlot]> {
+    pub(super) fn replace(
+        &mut self,
+        number: u32,
+        hash_slots: Box<[NameHashSlot]>,
+    ) -> Box<[NameHashSlot]> {
         match self.slots.get_mut(index(number)) {
             Some(Some(slot)) => std::mem::replace(&mut slot.hash_slots, hash_slots),
             _ => Box::default(),
@@ -123,7 +127,7 @@ impl SourceRegistry {
         }
     }
 
-    fn slot(&self, number: u32) -> Option<&SourceState> {
+    fn slot(&self, number: u32) -> Option<&RecordSourceState> {
         self.slots.get(index(number))?.as_ref()
     }
 }
@@ -139,16 +143,16 @@ mod tests {
 
     #[test]
     fn a_freed_number_is_reused() {
-        let mut sources = SourceRegistry::default();
-        let first = sources.open(LayerId(0), RecordSource::Inline);
-        let second = sources.open(LayerId(1), RecordSource::Inline);
+        let mut sources = RecordSourceRegistry::default();
+        let first = sources.open(TableLayerId(0), RecordSource::Inline);
+        let second = sources.open(TableLayerId(1), RecordSource::Inline);
         sources.close(first);
-        assert_eq!(sources.find(LayerId(0), &RecordSource::Inline), None);
-        assert_eq!(sources.open(LayerId(2), RecordSource::Inline), first);
+        assert_eq!(sources.find(TableLayerId(0), &RecordSource::Inline), None);
+        assert_eq!(sources.open(TableLayerId(2), RecordSource::Inline), first);
         assert_eq!(
-            sources.find(LayerId(1), &RecordSource::Inline),
+            sources.find(TableLayerId(1), &RecordSource::Inline),
             Some(second)
         );
-        assert_eq!(sources.of_layer(LayerId(1)), [RecordSource::Inline]);
+        assert_eq!(sources.of_layer(TableLayerId(1)), [RecordSource::Inline]);
     }
 }

@@ -6,7 +6,7 @@ use std::thread;
 use portolan_proto::{Rdata, Rtype};
 
 use super::*;
-use crate::{HiddenReason, LayerLookup, MAX_VALUES, RecordRow};
+use crate::{HiddenRecordReason, LayerLookupResult, MAX_VALUES, RecordRow};
 
 #[test]
 fn the_union_of_all_sources_is_answered_under_the_smallest_ttl() {
@@ -69,7 +69,7 @@ fn an_alias_beside_an_address_is_hidden_until_the_address_goes() {
             ("container two (two) on local".to_owned(), None),
             (
                 "container one (one) on local".to_owned(),
-                Some(HiddenReason::CnameBesideOtherData)
+                Some(HiddenRecordReason::CnameBesideOtherData)
             ),
         ]
     );
@@ -79,7 +79,7 @@ fn an_alias_beside_an_address_is_hidden_until_the_address_goes() {
     builder.publish();
     let snapshot = table.load();
     let found = snapshot.lookup(LAYER, name("a.example").as_wire(), Rtype::A);
-    assert!(matches!(found, LayerLookup::Cname(_)), "{found:?}");
+    assert!(matches!(found, LayerLookupResult::Cname(_)), "{found:?}");
     assert_eq!(builder.stats().hidden, 0);
 }
 
@@ -105,7 +105,7 @@ fn a_standby_record_is_served_only_while_no_other_source_has_the_name() {
     let reasons = explained(&builder, "a.example");
     let standby = (
         "container one (one) on local".to_owned(),
-        Some(HiddenReason::Standby),
+        Some(HiddenRecordReason::Standby),
     );
     assert_eq!(reasons.first(), Some(&standby));
 
@@ -114,7 +114,7 @@ fn a_standby_record_is_served_only_while_no_other_source_has_the_name() {
     builder.publish();
     let hidden = explained(&builder, "a.example").into_iter();
     let hidden: Vec<_> = hidden.map(|(_, hidden)| hidden).collect();
-    assert_eq!(hidden, [Some(HiddenReason::Standby), None]);
+    assert_eq!(hidden, [Some(HiddenRecordReason::Standby), None]);
 
     builder.apply(container("two", &[]));
     builder.publish();
@@ -128,14 +128,15 @@ fn the_smallest_of_several_aliases_is_answered() {
     builder.apply(container("two", &[("a.example", "x.example.", 60)]));
     builder.publish();
     let snapshot = table.load();
-    let LayerLookup::Cname(rrset) = snapshot.lookup(LAYER, name("a.example").as_wire(), Rtype::A)
+    let LayerLookupResult::Cname(rrset) =
+        snapshot.lookup(LAYER, name("a.example").as_wire(), Rtype::A)
     else {
         panic!("no alias");
     };
     assert_eq!(rrset.target(), Some((&name("x.example")).into()));
     assert_eq!((rrset.len(), rrset.ttl()), (1, 60));
     let reasons: Vec<_> = explained(&builder, "a.example");
-    assert_eq!(reasons[1].1, Some(HiddenReason::SeveralCnames));
+    assert_eq!(reasons[1].1, Some(HiddenRecordReason::SeveralCnames));
 }
 
 #[test]
@@ -145,7 +146,7 @@ fn an_rrset_is_bounded_and_the_rest_is_counted() {
         .rev()
         .map(|last| row("a.example", &format!("192.0.2.{last}"), 60))
         .collect();
-    builder.apply(SourceChange {
+    builder.apply(SourceRecordsUpdate {
         rows,
         ..container("one", &[])
     });
@@ -158,7 +159,7 @@ fn an_rrset_is_bounded_and_the_rest_is_counted() {
     let hidden = builder.explain(&name("a.example"));
     let hidden = hidden
         .iter()
-        .filter(|row| row.hidden == Some(HiddenReason::RrsetFull));
+        .filter(|row| row.hidden == Some(HiddenRecordReason::RrsetFull));
     assert_eq!(hidden.count(), 200 - MAX_VALUES);
 }
 
@@ -243,8 +244,8 @@ fn changes_without_effect_publish_no_snapshot() {
 #[test]
 fn a_removed_layer_loses_its_rows_and_rejects_changes() {
     let (table, mut builder) = table();
-    let other = LayerId(7);
-    builder.add_layer(other, LayerOptions::default());
+    let other = TableLayerId(7);
+    builder.add_layer(other, TableLayerOptions::default());
     let one = container(
         "one",
         &[
@@ -253,7 +254,7 @@ fn a_removed_layer_loses_its_rows_and_rejects_changes() {
         ],
     );
     builder.apply(one.clone());
-    builder.apply(SourceChange {
+    builder.apply(SourceRecordsUpdate {
         layer: other,
         ..one.clone()
     });
@@ -264,13 +265,13 @@ fn a_removed_layer_loses_its_rows_and_rejects_changes() {
     let snapshot = table.load();
     for owner in ["a.example", "x.b.example", "example", "."] {
         let found = snapshot.lookup(LAYER, name(owner).as_wire(), Rtype::A);
-        assert_eq!(found, LayerLookup::Unknown, "{owner}");
+        assert_eq!(found, LayerLookupResult::Unknown, "{owner}");
     }
     let found = snapshot.lookup(other, name("x.b.example").as_wire(), Rtype::A);
-    assert!(matches!(found, LayerLookup::Answer(_)), "{found:?}");
+    assert!(matches!(found, LayerLookupResult::Answer(_)), "{found:?}");
     assert_eq!(builder.stats().rows, 2);
 
-    builder.add_layer(LAYER, LayerOptions::default());
+    builder.add_layer(LAYER, TableLayerOptions::default());
     assert!(builder.apply(one));
     builder.publish();
     assert_eq!(addresses(&table, "x.b.example"), (vec![1], 60));
@@ -283,7 +284,7 @@ fn the_options_of_a_layer_can_change() {
     builder.publish();
     assert_eq!(addresses(&table, "b.a.example"), (vec![1], 60));
     let wildcard_depth = crate::WildcardDepth::One;
-    builder.add_layer(LAYER, LayerOptions { wildcard_depth });
+    builder.add_layer(LAYER, TableLayerOptions { wildcard_depth });
     assert!(builder.publish());
     assert_eq!(addresses(&table, "b.a.example"), (vec![], 0));
     assert_eq!(addresses(&table, "a.example"), (vec![1], 60));
@@ -456,7 +457,7 @@ fn readers_see_all_of_a_change_or_nothing() {
             let value = format!("192.0.2.{last}");
             ["a.example", "b.other.example"].map(|owner| row(owner, &value, 60))
         });
-        SourceChange {
+        SourceRecordsUpdate {
             rows: rows.collect(),
             ..container("one", &[])
         }
@@ -505,19 +506,19 @@ fn colliding_names(snapshot: &TableSnapshot) -> [String; 2] {
 }
 
 /// The layer of these tests.
-const LAYER: LayerId = LayerId(3);
+const LAYER: TableLayerId = TableLayerId(3);
 
 /// A table of one layer, and its builder.
 fn table() -> (Arc<RecordTable>, TableBuilder) {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
-    builder.add_layer(LAYER, LayerOptions::default());
+    builder.add_layer(LAYER, TableLayerOptions::default());
     (table, builder)
 }
 
 /// Builds a change that sets the rows of a container.
-fn container(id: &str, rows: &[(&str, &str, u32)]) -> SourceChange {
-    SourceChange {
+fn container(id: &str, rows: &[(&str, &str, u32)]) -> SourceRecordsUpdate {
+    SourceRecordsUpdate {
         layer: LAYER,
         source: RecordSource::Container {
             member: "local".into(),
@@ -548,7 +549,7 @@ fn name(text: &str) -> Name {
 }
 
 /// Returns the source of each row of a name, and the reason if the row is hidden.
-fn explained(builder: &TableBuilder, owner: &str) -> Vec<(String, Option<HiddenReason>)> {
+fn explained(builder: &TableBuilder, owner: &str) -> Vec<(String, Option<HiddenRecordReason>)> {
     let rows = builder.explain(&name(owner)).into_iter();
     rows.map(|row| (row.source.to_string(), row.hidden))
         .collect()
@@ -562,7 +563,7 @@ fn addresses(table: &RecordTable, owner: &str) -> (Vec<u8>, u32) {
 /// The last octets of a name's addresses in a snapshot, and their TTL.
 fn octets(snapshot: &TableSnapshot, owner: &str) -> (Vec<u8>, u32) {
     match snapshot.lookup(LAYER, name(owner).as_wire(), Rtype::A) {
-        LayerLookup::Answer(rrset) => {
+        LayerLookupResult::Answer(rrset) => {
             let records = (0..rrset.len()).map(|index| rrset.record(index));
             let last = records.map(|record| *record.last().unwrap());
             (last.collect(), rrset.ttl())

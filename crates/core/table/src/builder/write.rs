@@ -3,19 +3,19 @@
 use portolan_proto::{Name, RrsetRef};
 
 use super::TableBuilder;
-use super::layer::LayerState;
+use super::layer::TableLayerState;
 use crate::change_log::ChangeLog;
-use crate::claim::{RowClaim, RowClaims, claims_at, claims_of, encode_provenance};
+use crate::claim::{SourcedRecord, SourcedRecords, claims_at, claims_of, encode_provenance};
 use crate::counts::is_reverse;
 use crate::merge::{hidden_reasons, merge};
 use crate::packed::{PackedRow, PackedRows};
-use crate::shard::{EntryKind, EntrySlice, ShardEdit, ShardView, write_entry};
-use crate::snapshot::HashSlot;
-use crate::{LayerId, NameChange, wire};
+use crate::shard::{ShardEdit, ShardEntryKind, ShardEntrySlice, ShardView, write_entry};
+use crate::snapshot::NameHashSlot;
+use crate::{NameChange, TableLayerId, wire};
 
 /// The new rows of one changed source.
-struct SourceRows {
-    /// The source's number in the `SourceRegistry`.
+struct ChangedSourceRows {
+    /// The source's number in the `RecordSourceRegistry`.
     source: u32,
     rows: PackedRows,
 }
@@ -23,8 +23,8 @@ struct SourceRows {
 /// A reference to one new row, with its owner's hash slot. It is kept to twelve bytes, because
 /// there is one per row.
 #[derive(Clone, Copy)]
-struct RowRef {
-    hash_slot: HashSlot,
+struct PackedRowRef {
+    hash_slot: NameHashSlot,
     /// The index of the row's source in the list of changed sources.
     source_index: u32,
     /// The offset of the row in the source's packed rows.
@@ -32,23 +32,23 @@ struct RowRef {
 }
 
 /// One source's new records for one owner name, or the withdrawal of its records for that name.
-struct OwnerUpdate<'a> {
+struct OwnerNameUpdate<'a> {
     /// The part of the owner name's hash that is its sort key within the shard.
     tag: u16,
     /// The owner name in wire form.
     owner: &'a [u8],
-    /// The source's number in the `SourceRegistry`.
+    /// The source's number in the `RecordSourceRegistry`.
     source: u32,
     /// The source's rows for the owner; empty if it has withdrawn them.
-    rows: &'a [RowRef],
+    rows: &'a [PackedRowRef],
 }
 
 /// The working state for writing the pending changes of one table layer into the next snapshot.
-struct LayerWriter<'a> {
-    id: LayerId,
+struct TableLayerWriter<'a> {
+    id: TableLayerId,
     /// The new rows of the changed sources.
-    changed: &'a [SourceRows],
-    layer: &'a mut LayerState,
+    changed: &'a [ChangedSourceRows],
+    layer: &'a mut TableLayerState,
     /// The total number of names in all table layers, without reverse names.
     names: usize,
     /// The ancestor names to rewrite, because their existence or the wildcard below them may have
@@ -69,10 +69,10 @@ impl TableBuilder {
             let mut changed = Vec::with_capacity(changes.len());
             for (source, rows) in changes {
                 let found = self.sources.find_or_open(id, source, &rows);
-                changed.extend(found.map(|source| SourceRows { source, rows }));
+                changed.extend(found.map(|source| ChangedSourceRows { source, rows }));
             }
             self.write(id, &mut layer, &changed);
-            for SourceRows { source, rows } in changed {
+            for ChangedSourceRows { source, rows } in changed {
                 if rows.is_empty() {
                     self.sources.close(source);
                 }
@@ -83,18 +83,23 @@ impl TableBuilder {
 
     /// Writes the new records of the `changed` sources of one table layer into the draft of the
     /// next snapshot.
-    fn write(&mut self, id: LayerId, layer: &mut LayerState, changed: &[SourceRows]) {
-        let mut row_refs: Vec<RowRef> =
+    fn write(
+        &mut self,
+        id: TableLayerId,
+        layer: &mut TableLayerState,
+        changed: &[ChangedSourceRows],
+    ) {
+        let mut row_refs: Vec<PackedRowRef> =
             Vec::with_capacity(changed.iter().map(|changed| changed.rows.len()).sum());
-        let mut previous: Vec<(HashSlot, u32)> = Vec::new();
+        let mut previous: Vec<(NameHashSlot, u32)> = Vec::new();
         for (number, changed) in (0..).zip(changed) {
             let start = row_refs.len();
-            row_refs.extend(changed.rows.iter().map(|(at, row)| RowRef {
+            row_refs.extend(changed.rows.iter().map(|(at, row)| PackedRowRef {
                 hash_slot: self.draft.hash_slot(row.owner),
                 source_index: number,
                 at,
             }));
-            let mut hash_slots: Vec<HashSlot> = row_refs
+            let mut hash_slots: Vec<NameHashSlot> = row_refs
                 .iter()
                 .skip(start)
                 .map(|row_refs| row_refs.hash_slot)
@@ -105,7 +110,7 @@ impl TableBuilder {
             previous.extend(before.iter().map(|hash_slot| (*hash_slot, changed.source)));
         }
         previous.sort_unstable();
-        let mut writer = LayerWriter {
+        let mut writer = TableLayerWriter {
             id,
             changed,
             layer,
@@ -134,7 +139,7 @@ impl TableBuilder {
             self.replace(number, &edits);
         }
         self.name_counts.names = writer.names;
-        let LayerWriter {
+        let TableLayerWriter {
             stale, change_log, ..
         } = writer;
         for (name, source, is_added) in change_log {
@@ -162,15 +167,15 @@ impl TableBuilder {
 
     /// Rewrites the derived entries of ancestor names: the empty non-terminal marker, and the copy
     /// of the child wildcard's RRsets.
-    fn refresh(&mut self, id: LayerId, layer: &LayerState, stale: Vec<Name>) {
+    fn refresh(&mut self, id: TableLayerId, layer: &TableLayerState, stale: Vec<Name>) {
         let slotted = stale
             .into_iter()
             .map(|name| (self.draft.hash_slot(name.as_wire()), name));
-        let mut slotted: Vec<(HashSlot, Name)> = slotted.collect();
+        let mut slotted: Vec<(NameHashSlot, Name)> = slotted.collect();
         slotted.sort_unstable();
         slotted.dedup();
         for of_shard in slotted.chunk_by(|(left, _), (right, _)| left.shard == right.shard) {
-            let Some((HashSlot { shard: number, .. }, _)) = of_shard.first() else {
+            let Some((NameHashSlot { shard: number, .. }, _)) = of_shard.first() else {
                 continue;
             };
             let edits: Vec<ShardEdit> = of_shard
@@ -184,38 +189,45 @@ impl TableBuilder {
     /// Returns the edit for an ancestor's derived entries, or `None` if they are unchanged.
     fn refreshed(
         &self,
-        id: LayerId,
-        layer: &LayerState,
-        hash_slot: HashSlot,
+        id: TableLayerId,
+        layer: &TableLayerState,
+        hash_slot: NameHashSlot,
         name: &Name,
     ) -> Option<ShardEdit> {
         let shard = self.draft.shard(hash_slot.shard);
         let at = shard.position(hash_slot.tag, name.as_wire()).ok();
-        let all = at.map_or_else(EntrySlice::default, |at| shard.entries_at(at));
-        let own = all.of_layer(id).of_kind(EntryKind::Own);
+        let all = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
+        let own = all.of_layer(id).of_kind(ShardEntryKind::Own);
         let has_below = layer.has_below(name);
         let child = match has_below && layer.has_wildcards() {
             true => name.wildcard_child(),
             false => None,
         };
-        let below = child.as_ref().map_or_else(EntrySlice::default, |child| {
-            self.draft.layer_entries(id, child.as_wire())
-        });
+        let below = child
+            .as_ref()
+            .map_or_else(ShardEntrySlice::default, |child| {
+                self.draft.layer_entries(id, child.as_wire())
+            });
         let mut run = Vec::new();
         for entry in own {
-            push(&mut run, id, EntryKind::Own, entry.rrset);
+            push(&mut run, id, ShardEntryKind::Own, entry.rrset);
         }
         if run.is_empty() && has_below {
-            push(&mut run, id, EntryKind::Empty, RrsetRef::from_wire(&[]));
+            push(
+                &mut run,
+                id,
+                ShardEntryKind::Empty,
+                RrsetRef::from_wire(&[]),
+            );
         }
-        for entry in below.of_kind(EntryKind::Own) {
-            push(&mut run, id, EntryKind::Wildcard, entry.rrset);
+        for entry in below.of_kind(ShardEntryKind::Own) {
+            push(&mut run, id, ShardEntryKind::Wildcard, entry.rrset);
         }
         (run != all.of_layer(id).as_octets()).then(|| ShardEdit {
             tag: hash_slot.tag,
             owner: name.clone(),
             entries: all.with_layer(id, &run),
-            provenance: at.map_or(crate::shard::Provenance::NoSource, |at| {
+            provenance: at.map_or(crate::shard::ShardRecordProvenance::NoSource, |at| {
                 shard.provenance(at)
             }),
             chunk: at.map_or_else(Vec::new, |at| shard.chunk(at).to_vec()),
@@ -223,12 +235,12 @@ impl TableBuilder {
     }
 }
 
-impl<'a> LayerWriter<'a> {
+impl<'a> TableLayerWriter<'a> {
     /// Sorts rows by hash slot, source, owner and value. A value that a source repeats is kept
     /// once, with its smallest TTL.
-    fn sort(&self, row_refs: &mut Vec<RowRef>) {
+    fn sort(&self, row_refs: &mut Vec<PackedRowRef>) {
         row_refs.sort_unstable_by(|left, right| {
-            let key = |row_refs: &RowRef| (row_refs.hash_slot, row_refs.source_index);
+            let key = |row_refs: &PackedRowRef| (row_refs.hash_slot, row_refs.source_index);
             let rows = || self.row(left).cmp(&self.row(right));
             key(left).cmp(&key(right)).then_with(rows)
         });
@@ -242,7 +254,7 @@ impl<'a> LayerWriter<'a> {
     }
 
     /// Counts the names of each changed source, without reverse names. `row_refs` must be sorted.
-    fn names_by_source(&self, row_refs: &[RowRef]) -> Vec<usize> {
+    fn names_by_source(&self, row_refs: &[PackedRowRef]) -> Vec<usize> {
         let mut names = vec![0; self.changed.len()];
         let mut last = None;
         for row_refs in row_refs {
@@ -262,12 +274,12 @@ impl<'a> LayerWriter<'a> {
         names
     }
 
-    fn row(&self, row_refs: &RowRef) -> Option<PackedRow<'a>> {
+    fn row(&self, row_refs: &PackedRowRef) -> Option<PackedRow<'a>> {
         self.source_of(row_refs)?.rows.row(row_refs.at)
     }
 
     /// Returns the source of a row.
-    fn source_of(&self, row_refs: &RowRef) -> Option<&'a SourceRows> {
+    fn source_of(&self, row_refs: &PackedRowRef) -> Option<&'a ChangedSourceRows> {
         self.changed
             .get(usize::try_from(row_refs.source_index).ok()?)
     }
@@ -277,18 +289,18 @@ impl<'a> LayerWriter<'a> {
     fn edits(
         &mut self,
         shard: ShardView<'_>,
-        previous: &[(HashSlot, u32)],
-        row_refs: &[RowRef],
+        previous: &[(NameHashSlot, u32)],
+        row_refs: &[PackedRowRef],
     ) -> Vec<ShardEdit> {
-        let owner = |row_refs: &RowRef| self.row(row_refs).map(|row| row.owner);
-        let mut items: Vec<OwnerUpdate<'_>> = row_refs
+        let owner = |row_refs: &PackedRowRef| self.row(row_refs).map(|row| row.owner);
+        let mut items: Vec<OwnerNameUpdate<'_>> = row_refs
             .chunk_by(|left, right| {
                 (left.hash_slot, left.source_index) == (right.hash_slot, right.source_index)
                     && owner(left) == owner(right)
             })
             .filter_map(|rows| {
                 let first = rows.first()?;
-                Some(OwnerUpdate {
+                Some(OwnerNameUpdate {
                     tag: first.hash_slot.tag,
                     owner: owner(first)?,
                     source: self.source_of(first)?.source,
@@ -297,7 +309,7 @@ impl<'a> LayerWriter<'a> {
             })
             .collect();
         for same_slot in previous.chunk_by(|(left, _), (right, _)| left == right) {
-            let Some((HashSlot { tag, .. }, _)) = same_slot.first() else {
+            let Some((NameHashSlot { tag, .. }, _)) = same_slot.first() else {
                 continue;
             };
             for at in shard.of_tag(*tag) {
@@ -306,7 +318,7 @@ impl<'a> LayerWriter<'a> {
         }
         // New rows sort before the withdrawal of the same source, so deduplication keeps them.
         items.sort_by(|left, right| {
-            let key = |item: &OwnerUpdate<'_>| (item.tag, item.source, item.rows.is_empty());
+            let key = |item: &OwnerNameUpdate<'_>| (item.tag, item.source, item.rows.is_empty());
             let ((l, ls, le), (r, rs, re)) = (key(left), key(right));
             (l, left.owner, ls, le).cmp(&(r, right.owner, rs, re))
         });
@@ -321,16 +333,16 @@ impl<'a> LayerWriter<'a> {
 
     /// Returns the shard edit that applies `items` to one owner name, or `None` if no source's
     /// records for it change.
-    fn edit(&mut self, shard: ShardView<'_>, items: &[OwnerUpdate<'_>]) -> Option<ShardEdit> {
-        let OwnerUpdate { tag, owner, .. } = *items.first()?;
+    fn edit(&mut self, shard: ShardView<'_>, items: &[OwnerNameUpdate<'_>]) -> Option<ShardEdit> {
+        let OwnerNameUpdate { tag, owner, .. } = *items.first()?;
         let at = shard.position(tag, owner).ok();
-        let before = at.map_or_else(RowClaims::new, |at| claims_at(shard, at));
+        let before = at.map_or_else(SourcedRecords::new, |at| claims_at(shard, at));
         let rows = items.iter().flat_map(|item| {
             let rows = item.rows.iter().filter_map(|row_refs| self.row(row_refs));
             rows.map(|row| (item.source, row))
         });
         let fresh = claims_of(rows, self.id);
-        let is_replaced = |claim: &&RowClaim<'_>| {
+        let is_replaced = |claim: &&SourcedRecord<'_>| {
             let found = items.binary_search_by_key(&claim.source, |item| item.source);
             found.is_ok()
         };
@@ -338,7 +350,7 @@ impl<'a> LayerWriter<'a> {
             return None;
         }
         let kept = before.iter().filter(|claim| !is_replaced(claim)).copied();
-        let mut after: RowClaims<'_> = kept.chain(fresh).collect();
+        let mut after: SourcedRecords<'_> = kept.chain(fresh).collect();
         after.sort_unstable();
         if !is_reverse(owner) {
             self.names += usize::from(!after.is_empty());
@@ -346,7 +358,7 @@ impl<'a> LayerWriter<'a> {
         }
 
         let owner = Name::from_wire(owner).expect("an owner is a name");
-        let all = at.map_or_else(EntrySlice::default, |at| shard.entries_at(at));
+        let all = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
         let (before, now) = (of_layer(&before, self.id), of_layer(&after, self.id));
         let mut run = Vec::with_capacity(64);
         let hidden = merge(now, self.id, &mut run);
@@ -354,12 +366,12 @@ impl<'a> LayerWriter<'a> {
             push(
                 &mut run,
                 self.id,
-                EntryKind::Empty,
+                ShardEntryKind::Empty,
                 RrsetRef::from_wire(&[]),
             );
         }
-        for entry in all.of_layer(self.id).of_kind(EntryKind::Wildcard) {
-            push(&mut run, self.id, EntryKind::Wildcard, entry.rrset);
+        for entry in all.of_layer(self.id).of_kind(ShardEntryKind::Wildcard) {
+            push(&mut run, self.id, ShardEntryKind::Wildcard, entry.rrset);
         }
         self.count(&owner, before, now, hidden);
         let entries = all.with_layer(self.id, &run);
@@ -378,8 +390,8 @@ impl<'a> LayerWriter<'a> {
     fn count(
         &mut self,
         owner: &Name,
-        before: &[RowClaim<'_>],
-        now: &[RowClaim<'_>],
+        before: &[SourcedRecord<'_>],
+        now: &[SourcedRecord<'_>],
         hidden: usize,
     ) {
         let was_hidden = hidden_reasons(before).iter().flatten().count();
@@ -410,8 +422,8 @@ fn dropped<'a>(
     shard: ShardView<'a>,
     at: usize,
     tag: u16,
-    previous: &[(HashSlot, u32)],
-) -> Vec<OwnerUpdate<'a>> {
+    previous: &[(NameHashSlot, u32)],
+) -> Vec<OwnerNameUpdate<'a>> {
     let claims = claims_at(shard, at);
     let is_lost = |source: &u32| {
         previous
@@ -428,7 +440,7 @@ fn dropped<'a>(
     if sources.is_empty() {
         return Vec::new();
     }
-    let item = |source| OwnerUpdate {
+    let item = |source| OwnerNameUpdate {
         tag,
         owner: shard.owner(at),
         source,
@@ -438,14 +450,17 @@ fn dropped<'a>(
 }
 
 /// Returns the part of `claims` that belongs to one table layer. `claims` must be sorted.
-fn of_layer<'a, 'c>(claims: &'a [RowClaim<'c>], layer: LayerId) -> &'a [RowClaim<'c>] {
+fn of_layer<'a, 'c>(
+    claims: &'a [SourcedRecord<'c>],
+    layer: TableLayerId,
+) -> &'a [SourcedRecord<'c>] {
     let start = claims.partition_point(|claim| claim.layer < layer);
     let end = claims.partition_point(|claim| claim.layer <= layer);
     claims.get(start..end).unwrap_or_default()
 }
 
 /// Appends an RRset to a buffer of encoded entries.
-fn push(run: &mut Vec<u8>, layer: LayerId, slot: EntryKind, rrset: RrsetRef<'_>) {
+fn push(run: &mut Vec<u8>, layer: TableLayerId, slot: ShardEntryKind, rrset: RrsetRef<'_>) {
     write_entry(run, layer, slot, |out| {
         out.extend_from_slice(rrset.as_wire());
     });

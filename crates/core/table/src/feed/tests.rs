@@ -6,11 +6,11 @@ use portolan_proto::Rdata;
 use tokio::time::timeout;
 
 use super::*;
-use crate::{LayerId, SourceCaption};
+use crate::{RemoteSourceDescription, TableLayerId};
 
 #[test]
 fn each_listener_receives_each_change_once() {
-    let feed = SourceFeed::default();
+    let feed = RecordChangeFeed::default();
     let (one, other) = (listen(&feed), listen(&feed));
     feed.apply(&[change("a", 1), change("b", 2)]);
     assert_eq!(
@@ -25,7 +25,7 @@ fn each_listener_receives_each_change_once() {
 
 #[test]
 fn a_slow_listener_receives_only_the_latest_rows() {
-    let feed = SourceFeed::default();
+    let feed = RecordChangeFeed::default();
     let slow = listen(&feed);
     feed.apply(&[change("a", 1), change("b", 1)]);
     slow.take();
@@ -42,7 +42,7 @@ fn a_slow_listener_receives_only_the_latest_rows() {
 
 #[test]
 fn sources_added_and_removed_between_reads_leave_no_state() {
-    let feed = SourceFeed::default();
+    let feed = RecordChangeFeed::default();
     let slow = listen(&feed);
     feed.apply(&[change("known", 1)]);
     slow.take();
@@ -53,14 +53,14 @@ fn sources_added_and_removed_between_reads_leave_no_state() {
         feed.apply(&[change(&name, 2)]);
         feed.apply(&[change(&name, 0)]);
     }
-    let kept = |feed: &SourceFeed| feed.lock().pending[&slow.number].sources.len();
+    let kept = |feed: &RecordChangeFeed| feed.lock().pending[&slow.number].sources.len();
     assert_eq!(kept(&feed), 1);
     assert_eq!(take_changes(&slow), [("known".to_owned(), 0)]);
 }
 
 #[test]
 fn a_late_listener_receives_the_current_state() {
-    let feed = SourceFeed::default();
+    let feed = RecordChangeFeed::default();
     feed.apply(&[change("a", 1), change("b", 1)]);
     feed.apply(&[change("b", 0)]);
     let late = listen(&feed);
@@ -76,7 +76,7 @@ fn a_late_listener_receives_the_current_state() {
 
 #[test]
 fn nothing_is_kept_for_a_dropped_listener() {
-    let feed = SourceFeed::default();
+    let feed = RecordChangeFeed::default();
     let (gone, other) = (listen(&feed), listen(&feed));
     drop(gone);
     feed.apply(&[change("a", 1)]);
@@ -86,15 +86,15 @@ fn nothing_is_kept_for_a_dropped_listener() {
 
 #[tokio::test]
 async fn listeners_are_notified_of_local_sources_only() {
-    let feed = SourceFeed::default();
+    let feed = RecordChangeFeed::default();
     let changed = Arc::new(Notify::new());
     let listener = feed.subscribe(Arc::clone(&changed));
     let remote = RecordSource::Remote {
         member: "b#1".into(),
         key: 1,
-        caption: SourceCaption("container a on b".into()),
+        caption: RemoteSourceDescription("container a on b".into()),
     };
-    feed.apply(&[SourceChange {
+    feed.apply(&[SourceRecordsUpdate {
         source: remote,
         ..change("a", 1)
     }]);
@@ -106,12 +106,12 @@ async fn listeners_are_notified_of_local_sources_only() {
     assert_eq!(take_changes(&listener), [("a".to_owned(), 1)]);
 }
 
-fn listen(feed: &SourceFeed) -> FeedSubscription {
+fn listen(feed: &RecordChangeFeed) -> RecordFeedSubscription {
     feed.subscribe(Arc::default())
 }
 
 /// Takes the listener's pending changes and returns each source with its number of rows.
-fn take_changes(listener: &FeedSubscription) -> Vec<(String, usize)> {
+fn take_changes(listener: &RecordFeedSubscription) -> Vec<(String, usize)> {
     let received = listener.take().into_iter();
     received
         .map(|(source, rows)| match source {
@@ -122,14 +122,14 @@ fn take_changes(listener: &FeedSubscription) -> Vec<(String, usize)> {
 }
 
 /// Builds a change that sets the source `path` to `count` rows.
-fn change(path: &str, count: u32) -> SourceChange {
+fn change(path: &str, count: u32) -> SourceRecordsUpdate {
     let row = |ttl| RecordRow {
         owner: "a.example".parse().unwrap(),
         rdata: Rdata::A([192, 0, 2, 1].into()),
         ttl,
     };
-    SourceChange {
-        layer: LayerId(3),
+    SourceRecordsUpdate {
+        layer: TableLayerId(3),
         source: RecordSource::HostsFile(path.into()),
         rows: (0..count).map(row).collect(),
     }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use portolan_proto::{Name, Rdata};
 
 use super::*;
-use crate::{LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder};
+use crate::{
+    RecordRow, RecordSource, RecordTable, SourceRecordsUpdate, TableBuilder, TableLayerOptions,
+};
 
 #[test]
 fn the_rfc_4592_example_matches_except_at_empty_non_terminals() {
@@ -116,32 +118,32 @@ fn malformed_names_are_unknown() {
     let snapshot = snapshot(WildcardDepth::Any, &rows);
     let long = [1u8; 600];
     for octets in [&b""[..], b"\x09a", b"\x01", b"\xff\xff", &long] {
-        let found = snapshot.lookup(LayerId(0), octets, Rtype::A);
-        assert_eq!(found, LayerLookup::Unknown, "{octets:?}");
+        let found = snapshot.lookup(TableLayerId(0), octets, Rtype::A);
+        assert_eq!(found, LayerLookupResult::Unknown, "{octets:?}");
     }
 }
 
 #[test]
 fn a_missing_layer_has_no_names() {
     let snapshot = snapshot(WildcardDepth::Any, &[("a.example", "192.0.2.1")]);
-    let found = snapshot.lookup(LayerId(1), b"\x01a\x07example\x00", Rtype::A);
-    assert_eq!(found, LayerLookup::Unknown);
+    let found = snapshot.lookup(TableLayerId(1), b"\x01a\x07example\x00", Rtype::A);
+    assert_eq!(found, LayerLookupResult::Unknown);
 }
 
 /// Looks a name up and describes the result as text.
 fn found(snapshot: &TableSnapshot, qname: &str, qtype: Rtype) -> String {
     let qname: Name = qname.parse().unwrap();
-    match snapshot.lookup(LayerId(0), qname.as_wire(), qtype) {
-        LayerLookup::Answer(rrset) if rrset.rtype() == Rtype::A => {
+    match snapshot.lookup(TableLayerId(0), qname.as_wire(), qtype) {
+        LayerLookupResult::Answer(rrset) if rrset.rtype() == Rtype::A => {
             let octets = rrset.record(0).last_chunk::<4>().copied().unwrap();
             std::net::Ipv4Addr::from(octets).to_string()
         }
-        LayerLookup::Answer(rrset) => format!("answer {}", rrset.rtype()),
-        LayerLookup::Cname(rrset) => format!("alias {}", rrset.target().unwrap()),
-        LayerLookup::Any => "any".into(),
-        LayerLookup::NoData => "nodata".into(),
-        LayerLookup::EmptyNonTerminal => "empty".into(),
-        LayerLookup::Unknown => "unknown".into(),
+        LayerLookupResult::Answer(rrset) => format!("answer {}", rrset.rtype()),
+        LayerLookupResult::Cname(rrset) => format!("alias {}", rrset.target().unwrap()),
+        LayerLookupResult::Any => "any".into(),
+        LayerLookupResult::NoData => "nodata".into(),
+        LayerLookupResult::EmptyNonTerminal => "empty".into(),
+        LayerLookupResult::Unknown => "unknown".into(),
     }
 }
 
@@ -149,7 +151,7 @@ fn found(snapshot: &TableSnapshot, qname: &str, qtype: Rtype) -> String {
 fn snapshot(wildcard_depth: WildcardDepth, rows: &[(&str, &str)]) -> Arc<TableSnapshot> {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
-    builder.add_layer(LayerId(0), LayerOptions { wildcard_depth });
+    builder.add_layer(TableLayerId(0), TableLayerOptions { wildcard_depth });
     let row = |&(owner, value): &(&str, &str)| RecordRow {
         owner: owner.parse().unwrap(),
         rdata: match value.parse() {
@@ -158,8 +160,8 @@ fn snapshot(wildcard_depth: WildcardDepth, rows: &[(&str, &str)]) -> Arc<TableSn
         },
         ttl: 60,
     };
-    builder.apply(SourceChange {
-        layer: LayerId(0),
+    builder.apply(SourceRecordsUpdate {
+        layer: TableLayerId(0),
         source: RecordSource::Inline,
         rows: rows.iter().map(row).collect(),
     });

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use portolan_proto::Name;
 
 use super::{
-    HEADER_LEN, INDEX_SLOT_LEN, Provenance, ShardView, U32_LEN, number, offset_of, read_provenance,
-    tag_of,
+    HEADER_LEN, INDEX_SLOT_LEN, ShardRecordProvenance, ShardView, U32_LEN, number, offset_of,
+    read_provenance, tag_of,
 };
 
 /// The replacement for one name's record in a shard.
@@ -18,8 +18,8 @@ pub(crate) struct ShardEdit {
     pub(crate) owner: Name,
     /// The new entries; empty if the name is removed.
     pub(crate) entries: Vec<u8>,
-    pub(crate) provenance: Provenance,
-    /// The encoded records with their sources, if the provenance is [`Provenance::PerRow`].
+    pub(crate) provenance: ShardRecordProvenance,
+    /// The encoded records with their sources, if the provenance is [`ShardRecordProvenance::PerRow`].
     pub(crate) chunk: Vec<u8>,
 }
 
@@ -67,7 +67,7 @@ impl ShardView<'_> {
         let provenances = self.provenances().get(records).unwrap_or_default();
         let per_row = provenances
             .iter()
-            .filter(|word| read_provenance(**word) == Provenance::PerRow);
+            .filter(|word| read_provenance(**word) == ShardRecordProvenance::PerRow);
         let end = per_row.fold(0, |end, _| {
             let length = chunks.get(end..).and_then(<[u8]>::first_chunk);
             end + U32_LEN + length.copied().map_or(0, number)
@@ -113,7 +113,7 @@ impl ShardBuilder {
         self.records.extend_from_slice(&edit.entries);
         self.provenances
             .extend_from_slice(&edit.provenance.octets());
-        if edit.provenance == Provenance::PerRow {
+        if edit.provenance == ShardRecordProvenance::PerRow {
             self.chunks.extend_from_slice(&as_number(edit.chunk.len()));
             self.chunks.extend_from_slice(&edit.chunk);
         }

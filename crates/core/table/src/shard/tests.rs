@@ -35,7 +35,7 @@ proptest! {
                     let wire = name(owner);
                     let run = shard.find(tag, wire.as_wire());
                     let Some(held) = model.get(&(tag, owner)) else {
-                        prop_assert_eq!(run, EntrySlice::default());
+                        prop_assert_eq!(run, ShardEntrySlice::default());
                         continue;
                     };
                     let layers: Vec<u16> = run.entries().map(|entry| entry.layer.0).collect();
@@ -43,7 +43,7 @@ proptest! {
                     let at = shard.position(tag, wire.as_wire()).unwrap();
                     prop_assert_eq!(shard.owner(at), wire.as_wire());
                     prop_assert_eq!(shard.provenance(at), held.provenance);
-                    let chunk = if held.provenance == Provenance::PerRow { &held.chunk[..] } else { &[] };
+                    let chunk = if held.provenance == ShardRecordProvenance::PerRow { &held.chunk[..] } else { &[] };
                     prop_assert_eq!(shard.chunk(at), chunk);
                 }
             }
@@ -59,7 +59,7 @@ type RecordKey = (u16, &'static str);
 struct ExpectedRecord {
     /// Layers of its entries.
     layers: Vec<u16>,
-    provenance: Provenance,
+    provenance: ShardRecordProvenance,
     chunk: Vec<u8>,
 }
 
@@ -85,7 +85,7 @@ fn names_of_one_tag_are_kept_apart() {
         let layers: Vec<u16> = run.entries().map(|entry| entry.layer.0).collect();
         assert_eq!(layers, expected, "{tag} {owner}");
         for layer in 0..5 {
-            let run = run.of_layer(LayerId(layer));
+            let run = run.of_layer(TableLayerId(layer));
             assert_eq!(run.is_empty(), !expected.contains(&layer), "{tag} {owner}");
         }
         assert_eq!(
@@ -101,12 +101,12 @@ fn names_of_one_tag_are_kept_apart() {
 fn an_edit_replaces_only_its_own_record() {
     let owners: Vec<String> = (b'a'..=b'z').map(|c| char::from(c).into()).collect();
     let per_row = |owner: &str| ShardEdit {
-        provenance: Provenance::PerRow,
+        provenance: ShardRecordProvenance::PerRow,
         chunk: owner.repeat(3).into_bytes(),
         ..edit(u16::from(owner.as_bytes()[0] % 5), owner, &[0])
     };
     let by = |owner: &str| ShardEdit {
-        provenance: Provenance::SingleSource(u32::from(owner.as_bytes()[0])),
+        provenance: ShardRecordProvenance::SingleSource(u32::from(owner.as_bytes()[0])),
         ..edit(u16::from(owner.as_bytes()[0] % 5), owner, &[1])
     };
     // Every other record has a chunk.
@@ -151,7 +151,7 @@ fn an_edit_replaces_only_its_own_record() {
                     String::new()
                 };
                 assert_eq!(shard.chunk(at), chunk.as_bytes(), "{owner} {text}");
-                let layer = LayerId(u16::from(!has_chunk));
+                let layer = TableLayerId(u16::from(!has_chunk));
                 assert_eq!(
                     shard.entries_at(at).of_layer(layer),
                     shard.entries_at(at),
@@ -169,7 +169,10 @@ fn a_shard_without_records_is_none() {
     let octets = ShardView::default().rebuilt(&[edit(7, "a", &[0])]).unwrap();
     let gone = edit(7, "a", &[]);
     assert_eq!(ShardView::new(&octets).rebuilt(&[gone]), None);
-    assert_eq!(ShardView::default().find(0, b"\0"), EntrySlice::default());
+    assert_eq!(
+        ShardView::default().find(0, b"\0"),
+        ShardEntrySlice::default()
+    );
     assert_eq!(ShardView::default().of_tag_at(0, 7), None);
 }
 
@@ -185,7 +188,7 @@ fn a_layer_is_replaced_among_others() {
         (9, &[9, 9], &[1, 3, 3, 5, 9, 9]),
         (4, &[], &[1, 3, 3, 5]),
     ] {
-        let replaced = EntrySlice::new(&all).with_layer(LayerId(layer), &run(with));
+        let replaced = ShardEntrySlice::new(&all).with_layer(TableLayerId(layer), &run(with));
         assert_eq!(replaced, run(expected), "{layer}");
     }
 }
@@ -230,10 +233,10 @@ fn held() -> impl Strategy<Value = ExpectedRecord> {
     });
     let provenance = select(
         &[
-            Provenance::NoSource,
-            Provenance::SingleSource(0),
-            Provenance::SingleSource(7),
-            Provenance::PerRow,
+            ShardRecordProvenance::NoSource,
+            ShardRecordProvenance::SingleSource(0),
+            ShardRecordProvenance::SingleSource(7),
+            ShardRecordProvenance::PerRow,
         ][..],
     );
     let chunk = vec(0..255u8, 0..9);
@@ -254,15 +257,20 @@ fn edit(tag: u16, owner: &str, layers: &[u16]) -> ShardEdit {
     let set = Rrset::encode([&Rdata::A([192, 0, 2, 1].into())], 60).unwrap();
     let mut entries = Vec::new();
     for layer in layers {
-        write_entry(&mut entries, LayerId(*layer), EntryKind::Own, |out| {
-            out.extend_from_slice(set.borrowed().as_wire());
-        });
+        write_entry(
+            &mut entries,
+            TableLayerId(*layer),
+            ShardEntryKind::Own,
+            |out| {
+                out.extend_from_slice(set.borrowed().as_wire());
+            },
+        );
     }
     ShardEdit {
         tag,
         owner: name(owner),
         entries,
-        provenance: Provenance::NoSource,
+        provenance: ShardRecordProvenance::NoSource,
         chunk: Vec::new(),
     }
 }

@@ -9,9 +9,9 @@ use std::iter;
 use portolan_proto::{Name, Rcode, Rtype, Section};
 use smallvec::SmallVec;
 
-use super::{AnswerBuilder, LookupOutcome, LookupStep};
+use super::{AnswerBuilder, CnameLookupStep, LookupOutcome};
 use crate::key::{
-    NameKey, {self},
+    NameSortKey, {self},
 };
 use crate::nsec3::{Nsec3Chain, Nsec3Proof};
 use crate::tree::NameSearchResult;
@@ -25,8 +25,8 @@ impl AnswerBuilder<'_> {
         &mut self,
         chain: &Nsec3Chain,
         name: Name,
-        key: &NameKey,
-    ) -> LookupStep {
+        key: &NameSortKey,
+    ) -> CnameLookupStep {
         let octets = key.octets();
         match chain.names().search(octets) {
             NameSearchResult::Node(node) => self.answer_from_node(name, node, octets.is_empty()),
@@ -56,7 +56,7 @@ impl AnswerBuilder<'_> {
         name: &Name,
         depth: usize,
         wildcard: NameSearchResult<'_>,
-    ) -> LookupStep {
+    ) -> CnameLookupStep {
         let ancestry = ancestry(name, self.zone.apex());
         let find = |depth: usize| chain.find(ancestry.get(depth)?);
         let find_wildcard = |depth: usize| chain.find(&[b"\x01*", *ancestry.get(depth)?].concat());
@@ -76,7 +76,7 @@ impl AnswerBuilder<'_> {
         // RFC 5155 §7.2.6: the signature of an answer shows the closest encloser.
         self.add_nsec3(find(depth + 1));
         // RFC 5155 §7.2.5: a denial has no such signature.
-        if matches!(step, LookupStep::Done(LookupOutcome::Denied { .. })) {
+        if matches!(step, CnameLookupStep::Done(LookupOutcome::Denied { .. })) {
             self.add_nsec3(find(depth));
         }
         step

@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rcode, Rrset, RrsetRef, Rtype, Section};
 
-use super::{AnswerBuilder, LookupOutcome, LookupStep};
+use super::{AnswerBuilder, CnameLookupStep, LookupOutcome};
 use crate::dnssec::nsec;
 use crate::dnssec::reply::UnsignedRrset;
-use crate::dnssec::signer::Signer;
+use crate::dnssec::signer::ZoneSigner;
 use crate::key;
-use crate::key::NameKey;
+use crate::key::NameSortKey;
 use crate::tree::{NameSearchResult, ZoneNode};
 
 impl AnswerBuilder<'_> {
     /// Queues an RRset of the response for signing, unless the zone is not authoritative for it.
     pub(super) fn request_signatures(
         &mut self,
-        signer: &Arc<Signer>,
+        signer: &Arc<ZoneSigner>,
         section: Section,
         owner: &Name,
         node: &ZoneNode,
@@ -54,10 +54,14 @@ impl AnswerBuilder<'_> {
 
     /// Looks up a name in a zone with compact denials (RFC 9824 §3). Returns `None` if the ordinary
     /// lookup gives the right answer.
-    pub(super) fn step_compact(&mut self, name: &Name, key: &NameKey) -> Option<LookupStep> {
+    pub(super) fn step_compact(
+        &mut self,
+        name: &Name,
+        key: &NameSortKey,
+    ) -> Option<CnameLookupStep> {
         if self.qtype == nsec::NXNAME {
             self.reply.rcode = Rcode::FORMERR;
-            return Some(LookupStep::Done(LookupOutcome::InvalidType));
+            return Some(CnameLookupStep::Done(LookupOutcome::InvalidType));
         }
         let tree = self.zone.tree();
         let found = match tree.search(key.octets()) {
@@ -97,7 +101,7 @@ impl AnswerBuilder<'_> {
             return Some(self.finish_negative(Rcode::NOERROR, false));
         }
         self.finish_negative(Rcode::NXDOMAIN, false);
-        Some(LookupStep::Done(LookupOutcome::CompactDenial))
+        Some(CnameLookupStep::Done(LookupOutcome::CompactDenial))
     }
 
     /// Adds a compact NSEC that lists the types of `node` without revealing any other name.
@@ -146,7 +150,7 @@ impl AnswerBuilder<'_> {
             _ => set.clone(),
         };
         ZoneNode {
-            key: NameKey::from_name(name, apex).unwrap_or_else(|| node.key.clone()),
+            key: NameSortKey::from_name(name, apex).unwrap_or_else(|| node.key.clone()),
             sets: node.sets.iter().map(replaced).collect(),
         }
     }

@@ -29,7 +29,7 @@ pub(super) struct RrsetSignatures {
 
 /// A borrowed cache key, which allows lookups without allocation.
 #[derive(Hash)]
-struct CacheKeyRef<'a>(&'a [u8]);
+struct SignatureCacheKeyRef<'a>(&'a [u8]);
 
 impl SignatureCache {
     /// Resizes the cache to hold the signatures of at least `capacity` RRsets.
@@ -48,7 +48,7 @@ impl SignatureCache {
     /// Returns the cached signatures of an RRset, or `None` if they are missing or due for renewal.
     pub(super) fn get_fresh(&self, set: &CanonicalRrset, now: u32) -> Option<Arc<RrsetSignatures>> {
         self.0
-            .get(&CacheKeyRef(&cache_key(set)))
+            .get(&SignatureCacheKeyRef(&cache_key(set)))
             .filter(|found| found.fresh.contains(&now))
     }
 
@@ -85,7 +85,7 @@ impl fmt::Debug for SignatureCache {
     }
 }
 
-impl Equivalent<Box<[u8]>> for CacheKeyRef<'_> {
+impl Equivalent<Box<[u8]>> for SignatureCacheKeyRef<'_> {
     fn equivalent(&self, kept: &Box<[u8]>) -> bool {
         are_equal(self.0, kept)
     }

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 
 use super::nsec;
-use super::signer::Signer;
-use crate::key::NameKey;
-use crate::tree::{NodeChange, ZoneNode};
+use super::signer::ZoneSigner;
+use crate::key::NameSortKey;
+use crate::tree::{ZoneNode, ZoneNodeChange};
 use crate::zone::is_cut;
 use crate::{Zone, fields};
 
 /// A zone with its DNSSEC keys and NSEC chain added, but without signatures.
 #[derive(Clone, Debug)]
-pub struct ChainedZone {
+pub struct NsecChainedZone {
     /// The input zone, without DNSSEC records.
     plain: Zone,
     /// The zone with keys and NSEC records.
@@ -24,10 +24,10 @@ pub struct ChainedZone {
     ttl: u32,
 }
 
-impl ChainedZone {
+impl NsecChainedZone {
     /// Adds the keys and the NSEC chain to `plain`, reusing the unchanged nodes of the previous
     /// version `before`.
-    pub fn new(plain: &Zone, signer: &Arc<Signer>, before: Option<&Self>) -> Self {
+    pub fn new(plain: &Zone, signer: &Arc<ZoneSigner>, before: Option<&Self>) -> Self {
         // RFC 9077 §3.1
         let soa_ttl = plain
             .rrset(plain.apex(), Rtype::SOA)
@@ -35,7 +35,7 @@ impl ChainedZone {
         let ttl = soa_ttl
             .min(plain.soa().minimum)
             .min(signer.policy.max_negative_ttl);
-        let link = |key: NameKey| {
+        let link = |key: NameSortKey| {
             let node = plain.tree().node(key.octets());
             (
                 key,
@@ -44,7 +44,7 @@ impl ChainedZone {
         };
         let before = before.filter(|before| before.ttl == ttl);
         let touched = before.and_then(|before| before.changed_keys(plain, signer));
-        let (start, changes): (_, Vec<NodeChange>) = match before.zip(touched) {
+        let (start, changes): (_, Vec<ZoneNodeChange>) = match before.zip(touched) {
             Some((before, keys)) => (&before.zone, keys.into_iter().map(link).collect()),
             None => (
                 plain,
@@ -72,7 +72,11 @@ impl ChainedZone {
 
     /// Returns the names whose records or NSEC successors have changed. Returns `None` if a zone
     /// cut was added or removed, which affects all names below it.
-    fn changed_keys(&self, plain: &Zone, signer: &Arc<Signer>) -> Option<BTreeSet<NameKey>> {
+    fn changed_keys(
+        &self,
+        plain: &Zone,
+        signer: &Arc<ZoneSigner>,
+    ) -> Option<BTreeSet<NameSortKey>> {
         let mut keys = BTreeSet::new();
         if self.zone.signer() != Some(signer) {
             keys.insert(plain.tree().node(&[])?.key.clone());
@@ -96,7 +100,7 @@ impl ChainedZone {
 
 /// Returns a copy of `node` with its NSEC record and, at the apex, the keys. Returns `None` if no
 /// records remain.
-fn link_node(zone: &Zone, node: &ZoneNode, signer: &Signer, ttl: u32) -> Option<Arc<ZoneNode>> {
+fn link_node(zone: &Zone, node: &ZoneNode, signer: &ZoneSigner, ttl: u32) -> Option<Arc<ZoneNode>> {
     let mut node = node.clone();
     // Records left by another signer would contradict the chain.
     node.sets
@@ -124,7 +128,7 @@ fn link_node(zone: &Zone, node: &ZoneNode, signer: &Signer, ttl: u32) -> Option<
 
 /// Adds the keys to the apex. Keys from the zone file are kept, because they may belong to another
 /// signer (RFC 8901).
-fn add_keys(apex: &mut ZoneNode, signer: &Signer) {
+fn add_keys(apex: &mut ZoneNode, signer: &ZoneSigner) {
     for set in signer.apex_sets.iter().map(Rrset::borrowed) {
         let mut octets = set.as_wire().to_vec();
         let written = apex.set(set.rtype()).into_iter().flat_map(RrsetRef::rdata);
@@ -166,7 +170,7 @@ pub(super) fn replace_rrset(node: &mut ZoneNode, set: Rrset) {
 }
 
 /// Returns the highest delegation or DNAME above a name. Such a name is not part of the NSEC chain.
-pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &NameKey) -> Option<&'z ZoneNode> {
+pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &NameSortKey) -> Option<&'z ZoneNode> {
     let path = std::iter::once(&[][..]).chain(key.path());
     let above = path.take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
     above

@@ -6,14 +6,14 @@ use super::key::ZoneKey;
 
 /// An explanation of why a DNSSEC key is not used for signing, and how to activate it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InactiveKey {
+pub struct InactiveKeyDiagnostic {
     /// The part of the error message that names the key and its state.
     pub cause: String,
     /// The advice for the user, with the command that activates the key.
     pub remedy: String,
 }
 
-impl InactiveKey {
+impl InactiveKeyDiagnostic {
     /// Describes a key that is not active at `now`.
     pub(super) fn new(key: &ZoneKey, now: u32) -> Self {
         let (active, deletion) = (key.timing.active, key.timing.published.until);

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use portolan_proto::{Class, DecodedReply, Name, ReplyRecord, Rtype, Section};
 
 use super::canonical::CanonicalRrset;
-use super::signer::{SignError, Signer};
+use super::signer::{SignError, ZoneSigner};
 
 /// An RRset of a response that still needs signatures. Until it is signed, its records may be
 /// removed, reordered or given a lower TTL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsignedRrset {
-    pub(crate) signer: Arc<Signer>,
+    pub(crate) signer: Arc<ZoneSigner>,
     pub(crate) section: Section,
     /// The owner name as it appears in the response.
     pub owner: Name,
@@ -29,7 +29,7 @@ pub struct UnsignedRrset {
 /// An RRset whose signatures are not cached and have to be created.
 #[derive(Debug)]
 pub struct MissingSignatures {
-    signer: Arc<Signer>,
+    signer: Arc<ZoneSigner>,
     set: CanonicalRrset,
 }
 

@@ -8,12 +8,12 @@ use ring::digest::SHA256;
 
 use super::cache::{RrsetSignatures, SignatureCache};
 use super::canonical::CanonicalRrset;
-use super::inactive::InactiveKey;
+use super::inactive::InactiveKeyDiagnostic;
 use super::key::ZoneKey;
 
 /// The signing keys and settings of one zone. It is immutable: a new signer is built whenever a
 /// key's timing event passes.
-pub struct Signer {
+pub struct ZoneSigner {
     apex: Name,
     pub(super) policy: SigningPolicy,
     /// The keys that sign DNSKEY, CDS and CDNSKEY.
@@ -27,7 +27,7 @@ pub struct Signer {
     /// The reason why signing is impossible, or `None` if it works.
     error: Option<SignError>,
     /// If no key is active, a description of the best key to activate and how to do so.
-    inactive_key: Option<InactiveKey>,
+    inactive_key: Option<InactiveKeyDiagnostic>,
     /// A digest of everything that makes the signed zone differ from the unsigned one.
     digest: u64,
     /// A metrics callback that receives the number of signatures created.
@@ -76,7 +76,7 @@ struct SigningKeySet {
 /// The interval at which the signatures of a transferred zone are checked for renewal, in seconds.
 pub const RENEWAL_PERIOD: u32 = 4 * HOUR;
 
-impl Signer {
+impl ZoneSigner {
     /// Creates the signer of a zone for the time `now`. `expire` is the EXPIRE field of the zone's
     /// SOA, and `keys` are all keys of its directive.
     pub fn new(
@@ -113,7 +113,7 @@ impl Signer {
                 let activated = key.timing.active.from.filter(|from| *from <= now);
                 (key.is_entry_point, activated)
             })
-            .map(|key| InactiveKey::new(key, now));
+            .map(|key| InactiveKeyDiagnostic::new(key, now));
         let for_parent = if policy.has_cds {
             &for_keys.keys[..]
         } else {
@@ -155,7 +155,7 @@ impl Signer {
     }
 
     /// Returns the best key to activate, if the error is [`SignError::NoActiveKey`].
-    pub fn inactive_key(&self) -> Option<&InactiveKey> {
+    pub fn inactive_key(&self) -> Option<&InactiveKeyDiagnostic> {
         self.inactive_key.as_ref()
     }
 
@@ -242,17 +242,17 @@ impl Signer {
     }
 }
 
-impl PartialEq for Signer {
+impl PartialEq for ZoneSigner {
     fn eq(&self, other: &Self) -> bool {
         self.digest == other.digest && self.inactive_key == other.inactive_key
     }
 }
 
-impl Eq for Signer {}
+impl Eq for ZoneSigner {}
 
-impl fmt::Debug for Signer {
+impl fmt::Debug for ZoneSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Signer").field(&self.apex).finish()
+        f.debug_tuple("ZoneSigner").field(&self.apex).finish()
     }
 }
 

@@ -107,7 +107,7 @@ fn each_subset_of_an_rrset_is_signed_once_regardless_of_order_and_ttl() {
         SignerFixture::default(),
         zone(DAY, "$GENERATE 1-3 @ A 192.0.2.$\n"),
     );
-    let chained = ChainedZone::new(&plain, &fixture.signer(&plain, NOW), None);
+    let chained = NsecChainedZone::new(&plain, &fixture.signer(&plain, NOW), None);
     let question = ZoneQuery {
         qname: plain.apex(),
         qtype: Rtype::A,
@@ -166,7 +166,7 @@ fn each_gap_of_a_large_zone_is_denied_by_the_name_or_the_cut_before_it() {
         DAY,
         "$GENERATE 1000-2999 n$ NS a\n$GENERATE 2000-2999 glue.n$ A 192.0.2.1\n",
     );
-    let chained = ChainedZone::new(&plain, &SignerFixture::default().signer(&plain, NOW), None);
+    let chained = NsecChainedZone::new(&plain, &SignerFixture::default().signer(&plain, NOW), None);
     for number in 1000..3000 {
         let question = ZoneQuery {
             qname: &name(&format!("n{number}x.example.org")),
@@ -185,7 +185,7 @@ fn signatures_always_outlast_the_expiry_of_a_secondary_zone() {
         let (fixture, plain) = (SignerFixture::default(), zone(expire, "a A 192.0.2.1\n"));
         let mut before = None;
         for now in (NOW..NOW + 60 * DAY).step_by(3_600) {
-            let chained = ChainedZone::new(&plain, &fixture.signer(&plain, now), None);
+            let chained = NsecChainedZone::new(&plain, &fixture.signer(&plain, now), None);
             let signed = SignedZone::new(
                 &Arc::new(chained.zone().clone()),
                 before.as_ref(),
@@ -224,7 +224,7 @@ proptest! {
     ) {
         let (fixture, mut lines) = (SignerFixture::default(), Vec::new());
         let signer = fixture.signer(&zone(DAY, ""), NOW);
-        let sign = |chained: &ChainedZone, before: Option<&SignedZone>| {
+        let sign = |chained: &NsecChainedZone, before: Option<&SignedZone>| {
             SignedZone::new(&Arc::new(chained.zone().clone()), before, &|| true, NOW).unwrap()
         };
         let (mut chained, mut signed) = (None, None);
@@ -235,9 +235,9 @@ proptest! {
                 None => lines.push(line.clone()),
             }
             let plain = zone(DAY, &lines.concat());
-            let kept = ChainedZone::new(&plain, &signer, chained.as_ref());
+            let kept = NsecChainedZone::new(&plain, &signer, chained.as_ref());
             let version = sign(&kept, signed.as_ref());
-            let anew = sign(&ChainedZone::new(&plain, &signer, None), None);
+            let anew = sign(&NsecChainedZone::new(&plain, &signer, None), None);
             prop_assert_eq!(version.zone().digest(), anew.zone().digest());
             (chained, signed) = (Some(kept), Some(version));
         }
@@ -262,7 +262,7 @@ impl Default for SignerFixture {
 }
 
 impl SignerFixture {
-    fn signer(&self, zone: &Zone, now: u32) -> Arc<Signer> {
+    fn signer(&self, zone: &Zone, now: u32) -> Arc<ZoneSigner> {
         let policy = SigningPolicy {
             is_compact: false,
             has_cds: false,
@@ -275,7 +275,7 @@ impl SignerFixture {
         let count = Box::new(move |count| {
             made.fetch_add(count, Ordering::Relaxed);
         });
-        Arc::new(Signer::new(
+        Arc::new(ZoneSigner::new(
             zone.apex(),
             zone.soa().expire,
             &self.keys,

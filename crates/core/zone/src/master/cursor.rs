@@ -2,7 +2,7 @@
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 
-use super::entry::Token;
+use super::entry::MasterFileToken;
 use super::name::read_name;
 use super::{ParseErrorKind, TextPosition, time};
 
@@ -10,7 +10,7 @@ use super::{ParseErrorKind, TextPosition, time};
 #[derive(Debug)]
 pub(crate) struct RdataParser<'e, 't> {
     /// The tokens that have not been consumed yet.
-    pub(super) tokens: &'e [Token<'t>],
+    pub(super) tokens: &'e [MasterFileToken<'t>],
     /// The origin that is appended to relative names.
     pub(super) origin: &'e [u8],
     /// The position of the last consumed token.
@@ -21,7 +21,10 @@ pub(crate) struct RdataParser<'e, 't> {
 
 impl<'t> RdataParser<'_, 't> {
     /// Consumes the next token. `expected` describes it in the error if there is none.
-    pub(crate) fn next(&mut self, expected: &'static str) -> Result<Token<'t>, ParseErrorKind> {
+    pub(crate) fn next(
+        &mut self,
+        expected: &'static str,
+    ) -> Result<MasterFileToken<'t>, ParseErrorKind> {
         let (token, rest) = self
             .tokens
             .split_first()
@@ -31,7 +34,7 @@ impl<'t> RdataParser<'_, 't> {
         Ok(*token)
     }
 
-    pub(crate) fn peek(&self) -> Option<&Token<'t>> {
+    pub(crate) fn peek(&self) -> Option<&MasterFileToken<'t>> {
         self.tokens.first()
     }
 

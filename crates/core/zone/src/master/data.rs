@@ -7,19 +7,19 @@ use portolan_proto::Rtype;
 use portolan_text::base64;
 
 use super::cursor::{RdataParser, hex};
-use super::entry::{Token, excerpt};
+use super::entry::{MasterFileToken, excerpt};
 use super::mnemonic::{algorithm, certificate, rtype_of, scheme};
 use super::name::unescape;
 use super::{ParseErrorKind, TextPosition, service, special, time};
 use crate::fields;
-use crate::fields::RdataField;
+use crate::fields::RdataFieldKind;
 
 impl<'e, 't> RdataParser<'e, 't> {
     /// Parses the RDATA of a record of type `rtype`. `position` is that of the type token, for
     /// errors about missing data.
     pub(crate) fn read(
         rtype: Rtype,
-        tokens: &'e [Token<'t>],
+        tokens: &'e [MasterFileToken<'t>],
         origin: &'e [u8],
         position: TextPosition,
     ) -> Result<Vec<u8>, (TextPosition, ParseErrorKind)> {
@@ -71,71 +71,71 @@ impl<'e, 't> RdataParser<'e, 't> {
         }
     }
 
-    fn field(&mut self, field: RdataField, rtype: Rtype) -> Result<(), ParseErrorKind> {
+    fn field(&mut self, field: RdataFieldKind, rtype: Rtype) -> Result<(), ParseErrorKind> {
         match field {
-            RdataField::Byte => {
+            RdataFieldKind::Byte => {
                 let number: u8 = self.number("a number up to 255")?;
                 self.out.push(number);
             }
-            RdataField::Short => self.short()?,
-            RdataField::Long => self.long("a number", time::number)?,
-            RdataField::Time => self.long("a time such as 3600 or 1h", time::seconds)?,
-            RdataField::Date => self.long("a date such as 20300131000000", time::date)?,
-            RdataField::Rtype => {
+            RdataFieldKind::Short => self.short()?,
+            RdataFieldKind::Long => self.long("a number", time::number)?,
+            RdataFieldKind::Time => self.long("a time such as 3600 or 1h", time::seconds)?,
+            RdataFieldKind::Date => self.long("a date such as 20300131000000", time::date)?,
+            RdataFieldKind::Rtype => {
                 let rtype = self.word("a record type", rtype_of)?;
                 self.out.extend_from_slice(&rtype.0.to_be_bytes());
             }
-            RdataField::Algorithm => {
+            RdataFieldKind::Algorithm => {
                 let algorithm = self.word("the number of an algorithm", algorithm)?;
                 self.out.push(algorithm);
             }
-            RdataField::Certificate => {
+            RdataFieldKind::Certificate => {
                 let kind = self.word("the type of a certificate", certificate)?;
                 self.out.extend_from_slice(&kind.to_be_bytes());
             }
-            RdataField::Scheme => {
+            RdataFieldKind::Scheme => {
                 let scheme = self.word("NOTIFY or the number of a scheme", scheme)?;
                 self.out.push(scheme);
             }
-            RdataField::Name => self.name()?,
-            RdataField::V4 => {
+            RdataFieldKind::Name => self.name()?,
+            RdataFieldKind::V4 => {
                 let address: Ipv4Addr = self.word("an IPv4 address", |text| text.parse().ok())?;
                 self.out.extend_from_slice(&address.octets());
             }
-            RdataField::V6 => {
+            RdataFieldKind::V6 => {
                 let address: Ipv6Addr = self.word("an IPv6 address", |text| text.parse().ok())?;
                 self.out.extend_from_slice(&address.octets());
             }
-            RdataField::Text => self.text(false)?,
-            RdataField::OptionalText if self.tokens.is_empty() => {}
-            RdataField::OptionalText => self.text(false)?,
-            RdataField::Texts => {
+            RdataFieldKind::Text => self.text(false)?,
+            RdataFieldKind::OptionalText if self.tokens.is_empty() => {}
+            RdataFieldKind::OptionalText => self.text(false)?,
+            RdataFieldKind::Texts => {
                 self.text(true)?;
                 while !self.tokens.is_empty() {
                     self.text(true)?;
                 }
             }
-            RdataField::LongText => {
+            RdataFieldKind::LongText => {
                 let token = self.next("a text in quotes")?;
                 for octet in unescape(token.text) {
                     self.out.push(octet?.value());
                 }
             }
-            RdataField::Hex => self.hex("hexadecimal digits")?,
-            RdataField::Base64 => {
+            RdataFieldKind::Hex => self.hex("hexadecimal digits")?,
+            RdataFieldKind::Base64 => {
                 let text = self.join_remaining("base 64")?;
                 let octets = base64(&text)
                     .ok_or_else(|| ParseErrorKind::Expected("base 64", excerpt(text.as_bytes())))?;
                 self.out.extend_from_slice(&octets);
             }
-            RdataField::Salt => {
+            RdataFieldKind::Salt => {
                 let salt = self.word("hexadecimal digits or -", |text| match text {
                     "-" => Some(Vec::new()),
                     text => hex(text),
                 })?;
                 self.push_with_length(&salt)?;
             }
-            RdataField::Hash => {
+            RdataFieldKind::Hash => {
                 let hash = self.word("a hash in base 32", |text| {
                     BASE32HEX_NOPAD
                         .decode(&text.as_bytes().to_ascii_uppercase())
@@ -143,15 +143,15 @@ impl<'e, 't> RdataParser<'e, 't> {
                 })?;
                 self.push_with_length(&hash)?;
             }
-            RdataField::Types => self.types()?,
-            RdataField::Digits(length) => {
+            RdataFieldKind::Types => self.types()?,
+            RdataFieldKind::Digits(length) => {
                 let octets = self.word("hexadecimal digits in groups", |text| {
                     digits(text, length).filter(|octets| octets.len() == length)
                 })?;
                 self.out.extend_from_slice(&octets);
             }
-            RdataField::Parameters => service::parameters(self)?,
-            RdataField::Special => special::read(rtype, self)?,
+            RdataFieldKind::Parameters => service::parameters(self)?,
+            RdataFieldKind::Special => special::read(rtype, self)?,
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use super::{ParseErrorKind, TextPosition};
 
 /// One word or quoted string of a master file entry.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Token<'t> {
+pub(crate) struct MasterFileToken<'t> {
     /// The token's bytes without surrounding quotes. Escapes are not decoded.
     pub(crate) text: &'t [u8],
     pub(crate) is_quoted: bool,
@@ -16,7 +16,7 @@ pub(crate) struct Token<'t> {
 
 /// A lexer that splits a master file into entries.
 #[derive(Debug)]
-pub(crate) struct EntryLexer<'t> {
+pub(crate) struct MasterFileLexer<'t> {
     text: &'t [u8],
     /// The byte offset of the next unread byte.
     at: usize,
@@ -26,17 +26,17 @@ pub(crate) struct EntryLexer<'t> {
 
 /// The tokens of one record or directive in a master file.
 #[derive(Debug, Default)]
-pub(crate) struct MasterEntry<'t> {
+pub(crate) struct MasterFileEntry<'t> {
     /// Whether the entry starts with whitespace, which means that it has the owner of the previous
     /// record.
     pub(crate) is_indented: bool,
     /// Whether a string is written as `""text""`, as in some of Cloudflare's exports.
     pub(crate) has_doubled_quotes: bool,
     /// The tokens, of which there is at least one.
-    pub(crate) tokens: Vec<Token<'t>>,
+    pub(crate) tokens: Vec<MasterFileToken<'t>>,
 }
 
-impl Token<'_> {
+impl MasterFileToken<'_> {
     /// Returns whether the token is unquoted and equals `text`, ignoring case.
     pub(crate) fn is(&self, text: &str) -> bool {
         !self.is_quoted && self.text.eq_ignore_ascii_case(text.as_bytes())
@@ -64,7 +64,7 @@ pub(super) fn excerpt(text: &[u8]) -> String {
     characters.collect()
 }
 
-impl<'t> EntryLexer<'t> {
+impl<'t> MasterFileLexer<'t> {
     pub(crate) fn new(text: &'t [u8]) -> Self {
         Self {
             text,
@@ -84,7 +84,7 @@ impl<'t> EntryLexer<'t> {
     /// Reads the next entry into `entry`. Returns `Ok(false)` at the end of the text.
     pub(crate) fn next(
         &mut self,
-        entry: &mut MasterEntry<'t>,
+        entry: &mut MasterFileEntry<'t>,
     ) -> Result<bool, (TextPosition, ParseErrorKind)> {
         entry.tokens.clear();
         entry.has_doubled_quotes = false;
@@ -147,7 +147,7 @@ impl<'t> EntryLexer<'t> {
 
     /// Records whether a line begins with whitespace. Zero-width characters, such as byte order
     /// marks in concatenated files, are skipped first.
-    fn begin_line(&mut self, entry: &mut MasterEntry<'t>) {
+    fn begin_line(&mut self, entry: &mut MasterFileEntry<'t>) {
         while first_char(self.rest()).is_some_and(is_zero_width) {
             self.at += first_char(self.rest()).map_or(0, char::len_utf8);
         }
@@ -159,7 +159,7 @@ impl<'t> EntryLexer<'t> {
         &mut self,
         position: TextPosition,
         is_joined: bool,
-    ) -> Result<Token<'t>, (TextPosition, ParseErrorKind)> {
+    ) -> Result<MasterFileToken<'t>, (TextPosition, ParseErrorKind)> {
         let rest = self.rest();
         let quoted = match rest.first() {
             Some(b'"') => Some(quoted(rest).ok_or((position, ParseErrorKind::UnclosedQuote))?),
@@ -170,7 +170,7 @@ impl<'t> EntryLexer<'t> {
             (word, word.len())
         });
         self.at += length;
-        Ok(Token {
+        Ok(MasterFileToken {
             text,
             is_quoted: quoted.is_some(),
             is_joined,
@@ -312,8 +312,11 @@ mod tests {
             (" ; a\na", false),
             ("( a\n b )", false),
         ] {
-            let mut entry = MasterEntry::default();
-            assert_eq!(EntryLexer::new(text.as_bytes()).next(&mut entry), Ok(true));
+            let mut entry = MasterFileEntry::default();
+            assert_eq!(
+                MasterFileLexer::new(text.as_bytes()).next(&mut entry),
+                Ok(true)
+            );
             assert_eq!(entry.is_indented, is_indented, "{text:?}");
         }
     }
@@ -335,8 +338,8 @@ mod tests {
 
     /// Returns the tokens of all entries.
     fn words(text: &str) -> Result<Vec<Vec<&str>>, (TextPosition, ParseErrorKind)> {
-        let mut entries = EntryLexer::new(text.as_bytes());
-        let mut entry = MasterEntry::default();
+        let mut entries = MasterFileLexer::new(text.as_bytes());
+        let mut entry = MasterFileEntry::default();
         let mut found = Vec::new();
         while entries.next(&mut entry)? {
             let words = entry.tokens.iter();

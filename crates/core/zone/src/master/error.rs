@@ -143,13 +143,13 @@ pub struct ZoneWarning {
     /// zone.
     pub position: Option<(Arc<str>, u32)>,
     /// The cause of the warning.
-    pub kind: WarningKind,
+    pub kind: ZoneWarningKind,
 }
 
 /// The cause of a warning about a zone file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum WarningKind {
+pub enum ZoneWarningKind {
     /// A record is outside of the zone.
     #[error("{0} is outside the zone {1}: the record is ignored")]
     OutOfZone(Name, Name),

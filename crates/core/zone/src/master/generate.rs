@@ -1,20 +1,20 @@
 //! BIND's `$GENERATE` directive, which produces a series of records that differ by a number.
 
-use super::entry::Token;
+use super::entry::MasterFileToken;
 use super::{ParseErrorKind, time};
 
 /// The range of numbers that a `$GENERATE` directive iterates over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct GenerateRange {
+pub(crate) struct GenerateDirectiveRange {
     start: u32,
     /// The inclusive upper bound.
     end: u32,
     step: u32,
 }
 
-impl GenerateRange {
+impl GenerateDirectiveRange {
     /// Reads `START-END` or `START-END/STEP`.
-    pub(crate) fn read(token: &Token<'_>) -> Result<Self, ParseErrorKind> {
+    pub(crate) fn read(token: &MasterFileToken<'_>) -> Result<Self, ParseErrorKind> {
         let text = token.ascii();
         let read = || {
             let (range, step) = text.split_once('/').unwrap_or((text, "1"));

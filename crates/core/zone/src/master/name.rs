@@ -3,7 +3,7 @@
 use portolan_proto::{MAX_LABEL, MAX_NAME, Name};
 
 use super::ParseErrorKind;
-use super::entry::Token;
+use super::entry::MasterFileToken;
 
 /// The root name in wire format.
 pub(super) const ROOT: &[u8] = &[0];
@@ -11,7 +11,7 @@ pub(super) const ROOT: &[u8] = &[0];
 /// Parses a name and appends it to `out` in wire format, preserving its case. `origin` is appended
 /// to relative names.
 pub(crate) fn read_name(
-    token: &Token<'_>,
+    token: &MasterFileToken<'_>,
     origin: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<(), ParseErrorKind> {
@@ -160,7 +160,7 @@ mod tests {
             (r"\256", Err("backslash")),
             (&long, Err("63")),
         ] {
-            let token = Token {
+            let token = MasterFileToken {
                 text: text.as_bytes(),
                 is_quoted: false,
                 is_joined: false,

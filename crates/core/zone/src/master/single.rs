@@ -3,7 +3,7 @@
 use portolan_proto::{Class, Name, ReplyRecord, Section};
 
 use super::cursor::RdataParser;
-use super::entry::{EntryLexer, MasterEntry};
+use super::entry::{MasterFileEntry, MasterFileLexer};
 use super::error::ParseErrorKind;
 use super::mnemonic::rtype_of;
 use super::name::{ROOT, read_name};
@@ -20,8 +20,8 @@ pub fn read_record(
     section: Section,
     class: Class,
 ) -> Result<ReplyRecord, ParseErrorKind> {
-    let mut entry = MasterEntry::default();
-    let read = EntryLexer::new(text.as_bytes()).next(&mut entry);
+    let mut entry = MasterFileEntry::default();
+    let read = MasterFileLexer::new(text.as_bytes()).next(&mut entry);
     read.map_err(|(_, error)| error)?;
     let mut tokens = entry.tokens.iter();
     let mut owner = Vec::new();

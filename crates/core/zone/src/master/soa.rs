@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
 
-use super::entry::Token;
+use super::entry::MasterFileToken;
 use super::name::{ROOT, read_name};
 use super::{ParseError, ParseErrorKind, ParsedRecord, ParsedZone};
 
 /// Returns whether the owner of a SOA record, written as `token` and read as `owner`, is not the
 /// apex but evidently means it.
-pub(super) fn means_apex(token: &Token<'_>, owner: &Name, apex: &Name) -> bool {
+pub(super) fn means_apex(token: &MasterFileToken<'_>, owner: &Name, apex: &Name) -> bool {
     let lacks_final_dot = || {
         let mut wire = Vec::new();
         read_name(token, ROOT, &mut wire).is_ok() && wire.eq_ignore_ascii_case(apex.as_wire())

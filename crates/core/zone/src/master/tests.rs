@@ -272,7 +272,7 @@ fn the_exports_of_cloudflare_load_with_a_warning() {
         assert_eq!(rrset_lines(&loaded), expected, "{soa}");
         let warning = ZoneWarning {
             position: Some(("db".into(), line)),
-            kind: WarningKind::MovedSoa(loaded.zone.apex().clone()),
+            kind: ZoneWarningKind::MovedSoa(loaded.zone.apex().clone()),
         };
         assert_eq!(loaded.warnings, [warning], "{soa}");
     }
@@ -378,7 +378,7 @@ fn a_transfer_cannot_bring_a_digest_of_the_wrong_length() {
     assert_eq!(loaded.zone.record_count(), 1);
     assert!(matches!(
         loaded.warnings[0].kind,
-        WarningKind::DigestLength(..)
+        ZoneWarningKind::DigestLength(..)
     ));
 }
 

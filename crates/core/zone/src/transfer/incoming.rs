@@ -19,12 +19,12 @@ pub struct TransferDecoder {
     octets: usize,
     /// The number of records received so far.
     records: usize,
-    state: DecoderState,
+    state: TransferDecoderState,
 }
 
 /// The phase of an incoming transfer, with the records collected so far.
 #[derive(Debug)]
-enum DecoderState {
+enum TransferDecoderState {
     /// No record has been received.
     Start,
     /// Only the opening SOA has been received. The transfer ends with the same SOA.
@@ -90,7 +90,7 @@ impl TransferDecoder {
             base,
             octets: 0,
             records: 0,
-            state: DecoderState::Start,
+            state: TransferDecoderState::Start,
         }
     }
 
@@ -136,19 +136,19 @@ impl TransferDecoder {
     }
 
     /// Processes one record and returns the next state.
-    fn next_state(&mut self, record: ReplyRecord) -> Result<DecoderState, TransferError> {
+    fn next_state(&mut self, record: ReplyRecord) -> Result<TransferDecoderState, TransferError> {
         let is_soa = record.rtype == Rtype::SOA && record.owner == self.apex;
         let serial = is_soa.then(|| serial_of(&record.rdata)).flatten();
-        let state = mem::replace(&mut self.state, DecoderState::Start);
+        let state = mem::replace(&mut self.state, TransferDecoderState::Start);
         Ok(match (state, serial) {
-            (DecoderState::Start, Some(_)) => DecoderState::OpeningSoa(record),
-            (DecoderState::Start, None) => {
+            (TransferDecoderState::Start, Some(_)) => TransferDecoderState::OpeningSoa(record),
+            (TransferDecoderState::Start, None) => {
                 return Err(TransferError::Malformed("it does not begin with the SOA"));
             }
-            (DecoderState::OpeningSoa(soa), Some(serial)) => match serial_of(&soa.rdata) {
+            (TransferDecoderState::OpeningSoa(soa), Some(serial)) => match serial_of(&soa.rdata) {
                 // The zone contains only its SOA.
-                Some(last) if last == serial => DecoderState::FullDone(vec![soa]),
-                Some(last) if self.base.is_some() => DecoderState::Incremental {
+                Some(last) if last == serial => TransferDecoderState::FullDone(vec![soa]),
+                Some(last) if self.base.is_some() => TransferDecoderState::Incremental {
                     last,
                     steps: Vec::new(),
                     step: ZoneDiff {
@@ -162,24 +162,26 @@ impl TransferDecoder {
                     ));
                 }
             },
-            (DecoderState::OpeningSoa(soa), None) => DecoderState::Full(vec![soa, record]),
-            (DecoderState::Full(mut records), None) => {
-                records.push(record);
-                DecoderState::Full(records)
+            (TransferDecoderState::OpeningSoa(soa), None) => {
+                TransferDecoderState::Full(vec![soa, record])
             }
-            (DecoderState::Full(records), Some(serial)) => {
+            (TransferDecoderState::Full(mut records), None) => {
+                records.push(record);
+                TransferDecoderState::Full(records)
+            }
+            (TransferDecoderState::Full(records), Some(serial)) => {
                 let first = records.first().and_then(|soa| serial_of(&soa.rdata));
                 if first != Some(serial) {
                     return Err(TransferError::Malformed(
                         "it ends with a different SOA record",
                     ));
                 }
-                DecoderState::FullDone(records)
+                TransferDecoderState::FullDone(records)
             }
-            (DecoderState::Incremental { last, steps, step }, serial) => {
+            (TransferDecoderState::Incremental { last, steps, step }, serial) => {
                 next_step(last, steps, step, record, serial)?
             }
-            (DecoderState::FullDone(_) | DecoderState::IncrementalDone(_), _) => {
+            (TransferDecoderState::FullDone(_) | TransferDecoderState::IncrementalDone(_), _) => {
                 return Err(TransferError::Malformed(
                     "data follows the final SOA record",
                 ));
@@ -189,11 +191,11 @@ impl TransferDecoder {
 
     /// Builds the zone if the transfer is complete, and reports the progress.
     fn progress(&mut self) -> Result<TransferProgress, TransferError> {
-        match mem::replace(&mut self.state, DecoderState::Start) {
-            DecoderState::FullDone(records) => Zone::from_records(&self.apex, records)
+        match mem::replace(&mut self.state, TransferDecoderState::Start) {
+            TransferDecoderState::FullDone(records) => Zone::from_records(&self.apex, records)
                 .map(|loaded| TransferProgress::Full(Box::new(loaded)))
                 .map_err(TransferError::InvalidRecord),
-            DecoderState::IncrementalDone(steps) => {
+            TransferDecoderState::IncrementalDone(steps) => {
                 let base = self.base.as_ref().ok_or(TransferError::BaseMismatch)?;
                 let first = Zone::clone(base);
                 let last = steps.iter().try_fold(first, |zone, step| step.apply(&zone));
@@ -202,12 +204,12 @@ impl TransferDecoder {
                     last.ok_or(TransferError::BaseMismatch)?,
                 )))
             }
-            DecoderState::OpeningSoa(soa) => {
+            TransferDecoderState::OpeningSoa(soa) => {
                 // RFC 1995 §2, §4: a lone SOA that is not newer means that the zone is unchanged. A
                 // newer one starts a transfer.
                 let base = self.base.as_ref().map(|base| base.soa().serial);
                 let serials = serial_of(&soa.rdata).zip(base);
-                self.state = DecoderState::OpeningSoa(soa);
+                self.state = TransferDecoderState::OpeningSoa(soa);
                 Ok(match serials {
                     Some((new, old)) if !is_newer(new, old) => TransferProgress::Unchanged,
                     _ => TransferProgress::More,
@@ -229,7 +231,7 @@ fn next_step(
     mut step: ZoneDiff,
     record: ReplyRecord,
     serial: Option<u32>,
-) -> Result<DecoderState, TransferError> {
+) -> Result<TransferDecoderState, TransferError> {
     let reached = step.added.first().and_then(|soa| serial_of(&soa.rdata));
     match (serial, reached) {
         (None, None) => step.removed.push(record),
@@ -242,7 +244,7 @@ fn next_step(
             }
             steps.push(step);
             if reached == last {
-                return Ok(DecoderState::IncrementalDone(steps));
+                return Ok(TransferDecoderState::IncrementalDone(steps));
             }
             step = ZoneDiff {
                 removed: vec![record],
@@ -250,5 +252,5 @@ fn next_step(
             };
         }
     }
-    Ok(DecoderState::Incremental { last, steps, step })
+    Ok(TransferDecoderState::Incremental { last, steps, step })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_proto::{Edns, Flags, HEADER_LEN, Name, Query, ReplyRecord, Rrset, RrsetRef, Rtype};
 
-use crate::fields::RdataField;
+use crate::fields::RdataFieldKind;
 use crate::{Zone, ZoneDiff, fields};
 
 /// The data that an outgoing zone transfer sends to a secondary.
@@ -31,7 +31,7 @@ pub struct TransferEncoder {
     /// The closing SOA, until it has been queued.
     soa: Option<Rrset>,
     /// The content that has not been queued yet.
-    rest: RemainingContent,
+    rest: RemainingTransferContent,
     /// The RRsets that are queued for writing, with their owners.
     next: VecDeque<(Name, Rrset)>,
     /// The number of bytes of the first queued RRset that have been written.
@@ -40,7 +40,7 @@ pub struct TransferEncoder {
 
 /// The part of an outgoing transfer that has not been queued for writing yet.
 #[derive(Debug)]
-enum RemainingContent {
+enum RemainingTransferContent {
     /// The zone's remaining names, starting at this name tree key.
     Names(Arc<Zone>, Vec<u8>),
     /// The remaining differences of an incremental transfer.
@@ -62,13 +62,14 @@ impl TransferEncoder {
     /// Creates an encoder that answers `query` with `content`.
     pub fn new(query: &Query<'_>, content: TransferContent) -> Self {
         let (zone, rest) = match content {
-            TransferContent::Full(zone) => {
-                (Arc::clone(&zone), RemainingContent::Names(zone, Vec::new()))
-            }
+            TransferContent::Full(zone) => (
+                Arc::clone(&zone),
+                RemainingTransferContent::Names(zone, Vec::new()),
+            ),
             TransferContent::Incremental(zone, steps) => {
-                (zone, RemainingContent::Steps(steps.into_iter()))
+                (zone, RemainingTransferContent::Steps(steps.into_iter()))
             }
-            TransferContent::Soa(zone) => (zone, RemainingContent::End),
+            TransferContent::Soa(zone) => (zone, RemainingTransferContent::End),
         };
         let apex = zone.apex().clone();
         let soa = zone.rrset(&apex, Rtype::SOA).map(RrsetRef::to_rrset);
@@ -84,7 +85,7 @@ impl TransferEncoder {
             head,
             opt: query.edns.as_ref().map_or_else(Vec::new, opt),
             next: soa.iter().map(|soa| (apex.clone(), soa.clone())).collect(),
-            soa: soa.filter(|_| !matches!(rest, RemainingContent::End)),
+            soa: soa.filter(|_| !matches!(rest, RemainingTransferContent::End)),
             apex,
             rest,
             written: 0,
@@ -141,10 +142,10 @@ impl TransferEncoder {
     fn refill(&mut self) {
         while self.next.is_empty() {
             match &mut self.rest {
-                RemainingContent::Names(zone, from) => {
+                RemainingTransferContent::Names(zone, from) => {
                     let names = zone.tree().leaf_from(from);
                     let Some(last) = names.last() else {
-                        self.rest = RemainingContent::End;
+                        self.rest = RemainingTransferContent::End;
                         continue;
                     };
                     for node in names.iter().map(|entry| &entry.node) {
@@ -159,14 +160,14 @@ impl TransferEncoder {
                     // Appending a zero gives the smallest key after this one.
                     *from = [last.node.key.octets(), &[0]].concat();
                 }
-                RemainingContent::Steps(steps) => match steps.next() {
+                RemainingTransferContent::Steps(steps) => match steps.next() {
                     Some(step) => {
                         let records = step.removed.iter().chain(&step.added);
                         self.next.extend(records.map(single_record_rrset));
                     }
-                    None => self.rest = RemainingContent::End,
+                    None => self.rest = RemainingTransferContent::End,
                 },
-                RemainingContent::End => match self.soa.take() {
+                RemainingTransferContent::End => match self.soa.take() {
                     Some(soa) => self.next.push_back((self.apex.clone(), soa)),
                     None => return,
                 },
@@ -204,7 +205,7 @@ impl CompressionOffsets {
         message.extend_from_slice(fixed);
         let rdata_at = message.len();
         for (field, part) in fields::parts(rtype, rdata) {
-            if field == RdataField::Name {
+            if field == RdataFieldKind::Name {
                 self.write_name(message, part, apex);
             } else {
                 message.extend_from_slice(part);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use portolan_proto::{Message, Name, Query, Rcode, ResponseWriter, Rtype};
 
 use super::*;
-use crate::{InputFile, Journal, MAX_OCTETS, MAX_RECORDS, Zone};
+use crate::{InputFile, MAX_OCTETS, MAX_RECORDS, Zone, ZoneJournal};
 
 /// Builds the zone `example.org` with a SOA and the given records.
 fn zone(serial: u32, records: &str) -> Arc<Zone> {
@@ -115,7 +115,7 @@ fn changes_arrive_in_order() {
     let [first, others @ ..] = &versions;
     let journal = others
         .iter()
-        .fold(Journal::new(Arc::clone(first)), |journal, zone| {
+        .fold(ZoneJournal::new(Arc::clone(first)), |journal, zone| {
             journal.with_version(Arc::clone(zone))
         });
     let last = &versions[2];

@@ -7,11 +7,11 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn key(text: &str) -> NameKey {
-    NameKey::from_name(&text.parse().unwrap(), &Name::root()).unwrap()
+fn key(text: &str) -> NameSortKey {
+    NameSortKey::from_name(&text.parse().unwrap(), &Name::root()).unwrap()
 }
 
-fn node(key: &NameKey, last: u8) -> Arc<ZoneNode> {
+fn node(key: &NameSortKey, last: u8) -> Arc<ZoneNode> {
     let address = Rdata::A([192, 0, 2, last].into());
     Arc::new(ZoneNode {
         key: key.clone(),
@@ -50,9 +50,9 @@ fn empty_non_terminals_and_enclosers_follow_from_the_order() {
 }
 
 /// Returns whether no subtree is empty or too large, and siblings have the same height.
-fn is_balanced(branches: &[Subtree]) -> bool {
-    let height = |branch: &Subtree| match &branch.children {
-        _ if Some(branch.last) != branch.last_key().map(KeyPrefix::from_key) => None,
+fn is_balanced(branches: &[NameSubtree]) -> bool {
+    let height = |branch: &NameSubtree| match &branch.children {
+        _ if Some(branch.last) != branch.last_key().map(SortKeyPrefix::from_key) => None,
         SubtreeChildren::Leaf(names) => (1..=MAX_FANOUT).contains(&names.len()).then_some(1),
         SubtreeChildren::Inner(below) => {
             let is_balanced = (1..=MAX_FANOUT).contains(&below.len()) && is_balanced(below);
@@ -65,14 +65,14 @@ fn is_balanced(branches: &[Subtree]) -> bool {
 
 #[test]
 fn a_change_copies_only_one_path_of_the_tree() {
-    let mut keys: Vec<NameKey> = (0..20_000).map(|n| key(&format!("n{n}"))).collect();
+    let mut keys: Vec<NameSortKey> = (0..20_000).map(|n| key(&format!("n{n}"))).collect();
     keys.sort();
     let nodes: Vec<_> = keys.iter().map(|key| node(key, 1)).collect();
     let tree = NameTree::from_sorted(&nodes);
     let next = tree.with_changes(&[(keys[777].clone(), Some(node(&keys[777], 2)))]);
     let parts = |tree: &NameTree| {
         let mut parts = Vec::new();
-        let mut levels: Vec<&Subtree> = tree.top.iter().collect();
+        let mut levels: Vec<&NameSubtree> = tree.top.iter().collect();
         while let Some(branch) = levels.pop() {
             match &branch.children {
                 SubtreeChildren::Leaf(names) => parts.push(names.as_ptr().addr()),
@@ -99,7 +99,7 @@ proptest! {
         ),
     ) {
         let mut tree = NameTree::default();
-        let mut map: BTreeMap<NameKey, Arc<ZoneNode>> = BTreeMap::new();
+        let mut map: BTreeMap<NameSortKey, Arc<ZoneNode>> = BTreeMap::new();
         for round in rounds {
             let changes = round.into_iter().map(|(one, two, three, last)| {
                 let labels = [one, two, three].map(|number| "a".repeat(usize::from(number)));
@@ -108,8 +108,8 @@ proptest! {
                 let node = last.map(|last| node(&key, last));
                 (key, node)
             });
-            let changes: BTreeMap<NameKey, Option<Arc<ZoneNode>>> = changes.collect();
-            let changes: Vec<NodeChange> = changes.into_iter().collect();
+            let changes: BTreeMap<NameSortKey, Option<Arc<ZoneNode>>> = changes.collect();
+            let changes: Vec<ZoneNodeChange> = changes.into_iter().collect();
             let before = map.clone();
             for (key, node) in &changes {
                 match node {
@@ -130,14 +130,14 @@ proptest! {
             });
             let keys = before.keys().chain(map.keys());
             let expected = keys.filter(|key| before.get(*key) != map.get(*key)).map(|key| {
-                let pick = |map: &BTreeMap<NameKey, Arc<ZoneNode>>| map.get(key).map(|node| (**node).clone());
+                let pick = |map: &BTreeMap<NameSortKey, Arc<ZoneNode>>| map.get(key).map(|node| (**node).clone());
                 (key.clone(), (pick(&before), pick(&map)))
             });
             prop_assert_eq!(different, expected.collect::<BTreeMap<_, _>>());
 
             for (name, _) in changes.iter().take(5) {
-                let earlier: Vec<&NameKey> = next.before(name.octets()).map(|node| &node.key).collect();
-                let expected: Vec<&NameKey> = map.range::<NameKey, _>(..name).rev().map(|(key, _)| key).collect();
+                let earlier: Vec<&NameSortKey> = next.before(name.octets()).map(|node| &node.key).collect();
+                let expected: Vec<&NameSortKey> = map.range::<NameSortKey, _>(..name).rev().map(|(key, _)| key).collect();
                 prop_assert_eq!(earlier, expected);
             }
             tree = next;

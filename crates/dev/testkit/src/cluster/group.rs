@@ -9,8 +9,7 @@ use anyhow::{Context as _, bail};
 use super::host::next_cluster;
 use super::{AnswerDiff, ExpectedRecords, NodeHost, NodeSettings, TestNode};
 use crate::netns::VirtualNetwork;
-use crate::process::{clock, pause};
-use crate::wait::TEST_TIMEOUT;
+use crate::wait::{TEST_TIMEOUT, clock, pause};
 
 /// A group of test nodes, numbered from 0, which all use the first two as seeds. Each node starts
 /// with one container, `self`, whose DNS name is [`TestCluster::own_name`].

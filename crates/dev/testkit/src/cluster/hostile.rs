@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use super::SeededRng;
-use crate::process::pause;
+use crate::wait::pause;
 
 /// TCP payloads that cause an endless loop or a 4 GiB allocation in a member that uses a length
 /// without checking it.

@@ -11,7 +11,7 @@ use hickory_proto::rr::{RData, RecordType};
 
 use super::NodeHost;
 use crate::client::Query;
-use crate::process::clock;
+use crate::wait::clock;
 
 /// A DNS client for one node. Its socket stays in the node's network namespace, whichever thread
 /// uses it.

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use super::{AnswerBounds, DurationSeries, TestCluster};
 use crate::client::{LoadGenerator, LoadPlan, LoadReport};
-use crate::process::{clock, pause};
-use crate::wait::TEST_TIMEOUT;
+use crate::wait::{TEST_TIMEOUT, clock, pause};
 
 /// The results of a rolling restart.
 #[derive(Debug, Default)]

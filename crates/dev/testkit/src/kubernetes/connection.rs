@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::discovery::{FakeResourceKind, KINDS, document};
 use super::{ApiFault, FakeKubernetesShared, FakeKubernetesState, ObjectKey};
-use crate::process::clock;
+use crate::wait::clock;
 
 /// A list or watch request to the fake Kubernetes API server.
 struct ListOrWatchRequest<'a> {

@@ -15,7 +15,7 @@ use nfq::{Message, Queue, Verdict};
 
 use super::NetworkNamespace;
 use super::capture::CapturedPacket;
-use crate::process::{clock, pause};
+use crate::wait::{clock, pause};
 
 /// A packet interceptor that delays or modifies the traffic of some ports. After it is dropped,
 /// that traffic is lost.

@@ -14,9 +14,9 @@ use crate::problems::subject;
 /// The cluster members whose copy of one zone differs from this server's, with the first and the
 /// last time that each announced the differing content.
 #[derive(Debug, Default)]
-pub(super) struct DivergentMembers(BTreeMap<Arc<str>, (Instant, Instant)>);
+pub(super) struct DivergentZoneMembers(BTreeMap<Arc<str>, (Instant, Instant)>);
 
-impl DivergentMembers {
+impl DivergentZoneMembers {
     /// Records that a member has announced a version of `zone`. `differs_in` is the zone's
     /// directive if the contents differ, and `None` if they are equal or the zone is not served.
     pub(super) fn update(

@@ -2,7 +2,7 @@
 
 use portolan_proto::Rtype;
 use portolan_zone::Zone;
-use portolan_zone::dnssec::Signer;
+use portolan_zone::dnssec::ZoneSigner;
 
 use crate::directive_zones::SerialSource;
 
@@ -12,7 +12,7 @@ pub(super) struct ZoneDraft<'z> {
     pub(super) base: &'z Zone,
     /// The zone with the local names merged in.
     pub(super) merged: &'z Zone,
-    pub(super) signer: Option<&'z Signer>,
+    pub(super) signer: Option<&'z ZoneSigner>,
     pub(super) origin: ZoneProvenance,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct ZoneProvenance {
 
 impl ZoneDraft<'_> {
     pub(super) fn content(&self) -> u64 {
-        self.merged.digest() ^ self.signer.map_or(0, Signer::digest)
+        self.merged.digest() ^ self.signer.map_or(0, ZoneSigner::digest)
     }
 
     /// Returns whether the zone contains neither local names nor signatures made by this server.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Name, Rrset};
-use portolan_zone::{StageClaims, Zone};
+use portolan_zone::{OverlayRrsets, Zone};
 use tracing::warn;
 
 use crate::problems::subject;
@@ -15,12 +15,12 @@ const MAX_REPORTED: usize = 1_000;
 /// The local names of one server block that are not answered because a zone overrides them. Each is
 /// reported as a problem.
 #[derive(Default)]
-pub(super) struct HiddenNames {
+pub(super) struct ShadowedLocalNames {
     names: BTreeSet<Name>,
     reporter: ProblemReporter,
 }
 
-impl HiddenNames {
+impl ShadowedLocalNames {
     /// Returns the local names that are currently reported as overridden by a zone.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Name> {
         self.names.iter()
@@ -31,7 +31,7 @@ impl HiddenNames {
     pub(super) fn insert(
         &mut self,
         name: &Name,
-        claims: &StageClaims,
+        claims: &OverlayRrsets,
         zone: &Zone,
         plugin: &'static str,
     ) {

@@ -17,7 +17,7 @@ pub(crate) struct ZoneMetrics {
     serial: IntGaugeVec,
     /// The reference count of each metric series. During a reload, the old and the new server block
     /// both hold the series.
-    holders: Arc<Mutex<BTreeMap<ZoneLabels, usize>>>,
+    holders: Arc<Mutex<BTreeMap<ZoneMetricLabels, usize>>>,
     /// The `server` and `view` labels: the block's first listener and its view.
     block: [String; 2],
 }
@@ -27,11 +27,11 @@ pub(crate) struct ZoneMetrics {
 #[derive(Debug)]
 pub(crate) struct ZoneGauges {
     families: ZoneMetrics,
-    labels: ZoneLabels,
+    labels: ZoneMetricLabels,
 }
 
 /// The `server`, `zone` and `view` labels of a zone's metrics.
-type ZoneLabels = [String; 3];
+type ZoneMetricLabels = [String; 3];
 
 impl ZoneMetrics {
     /// Creates the families and adds them to a registry.

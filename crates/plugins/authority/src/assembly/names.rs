@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use portolan_kubernetes::{KubernetesHandle, ZoneRecords};
 use portolan_proto::{Name, Rrset, Rtype};
-use portolan_server::LocalLayer;
+use portolan_server::LocalRecordLayer;
 use portolan_table::{RecordTable, TableSnapshot};
-use portolan_zone::StageClaims;
+use portolan_zone::OverlayRrsets;
 
-use crate::coverage::ZoneCoverage;
+use crate::coverage::ZoneApexSet;
 use crate::zone::rebase;
 
 /// Tracks which of a block's local names have changed since they were last merged into its zones.
 pub(crate) struct LocalNameTracker {
     table: Arc<RecordTable>,
     /// The server block's record table layers, in lookup order.
-    layers: Vec<LocalLayer>,
+    layers: Vec<LocalRecordLayer>,
     /// The zones for which the record table layers answer.
-    zones: ZoneCoverage,
+    zones: ZoneApexSet,
     /// The alias zones, as pairs of the alias and the zone whose names it mirrors.
     aliases: Vec<(Name, Name)>,
     /// The Kubernetes sources, each with its non-address records as last merged.
@@ -30,7 +30,7 @@ pub(crate) struct LocalNameTracker {
 impl LocalNameTracker {
     pub(crate) fn new(
         table: Arc<RecordTable>,
-        layers: Vec<LocalLayer>,
+        layers: Vec<LocalRecordLayer>,
         aliases: Vec<(Name, Name)>,
         gateways: &[Arc<KubernetesHandle>],
     ) -> Self {
@@ -81,8 +81,8 @@ impl LocalNameTracker {
     }
 
     /// Returns the RRsets that each record table layer provides for a name.
-    pub(crate) fn claims(&self, name: &Name) -> StageClaims {
-        let mut claims = StageClaims::default();
+    pub(crate) fn claims(&self, name: &Name) -> OverlayRrsets {
+        let mut claims = OverlayRrsets::default();
         let Some(now) = &self.snapshot else {
             return claims;
         };

@@ -11,27 +11,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
-use portolan_zone::{SerialState, SerialStripe, is_newer};
+use portolan_zone::{SoaSerialAllocator, SoaSerialPartition, is_newer};
 use tokio::time::Instant;
 
-use super::divergence::DivergentMembers;
+use super::divergence::DivergentZoneMembers;
 use super::draft::ZoneDraft;
 use crate::clock::ClockReading;
 use crate::directive_zones::SerialSource;
 use crate::problems;
-use crate::transfer::secondaries::BlockSecondaries;
+use crate::transfer::secondaries::AllowedSecondaries;
 
 /// Assigns the SOA serials for the zones of one server block.
 #[derive(Debug)]
-pub(crate) struct BlockSerials {
-    state: Arc<Mutex<BlockSerialState>>,
-    secondaries: BlockSecondaries,
+pub(crate) struct ZoneSerialAssigner {
+    state: Arc<Mutex<SerialAssignerState>>,
+    secondaries: AllowedSecondaries,
     reporter: ProblemReporter,
 }
 
 /// The SOA serial state of one server block's zones, which survives a reload.
 #[derive(Debug)]
-struct BlockSerialState {
+struct SerialAssignerState {
     /// The serial assigned to each zone, by apex.
     assigned: BTreeMap<Name, ZoneSerial>,
     /// The highest serial reported by a secondary for each zone, which the next version must
@@ -46,24 +46,24 @@ struct BlockSerialState {
 /// The SOA serial state of all server blocks, indexed by each block's keys (zones and ports) and
 /// view.
 #[derive(Debug, Default)]
-pub(crate) struct SerialRegistry(Mutex<BTreeMap<String, Arc<Mutex<BlockSerialState>>>>);
+pub(crate) struct ZoneSerialRegistry(Mutex<BTreeMap<String, Arc<Mutex<SerialAssignerState>>>>);
 
 /// The serial state of one zone.
 #[derive(Debug)]
 struct ZoneSerial {
-    serials: SerialState,
+    serials: SoaSerialAllocator,
     /// The Unix time at which the serial last changed.
     changed_at: u32,
-    mode: SerialMode,
+    mode: ZoneSerialMode,
     /// Whether the next version should advance the serial to the time-based value even if the
     /// content is unchanged.
     catches_up: bool,
-    divergent: DivergentMembers,
+    divergent: DivergentZoneMembers,
 }
 
 /// The method by which the serial of a zone's last version was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SerialMode {
+enum ZoneSerialMode {
     /// An unmodified secondary zone uses the serial of its primary, even if that decreases.
     Primary,
     /// The serial from the zone's file or primary is used, and is incremented if the content
@@ -72,7 +72,7 @@ enum SerialMode {
     Clock,
 }
 
-impl BlockSerials {
+impl ZoneSerialAssigner {
     /// Returns the serial of a zone's next version, and announces it to the other cluster members,
     /// if any.
     pub(super) fn next(
@@ -106,15 +106,15 @@ impl BlockSerials {
             // there are none, the first version uses it regardless of what is merged in.
             let is_shared = !self.secondaries.is_empty() || versions.is_some();
             ZoneSerial::new(match minimum {
-                Some(minimum) => SerialState::new(minimum.wrapping_sub(1), !content),
-                None if is_shared => SerialState::new(origin_serial, zone.base.digest()),
-                None => SerialState::new(origin_serial, content),
+                Some(minimum) => SoaSerialAllocator::new(minimum.wrapping_sub(1), !content),
+                None if is_shared => SoaSerialAllocator::new(origin_serial, zone.base.digest()),
+                None => SoaSerialAllocator::new(origin_serial, content),
             })
         });
         if let Some(versions) = versions {
             entry
                 .serials
-                .set_stripe(SerialStripe::from_id(versions.serial_series()));
+                .set_stripe(SoaSerialPartition::from_id(versions.serial_series()));
         }
         let mut serial = entry.renumber(zone, minimum);
         let is_ahead = |secondary_serial: &u32| {
@@ -122,7 +122,7 @@ impl BlockSerials {
         };
         if let Some(secondary_serial) = secondary_serial
             .filter(is_ahead)
-            .filter(|_| entry.mode != SerialMode::Primary)
+            .filter(|_| entry.mode != ZoneSerialMode::Primary)
         {
             serial = entry.serials.surpass(secondary_serial).unwrap_or(serial);
         }
@@ -172,7 +172,7 @@ impl BlockSerials {
     pub(super) fn catch_up(&self, apex: &Name) -> bool {
         self.lock().assigned.get_mut(apex).is_some_and(|entry| {
             entry.catches_up =
-                entry.mode == SerialMode::Clock && self.secondaries.any_unlisted_for(apex);
+                entry.mode == ZoneSerialMode::Clock && self.secondaries.any_unlisted_for(apex);
             entry.catches_up
         })
     }
@@ -243,7 +243,7 @@ impl BlockSerials {
         };
         let differs_in = plugin.filter(|_| version.content != serials.content());
         divergent.update(&version.zone, member, differs_in, now, &self.reporter);
-        *mode != SerialMode::Primary
+        *mode != ZoneSerialMode::Primary
             && serials
                 .on_peer_version(version.serial, version.content)
                 .is_some()
@@ -291,30 +291,30 @@ impl BlockSerials {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BlockSerialState> {
+    fn lock(&self) -> MutexGuard<'_, SerialAssignerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl SerialRegistry {
+impl ZoneSerialRegistry {
     /// Returns the serial assigner of the server block identified by `keys`, creating its state on
     /// first use.
     pub(crate) fn for_block(
         &self,
         keys: String,
-        secondaries: BlockSecondaries,
+        secondaries: AllowedSecondaries,
         now: ClockReading,
-    ) -> BlockSerials {
+    ) -> ZoneSerialAssigner {
         let mut blocks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let state = blocks.entry(keys).or_insert_with(|| {
-            Arc::new(Mutex::new(BlockSerialState {
+            Arc::new(Mutex::new(SerialAssignerState {
                 assigned: BTreeMap::new(),
                 secondary_serials: BTreeMap::new(),
                 answered: BTreeSet::new(),
                 started: now,
             }))
         });
-        BlockSerials {
+        ZoneSerialAssigner {
             state: Arc::clone(state),
             secondaries,
             reporter: ProblemReporter::new(),
@@ -323,13 +323,13 @@ impl SerialRegistry {
 }
 
 impl ZoneSerial {
-    fn new(serials: SerialState) -> Self {
+    fn new(serials: SoaSerialAllocator) -> Self {
         Self {
             serials,
             changed_at: 0,
-            mode: SerialMode::Primary,
+            mode: ZoneSerialMode::Primary,
             catches_up: false,
-            divergent: DivergentMembers::default(),
+            divergent: DivergentZoneMembers::default(),
         }
     }
 
@@ -346,8 +346,8 @@ impl ZoneSerial {
                     self.serials.surpass(clock.wrapping_sub(1));
                 }
             }
-            None if is_plain_secondary && self.mode == SerialMode::Primary => {
-                self.serials = SerialState::new(origin_serial, content);
+            None if is_plain_secondary && self.mode == ZoneSerialMode::Primary => {
+                self.serials = SoaSerialAllocator::new(origin_serial, content);
             }
             None if zone.is_plain() => {
                 self.serials.adopt(content, origin_serial);
@@ -358,9 +358,9 @@ impl ZoneSerial {
         }
         let serial = self.serials.serial();
         self.mode = match clock {
-            Some(_) => SerialMode::Clock,
-            None if is_plain_secondary && serial == origin_serial => SerialMode::Primary,
-            None => SerialMode::Counter,
+            Some(_) => ZoneSerialMode::Clock,
+            None if is_plain_secondary && serial == origin_serial => ZoneSerialMode::Primary,
+            None => ZoneSerialMode::Counter,
         };
         serial
     }

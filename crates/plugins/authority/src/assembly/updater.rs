@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use portolan_cluster::ZoneVersion;
-use portolan_table::writer::{BuilderHandle, TableObserver};
+use portolan_table::writer::{TableBuilderHandle, TableObserver};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::{ZoneAssembler, ZoneUpdateResult};
 use crate::clock::{ClockReading, now};
-use crate::coverage::ZoneCoverage;
+use crate::coverage::ZoneApexSet;
 use crate::dnssec::signing::SignerFactory;
 use crate::transfer::secondaries::query_serials;
 
@@ -32,8 +32,8 @@ struct ZoneUpdater {
 /// Serves the assembler's zones, and keeps them updated until `stop` is cancelled.
 pub(crate) async fn serve(
     mut assembler: ZoneAssembler,
-    secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>,
-    builder: &BuilderHandle,
+    secondaries: Vec<(Arc<ZoneApexSet>, SocketAddr)>,
+    builder: &TableBuilderHandle,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
@@ -105,7 +105,7 @@ impl ZoneUpdater {
     }
 
     /// Starts to query the secondary servers for the SOA serials of their zones.
-    fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>) {
+    fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Arc<ZoneApexSet>, SocketAddr)>) {
         if secondaries.is_empty() {
             return;
         }
@@ -130,7 +130,7 @@ impl ZoneUpdater {
     /// zones that appear later.
     async fn query_secondary(
         self: Arc<Self>,
-        within: Arc<ZoneCoverage>,
+        within: Arc<ZoneApexSet>,
         server: SocketAddr,
         first_round: TaskTrackerToken,
     ) {

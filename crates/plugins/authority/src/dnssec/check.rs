@@ -3,28 +3,28 @@
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
-use portolan_files::zones::ZoneFileFinding;
+use portolan_files::zones::ZoneFileDiagnostic;
 use portolan_zone::dnssec::entry_keys;
 use portolan_zone::{Zone, disk};
 
 use super::clock::now;
-use super::keys::{KeyError, KeyFiles, error_at};
+use super::keys::{DnssecKeyError, LoadedDnssecKey, error_at};
 use super::presigned::PRESIGNED;
-use super::setup::Dnssec;
+use super::setup::DnssecSettings;
 use crate::file::ZoneFile;
 
 /// Reads a block's keys and the zone files that they sign, and returns the errors and warnings
 /// found.
 pub fn check(
-    dnssec: Option<&Located<Dnssec>>,
+    dnssec: Option<&Located<DnssecSettings>>,
     files: &[Located<ZoneFile>],
-) -> Vec<ZoneFileFinding> {
+) -> Vec<ZoneFileDiagnostic> {
     let Some(dnssec) = dnssec else {
         return Vec::new();
     };
     let (mut keys, mut warnings, mut errors) = (Vec::new(), Vec::new(), Vec::new());
     for source in &dnssec.keys {
-        match KeyFiles::read(source, dnssec) {
+        match LoadedDnssecKey::read(source, dnssec) {
             Ok(files) => {
                 keys.push(Arc::clone(&files.key));
                 warnings.extend(files.world_readable_path().map(|path| {
@@ -34,8 +34,8 @@ pub fn check(
                     )
                 }));
             }
-            Err(KeyError::Unreadable(_, message)) => warnings.push(message),
-            Err(KeyError::Invalid(error)) => errors.push(error),
+            Err(DnssecKeyError::Unreadable(_, message)) => warnings.push(message),
+            Err(DnssecKeyError::Invalid(error)) => errors.push(error),
         }
     }
     for zone in keys.iter().map(|key| key.owner()) {
@@ -57,10 +57,10 @@ pub fn check(
             }
         }
     }
-    let warnings = warnings.into_iter().map(ZoneFileFinding::Unreadable);
+    let warnings = warnings.into_iter().map(ZoneFileDiagnostic::Unreadable);
     errors
         .into_iter()
-        .map(ZoneFileFinding::Error)
+        .map(ZoneFileDiagnostic::Error)
         .chain(warnings)
         .collect()
 }

@@ -12,11 +12,11 @@ use portolan_zone::dnssec::ZoneKey;
 use portolan_zone::{ParseError, ParseErrorKind, disk};
 use tracing::{info, warn};
 
-use super::setup::{Dnssec, DnssecKey};
+use super::setup::{DnssecKey, DnssecSettings};
 
 /// A DNSSEC key and the state of the files that it was read from.
 #[derive(Clone, Debug)]
-pub struct KeyFiles {
+pub struct LoadedDnssecKey {
     /// The key as last loaded successfully.
     pub key: Arc<ZoneKey>,
     /// The error from the last reload, if it failed and `key` still comes from an earlier version
@@ -34,7 +34,7 @@ type FileStamp = (u64, u64, i64, i64);
 
 /// An error from loading a DNSSEC key.
 #[derive(Debug, thiserror::Error)]
-pub enum KeyError {
+pub enum DnssecKeyError {
     /// A key file cannot be read.
     #[error("{1}")]
     Unreadable(ErrorKind, String),
@@ -43,16 +43,16 @@ pub enum KeyError {
     Invalid(#[from] ParseError),
 }
 
-impl KeyFiles {
+impl LoadedDnssecKey {
     /// Loads the keys of a directive. A key in `before` is kept if the process may no longer read
     /// its files, as happens after dropping root privileges.
-    pub(crate) fn load(dnssec: &Dnssec, before: &[Self]) -> anyhow::Result<Vec<Self>> {
+    pub(crate) fn load(dnssec: &DnssecSettings, before: &[Self]) -> anyhow::Result<Vec<Self>> {
         let mut all = Vec::new();
         for source in &dnssec.keys {
             let known = before.iter().find(|it| it.source == *source);
             let files = match (Self::read(source, dnssec), known) {
                 (
-                    Err(error @ KeyError::Unreadable(ErrorKind::PermissionDenied, _)),
+                    Err(error @ DnssecKeyError::Unreadable(ErrorKind::PermissionDenied, _)),
                     Some(known),
                 ) => {
                     // This only matters if the files have changed, which `refresh` detects.
@@ -71,7 +71,10 @@ impl KeyFiles {
     /// # Errors
     ///
     /// Fails if a file is unreadable or invalid, or if the key belongs to an unrelated zone.
-    pub fn read(source: &Located<DnssecKey>, dnssec: &Dnssec) -> Result<Self, KeyError> {
+    pub fn read(
+        source: &Located<DnssecKey>,
+        dnssec: &DnssecSettings,
+    ) -> Result<Self, DnssecKeyError> {
         let stamps = stamps(source);
         let open = |path: PathBuf| {
             disk::open(&path).map_err(|error| {
@@ -85,7 +88,7 @@ impl KeyFiles {
                     _ => "name the key as dnssec-keygen printed it, with its directory",
                 };
                 let (position, path) = (&source.position, path.display());
-                KeyError::Unreadable(
+                DnssecKeyError::Unreadable(
                     error.kind(),
                     format!("{position}: cannot read {path}: {error}: {remedy}"),
                 )
@@ -115,7 +118,7 @@ impl KeyFiles {
     }
 
     /// Reloads the key if its files have changed, and returns whether a new key was loaded.
-    pub(crate) fn refresh(&mut self, dnssec: &Dnssec) -> bool {
+    pub(crate) fn refresh(&mut self, dnssec: &DnssecSettings) -> bool {
         let now = stamps(&self.source);
         if std::mem::replace(&mut self.stamps, now) == now {
             return false;

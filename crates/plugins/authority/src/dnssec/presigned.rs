@@ -12,7 +12,7 @@ use portolan_zone::{Zone, is_newer};
 
 use super::clock::now;
 use super::problems;
-use super::setup::Dnssec;
+use super::setup::DnssecSettings;
 use crate::active_zones::ActiveZones;
 use crate::directive_zones::{DirectiveZones, SerialSource};
 
@@ -27,7 +27,7 @@ pub(super) const PRESIGNED: &str = "is already signed: serve it without its RRSI
 
 /// Fails if the block would sign a zone file that is already signed.
 pub(crate) fn refuse_to_sign(
-    dnssec: &Located<Dnssec>,
+    dnssec: &Located<DnssecSettings>,
     provided: &[DirectiveZones],
 ) -> anyhow::Result<()> {
     // A zone sent by a primary must not keep this server from starting.

@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::{Name, Rtype};
-use portolan_zone::dnssec::{InactiveKey, SignError};
+use portolan_zone::dnssec::{InactiveKeyDiagnostic, SignError};
 use portolan_zone::{MAX_NSEC3_ITERATIONS, Nsec3Error};
 
 use crate::problems::subject;
@@ -16,7 +16,11 @@ pub(super) const BAD_NSEC3: ProblemKind = ProblemKind::warning("bad_nsec3");
 pub(super) const DNSSEC_KEY_EXPOSED: ProblemKind = ProblemKind::info("dnssec_key_exposed");
 
 /// Builds the problem report for a zone that cannot be signed.
-pub(super) fn cannot_sign(apex: &Name, error: SignError, key: Option<&InactiveKey>) -> Problem {
+pub(super) fn cannot_sign(
+    apex: &Name,
+    error: SignError,
+    key: Option<&InactiveKeyDiagnostic>,
+) -> Problem {
     let remedy = match (error, key) {
         (SignError::NoActiveKey, Some(key)) => key.remedy.as_str(),
         (SignError::NoActiveKey, None) => "Add a key for the zone.",

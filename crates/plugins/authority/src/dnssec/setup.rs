@@ -2,32 +2,35 @@
 
 use std::path::PathBuf;
 
-use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::list;
 use portolan_proto::Name;
 
 /// The syntax of the `dnssec` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("dnssec [ZONES...]")
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("dnssec [ZONES...]")
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::choice("key file KEY..."),
-        PropertyForm::tables(
+        PropertySyntax::choice("key file KEY..."),
+        PropertySyntax::tables(
             "pem_key FILE ALGORITHM",
-            &[ArgumentForm::word("file"), ArgumentForm::word("algorithm")],
+            &[
+                ArgumentSyntax::word("file"),
+                ArgumentSyntax::word("algorithm"),
+            ],
         ),
-        PropertyForm::word("denial nsec|compact"),
-        PropertyForm::flag("cds"),
-        PropertyForm::word("cache_capacity CAPACITY"),
+        PropertySyntax::word("denial nsec|compact"),
+        PropertySyntax::flag("cds"),
+        PropertySyntax::word("cache_capacity CAPACITY"),
     ]);
 
 /// The settings of the `dnssec` directive: the zones to sign, their keys and the kind of denial.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dnssec {
+pub struct DnssecSettings {
     /// Zones at or below these names are signed. Defaults to the block's zones.
     pub zones: Vec<Name>,
     /// The signing keys. Never empty.
@@ -72,7 +75,7 @@ impl DnssecKey {
     }
 }
 
-impl Dnssec {
+impl DnssecSettings {
     /// Returns whether the zone at `apex` is signed.
     pub fn covers(&self, apex: &Name) -> bool {
         self.zones.iter().any(|zone| apex.is_within(zone))
@@ -80,17 +83,20 @@ impl Dnssec {
 }
 
 /// Returns a one-line description of the `dnssec` directive's effect on queries.
-pub fn note(dnssec: &Dnssec) -> String {
+pub fn note(dnssec: &DnssecSettings) -> String {
     format!("signs the zones within {}", list(&dnssec.zones))
 }
 
 /// Parses the `dnssec` directive of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<Dnssec>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<DnssecSettings>> {
     let directive = scope.once(written)?;
     let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
     let tokens = words.rest();
     let zones = scope.zones_or_own(words, tokens);
-    let mut dnssec = Dnssec {
+    let mut dnssec = DnssecSettings {
         zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
         keys: Vec::new(),
         is_compact: false,
@@ -128,7 +134,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Optio
         let message = "'dnssec' has no key, so it signs nothing, and it never validates: remove \
                        it, or make a key with 'dnssec-keygen -a 13 -f KSK ZONE' and write \
                        'key file KEY' into its braces";
-        scope.warn_ignored(&directive.name, IgnoredExtent::Whole, message);
+        scope.warn_ignored(&directive.name, IgnoredDirectiveExtent::Whole, message);
         return None;
     }
     Some(Located::new(dnssec, &directive.name.position))
@@ -137,7 +143,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Optio
 /// Parses `file KEY...`. A key may be named by either of its files, or by both.
 fn read_keys(
     words: &mut ArgumentCursor<'_>,
-    scope: &DirectiveScope<'_>,
+    scope: &DirectiveParseContext<'_>,
     keys: &mut Vec<Located<DnssecKey>>,
 ) -> Result<(), ConfigError> {
     if words.expect()?.text != "file" {
@@ -162,7 +168,7 @@ fn read_keys(
 /// Parses `FILE ALGORITHM`.
 fn read_pem_key(
     words: &mut ArgumentCursor<'_>,
-    scope: &DirectiveScope<'_>,
+    scope: &DirectiveParseContext<'_>,
 ) -> Result<Located<DnssecKey>, ConfigError> {
     let (file, name) = (words.expect()?, words.expect()?);
     let algorithm = DnssecKey::algorithm(&name.text).ok_or_else(|| {

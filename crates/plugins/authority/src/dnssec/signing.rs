@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_corefile::position::Located;
 use portolan_problems::ProblemReporter;
-use portolan_server::{LocalLayer, ServedZones, SigningQueue, ZoneSigning};
+use portolan_server::{LocalRecordLayer, ServedZones, SigningQueue, ZoneSigningContext};
 use portolan_zone::ZoneMap;
 use portolan_zone::dnssec::{RENEWAL_PERIOD, SignatureCache, SigningPolicy, ZoneKey};
 use prometheus::Registry;
@@ -21,21 +21,21 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use self::metrics::{CacheEntriesGauge, SigningMetrics};
+use self::metrics::{SignatureCacheGauge, SigningMetrics};
 pub(crate) use self::signers::SignerFactory;
-use self::versions::SignedVersions;
+use self::versions::SignedZoneVersions;
 use super::clock::{earliest_plausible, now};
-use super::keys::KeyFiles;
+use super::keys::LoadedDnssecKey;
 use super::problems;
-use super::setup::Dnssec;
-use crate::transfer::Transfer;
+use super::setup::DnssecSettings;
+use crate::transfer::TransferSettings;
 
 /// The signing thread, metrics and per-block state that `dnssec` directives share across reloads.
 pub(crate) struct SigningServices {
     /// The queue of the signing thread, which is started on first use.
     queue: Mutex<Option<SigningQueue>>,
     /// The state of each block that survives a reload.
-    retained: Mutex<BTreeMap<String, Weak<RetainedSigning>>>,
+    retained: Mutex<BTreeMap<String, Weak<RetainedSigningState>>>,
     families: SigningMetrics,
     /// The earliest plausible current time, in Unix seconds. A clock that shows an earlier time is
     /// wrong.
@@ -43,14 +43,14 @@ pub(crate) struct SigningServices {
 }
 
 /// The keys, signatures and signed versions of a block, which survive a reload.
-struct RetainedSigning {
+struct RetainedSigningState {
     /// The keys as last loaded.
-    keys: Mutex<Vec<KeyFiles>>,
+    keys: Mutex<Vec<LoadedDnssecKey>>,
     cache: Arc<SignatureCache>,
     /// The gauge for the size of the signature cache.
-    entries: CacheEntriesGauge,
+    entries: SignatureCacheGauge,
     /// The fully signed zone versions for secondaries.
-    versions: Arc<SignedVersions>,
+    versions: Arc<SignedZoneVersions>,
 }
 
 /// The properties of a server block that affect how its zones are signed.
@@ -59,34 +59,34 @@ pub(crate) struct SigningContext<'a> {
     pub(crate) id: String,
     /// The `server` label of the metrics.
     pub(crate) server: &'a str,
-    pub(crate) transfer: &'a [Located<Transfer>],
-    pub(crate) layers: &'a [LocalLayer],
+    pub(crate) transfer: &'a [Located<TransferSettings>],
+    pub(crate) layers: &'a [LocalRecordLayer],
     pub(crate) is_clustered: bool,
     /// Whether names are added and removed at run time, which limits the TTL of negative answers.
     pub(crate) has_dynamic_names: bool,
 }
 
 /// The signing components of one server block.
-pub(crate) struct BlockSigning {
+pub(crate) struct ServerBlockSigning {
     /// The signer factory for the zone assembler.
     pub(crate) signers: SignerFactory,
     /// The signing support for the stage that answers queries.
-    pub(crate) stage: ZoneSigning,
+    pub(crate) stage: ZoneSigningContext,
     /// The signed versions that are transferred to secondaries.
     pub(crate) transferred: ServedZones,
 }
 
 /// The task that reloads a block's DNSSEC keys and resizes its signature cache.
-struct KeyMaintenance {
-    dnssec: Dnssec,
-    keys: Vec<KeyFiles>,
+struct DnssecKeyReloader {
+    dnssec: DnssecSettings,
+    keys: Vec<LoadedDnssecKey>,
     /// The time-dependent state when the keys were last sent: the number of key events passed, the
     /// renewal period, and whether the clock was implausibly early.
     last_sent: Option<(usize, u32, bool)>,
     /// Sends the keys to the signers.
     keys_tx: watch::Sender<Vec<Arc<ZoneKey>>>,
     served: ServedZones,
-    retained: Arc<RetainedSigning>,
+    retained: Arc<RetainedSigningState>,
     reporter: ProblemReporter,
     /// The earliest plausible current time, in Unix seconds. A clock that shows an earlier time is
     /// wrong.
@@ -106,14 +106,14 @@ impl SigningServices {
     /// Loads a block's keys and watches them until `stop` is cancelled.
     pub(crate) async fn start(
         &self,
-        dnssec: &Dnssec,
+        dnssec: &DnssecSettings,
         block: &SigningContext<'_>,
         served: &ServedZones,
         tasks: &TaskTracker,
         stop: &CancellationToken,
-    ) -> anyhow::Result<BlockSigning> {
+    ) -> anyhow::Result<ServerBlockSigning> {
         let (directive, before) = (dnssec.clone(), self.known_keys());
-        let keys = spawn_blocking(move || KeyFiles::load(&directive, &before)).await?;
+        let keys = spawn_blocking(move || LoadedDnssecKey::load(&directive, &before)).await?;
         let keys = keys.context("plugin/dnssec")?;
         let retained = self.retained_for(block);
         let policy = SigningPolicy {
@@ -145,7 +145,7 @@ impl SigningServices {
             tasks.spawn(stop.clone().run_until_cancelled_owned(follow));
         }
         let (keys_tx, keys_rx) = watch::channel(Vec::new());
-        let mut maintenance = KeyMaintenance {
+        let mut maintenance = DnssecKeyReloader {
             dnssec: dnssec.clone(),
             keys,
             last_sent: None,
@@ -158,14 +158,14 @@ impl SigningServices {
         maintenance.report();
         maintenance.send_keys();
         tasks.spawn(stop.clone().run_until_cancelled_owned(maintenance.run()));
-        Ok(BlockSigning {
+        Ok(ServerBlockSigning {
             signers: SignerFactory::new(
                 dnssec.clone(),
                 policy,
                 keys_rx,
                 self.families.signatures.clone(),
             ),
-            stage: ZoneSigning {
+            stage: ZoneSigningContext {
                 queue: self.queue()?,
                 networks: block.layers.iter().find_map(|layer| layer.networks.clone()),
                 hits: self.families.hits.with_label_values(&[block.server]),
@@ -176,7 +176,7 @@ impl SigningServices {
     }
 
     /// Returns the keys currently loaded by any block.
-    fn known_keys(&self) -> Vec<KeyFiles> {
+    fn known_keys(&self) -> Vec<LoadedDnssecKey> {
         let all = lock(&self.retained);
         all.values()
             .filter_map(Weak::upgrade)
@@ -185,16 +185,16 @@ impl SigningServices {
     }
 
     /// Returns a block's state from before the reload, or empty state if the block is new.
-    fn retained_for(&self, block: &SigningContext<'_>) -> Arc<RetainedSigning> {
+    fn retained_for(&self, block: &SigningContext<'_>) -> Arc<RetainedSigningState> {
         let mut all = lock(&self.retained);
         all.retain(|_, retained| retained.strong_count() > 0);
         let known = all.entry(block.id.clone()).or_default();
         let retained = known.upgrade().unwrap_or_else(|| {
-            Arc::new(RetainedSigning {
+            Arc::new(RetainedSigningState {
                 keys: Mutex::default(),
                 cache: Arc::default(),
                 entries: self.families.entries(block.server),
-                versions: Arc::new(SignedVersions::new(self.families.expiries.clone())),
+                versions: Arc::new(SignedZoneVersions::new(self.families.expiries.clone())),
             })
         });
         *known = Arc::downgrade(&retained);
@@ -211,7 +211,7 @@ impl SigningServices {
     }
 }
 
-impl KeyMaintenance {
+impl DnssecKeyReloader {
     /// Polls the keys periodically. A timer for the next key event would miss a change of the
     /// clock.
     async fn run(mut self) {
@@ -257,7 +257,10 @@ impl KeyMaintenance {
                     warn!(%error, problem, hint, "key not loaded, keeping the last");
                 });
         }
-        let exposed = self.keys.iter().filter_map(KeyFiles::world_readable_path);
+        let exposed = self
+            .keys
+            .iter()
+            .filter_map(LoadedDnssecKey::world_readable_path);
         let exposed = exposed.map(|path| problems::exposed_key(&path.to_string_lossy()));
         self.reporter
             .replace_with(problems::DNSSEC_KEY_EXPOSED, exposed, |problem| {

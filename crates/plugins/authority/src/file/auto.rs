@@ -4,33 +4,35 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::pattern;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
-use portolan_files::zones::ZoneNaming;
+use portolan_files::zones::ZoneFileMapping;
 use portolan_proto::Name;
 use regex::Regex;
 
 use super::setup::{DEFAULT_RELOAD, read_reload};
 
 /// The syntax of the `auto` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("auto [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("auto [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::table(
+        PropertySyntax::table(
             "directory DIRECTORY [REGEXP TEMPLATE]",
             &[
-                ArgumentForm::word("path"),
-                ArgumentForm::word("pattern"),
-                ArgumentForm::word("template"),
+                ArgumentSyntax::word("path"),
+                ArgumentSyntax::word("pattern"),
+                ArgumentSyntax::word("template"),
             ],
         ),
-        PropertyForm::word("reload DURATION"),
+        PropertySyntax::word("reload DURATION"),
     ]);
 
 /// An `auto` directive: a directory of zone files, and the rule that maps file names to zones.
@@ -53,12 +55,12 @@ pub struct ZoneDirectory {
 
 impl ZoneDirectory {
     /// Returns the rule that derives zone names from the file names in the directory.
-    pub(super) fn naming(&self) -> ZoneNaming {
+    pub(super) fn naming(&self) -> ZoneFileMapping {
         // The pattern was already validated when the configuration was loaded.
         let pattern = Regex::new(&self.pattern).ok();
         let template = self.template.replace('{', "${");
         let zones = self.zones.clone();
-        ZoneNaming::ByFile(Arc::new(move |file| {
+        ZoneFileMapping::ByFile(Arc::new(move |file| {
             let mut zone = String::new();
             pattern
                 .as_ref()?
@@ -72,7 +74,7 @@ impl ZoneDirectory {
 
 /// Parses the `auto` directives of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<ZoneDirectory>> {
     let mut directories = Vec::with_capacity(written.len());
@@ -105,7 +107,7 @@ pub fn setup(
         if auto.path.as_os_str().is_empty() {
             let message = "'auto' has no directory and serves no zones: remove it, or write \
                            'directory DIRECTORY' into its braces";
-            scope.warn_ignored(&directive.name, IgnoredExtent::Whole, message);
+            scope.warn_ignored(&directive.name, IgnoredDirectiveExtent::Whole, message);
             continue;
         }
         directories.push(Located::new(auto, &directive.name.position));
@@ -116,7 +118,7 @@ pub fn setup(
 /// Parses `DIRECTORY [REGEXP TEMPLATE]`.
 fn read_directory(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     auto: &mut ZoneDirectory,
 ) -> Result<(), ConfigError> {
     let directory = words.expect()?;
@@ -141,7 +143,7 @@ fn read_directory(
 }
 
 /// Warns about a template that uses no group, or one that the expression does not have.
-fn warn_about_template(scope: &mut DirectiveScope<'_>, template: &Token, groups: usize) {
+fn warn_about_template(scope: &mut DirectiveParseContext<'_>, template: &Token, groups: usize) {
     let parts = template.text.split('{').skip(1);
     let numbers = parts.filter_map(|part| part.split_once('}')?.0.parse::<usize>().ok());
     let message = match numbers.max() {

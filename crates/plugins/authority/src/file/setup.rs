@@ -5,21 +5,23 @@ use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
 /// The syntax of the `file` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("file FILE [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::word("path"), ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("file FILE [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::word("path"), ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::word("reload DURATION"),
-        PropertyForm::flag("reload_by_mtime"),
-        PropertyForm::zones("fallthrough [ZONES...]"),
+        PropertySyntax::word("reload DURATION"),
+        PropertySyntax::flag("reload_by_mtime"),
+        PropertySyntax::zones("fallthrough [ZONES...]"),
     ]);
 
 /// A `file` directive: a zone file and the zones that it is loaded as.
@@ -37,7 +39,10 @@ pub struct ZoneFile {
 }
 
 /// Parses the `file` directives of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<Located<ZoneFile>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<ZoneFile>> {
     let mut files = Vec::with_capacity(written.len());
     for directive in written {
         let file = read_arguments(
@@ -58,7 +63,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<L
 /// Parses `FILE [ZONES…]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<ZoneFile, ConfigError> {
     let path = words.expect()?;
     if path.text.is_empty() {
@@ -75,7 +80,7 @@ fn read_arguments(
 
 fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     file: &mut ZoneFile,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -96,7 +101,7 @@ fn read_property(
 /// reloading.
 pub(super) fn read_reload(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<Option<Duration>, ConfigError> {
     let interval = words.duration("reload")?;
     scope.end_property(words);

@@ -10,24 +10,24 @@ use crate::primary::PrimaryServer;
 
 /// The gauge of the expiry times of all secondary zones. Clones share the same gauge.
 #[derive(Clone, Debug)]
-pub(crate) struct ExpiryMetrics {
+pub(crate) struct ZoneExpiryMetrics {
     gauge: IntGaugeVec,
     /// The reference count of each series. It is briefly 2 during a reload.
-    holders: Arc<Mutex<BTreeMap<ExpiryLabels, usize>>>,
+    holders: Arc<Mutex<BTreeMap<ZoneExpiryLabels, usize>>>,
 }
 
 /// A handle to one secondary zone's time series in the zone expiry gauge. Dropping the last handle
 /// removes the series.
 #[derive(Debug)]
-pub(crate) struct ExpiryGauge {
-    all: ExpiryMetrics,
-    labels: ExpiryLabels,
+pub(crate) struct ZoneExpiryGauge {
+    all: ZoneExpiryMetrics,
+    labels: ZoneExpiryLabels,
 }
 
 /// The label values of a series: the zone and its primaries.
-type ExpiryLabels = [String; 2];
+type ZoneExpiryLabels = [String; 2];
 
-impl ExpiryMetrics {
+impl ZoneExpiryMetrics {
     /// Registers the gauge, initially without any series.
     ///
     /// # Errors
@@ -49,20 +49,20 @@ impl ExpiryMetrics {
     }
 
     /// Returns a handle to the series of a zone and its primaries.
-    pub(crate) fn series(&self, apex: &Name, primaries: &[PrimaryServer]) -> ExpiryGauge {
+    pub(crate) fn series(&self, apex: &Name, primaries: &[PrimaryServer]) -> ZoneExpiryGauge {
         let servers = primaries.iter().map(|primary| primary.server.to_string());
         let labels = [apex.to_string(), servers.collect::<Vec<_>>().join(" ")];
         *self.lock().entry(labels.clone()).or_default() += 1;
         let all = self.clone();
-        ExpiryGauge { all, labels }
+        ZoneExpiryGauge { all, labels }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ExpiryLabels, usize>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ZoneExpiryLabels, usize>> {
         self.holders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl ExpiryGauge {
+impl ZoneExpiryGauge {
     /// Sets the expiry time, in Unix seconds.
     pub(crate) fn set(&self, end: u64) {
         let end = i64::try_from(end).unwrap_or(i64::MAX);
@@ -70,7 +70,7 @@ impl ExpiryGauge {
     }
 }
 
-impl Drop for ExpiryGauge {
+impl Drop for ZoneExpiryGauge {
     fn drop(&mut self) {
         let mut holders = self.all.lock();
         let Some(count) = holders.get_mut(&self.labels) else {
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn each_secondary_zone_has_a_series_until_its_last_handle_is_dropped() {
         let registry = Registry::new();
-        let all = ExpiryMetrics::register(&registry).unwrap();
+        let all = ZoneExpiryMetrics::register(&registry).unwrap();
         let apex: Name = "example.org".parse().unwrap();
         let handle = |last: u8| {
             let server = ([192, 0, 2, last], 53).into();

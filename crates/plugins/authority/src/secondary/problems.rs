@@ -10,7 +10,7 @@ use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::{Name, Rcode};
 use portolan_zone::TransferError;
 
-use super::store::StoreError;
+use super::store::ZoneStoreError;
 use crate::primary::PrimaryError;
 use crate::problems::{key_remedy, subject};
 
@@ -21,7 +21,7 @@ pub(crate) const STORE_FAILS: ProblemKind = ProblemKind::warning("store_fails");
 
 /// The reason why a secondary zone could not be refreshed from one or more primaries.
 #[derive(Clone, Debug)]
-pub(crate) struct RefreshError {
+pub(crate) struct ZoneRefreshError {
     /// The error of each primary, as text.
     pub(crate) cause: String,
     /// The suggested fix for the first primary's error.
@@ -30,7 +30,7 @@ pub(crate) struct RefreshError {
     pub(crate) is_lower_serial: bool,
 }
 
-impl RefreshError {
+impl ZoneRefreshError {
     /// Combines the errors of the primaries into one. Returns `None` if `failures` is empty.
     pub(crate) fn from_failures(failures: &[(SocketAddr, PrimaryError)]) -> Option<Self> {
         let (server, first) = failures.first()?;
@@ -80,7 +80,7 @@ pub(crate) fn zone_loading(apex: &Name) -> Problem {
 }
 
 /// Builds the problem report for a secondary zone that has never been transferred.
-pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
+pub(crate) fn zone_not_loaded(apex: &Name, error: &ZoneRefreshError) -> Problem {
     zone_problem(ZONE_MISSING, apex, "is not loaded")
         .with_detail(format!(
             "Queries for the zone get SERVFAIL. The transfer fails: {}.",
@@ -91,7 +91,7 @@ pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
 
 /// Builds the problem report for an expired secondary zone, with the reason for the last failed
 /// refresh if there was one.
-pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem {
+pub(crate) fn zone_expired(apex: &Name, error: Option<&ZoneRefreshError>) -> Problem {
     let problem = zone_problem(ZONE_MISSING, apex, "has expired");
     match error {
         Some(error) => problem
@@ -107,7 +107,7 @@ pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem
 }
 
 /// Builds the problem report for a secondary zone that is served although it cannot be refreshed.
-pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
+pub(crate) fn zone_stale(apex: &Name, error: &ZoneRefreshError) -> Problem {
     zone_problem(ZONE_STALE, apex, "cannot be refreshed")
         .with_detail(format!(
             "The last copy is served, and may be out of date: {}.",
@@ -120,7 +120,7 @@ pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
 }
 
 /// Builds the problem report for primaries that fail while another one works.
-pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
+pub(crate) fn primary_fails(apex: &Name, error: &ZoneRefreshError) -> Problem {
     zone_problem(PRIMARY_FAILS, apex, "has a primary that fails")
         .with_detail(format!(
             "Another primary keeps the copy up to date. {}.",
@@ -130,9 +130,9 @@ pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
 }
 
 /// Builds the problem report for a saved secondary zone that cannot be loaded from disk.
-pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> Problem {
+pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &ZoneStoreError) -> Problem {
     let remedy = match error {
-        StoreError::Io(error) => store_remedy(error),
+        ZoneStoreError::Io(error) => store_remedy(error),
         _ => "Make sure that the zone can be transferred. A transfer replaces the file.",
     };
     store_problem(apex, file, "cannot be read")

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 /// The times at which a secondary zone is next refreshed and at which it expires.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RefreshSchedule {
+pub(crate) struct ZoneRefreshSchedule {
     /// The time of the next refresh.
     next: Instant,
     /// The time at which the zone expires, or `None` if it is not loaded or has expired.
@@ -16,7 +16,7 @@ pub(crate) struct RefreshSchedule {
     failures: u32,
 }
 
-impl RefreshSchedule {
+impl ZoneRefreshSchedule {
     /// Creates the schedule of a zone that is not loaded. A refresh is due immediately.
     pub(crate) fn new(now: Instant) -> Self {
         Self {
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn retries_back_off_while_the_zone_is_not_loaded() {
         let now = Instant::now();
-        let mut schedule = RefreshSchedule::new(now);
+        let mut schedule = ZoneRefreshSchedule::new(now);
         let pauses = (0..9).map(|_| {
             schedule.failed(None, now);
             seconds_between(now, schedule.next())
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn each_confirmation_postpones_the_expiry() {
         let begin = Instant::now();
-        let mut schedule = RefreshSchedule::new(begin);
+        let mut schedule = ZoneRefreshSchedule::new(begin);
         let mut now = begin;
         for _ in 0..100 {
             schedule.confirmed(&TIMES, now);
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn a_failed_refresh_is_retried_after_the_soa_retry_time() {
         let begin = Instant::now();
-        let mut schedule = RefreshSchedule::new(begin);
+        let mut schedule = ZoneRefreshSchedule::new(begin);
         schedule.confirmed(&TIMES, begin);
         let later = begin + Duration::from_secs(5);
         schedule.notified(later);
@@ -180,7 +180,7 @@ mod tests {
     fn a_stored_zone_keeps_its_remaining_lifetime() {
         let now = Instant::now();
         for (age, left) in [(0, 86400), (86000, 400), (90000, 0)] {
-            let schedule = RefreshSchedule::resumed(&TIMES, Duration::from_secs(age), now);
+            let schedule = ZoneRefreshSchedule::resumed(&TIMES, Duration::from_secs(age), now);
             assert_eq!(schedule.next(), now);
             assert_eq!(
                 schedule.expires().map(|end| seconds_between(now, end)),

@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
@@ -15,13 +17,13 @@ use portolan_proto::Name;
 use crate::address::{parse_server_address, read_addresses_with_keys};
 
 /// The syntax of the `secondary` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("secondary [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("secondary [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::choice("transfer from ADDRESS... [key NAME]"),
-        PropertyForm::word("store DIRECTORY"),
-        PropertyForm::zones("fallthrough [ZONES...]"),
+        PropertySyntax::choice("transfer from ADDRESS... [key NAME]"),
+        PropertySyntax::word("store DIRECTORY"),
+        PropertySyntax::zones("fallthrough [ZONES...]"),
     ]);
 
 /// The settings of one `secondary` directive, which serves zones transferred from primary servers.
@@ -30,7 +32,7 @@ pub struct SecondaryZones {
     /// The zones to transfer. Defaults to the server block's zones.
     pub zones: Vec<Name>,
     /// The servers to transfer the zones from. Never empty.
-    pub primaries: Vec<Primary>,
+    pub primaries: Vec<PrimaryServerSettings>,
     /// The directory in which the last transferred version of each zone is saved, if any.
     pub store: Option<PathBuf>,
     /// The zones in which queries for nonexistent names fall through to the next stage.
@@ -39,7 +41,7 @@ pub struct SecondaryZones {
 
 /// A primary server that secondary zones are transferred from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Primary {
+pub struct PrimaryServerSettings {
     /// The primary's address and port.
     pub server: SocketAddr,
     /// The name of the TSIG key that signs requests and responses, if any.
@@ -48,7 +50,7 @@ pub struct Primary {
 
 /// Parses the `secondary` directives of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<SecondaryZones>> {
     let mut directives = Vec::with_capacity(written.len());
@@ -98,13 +100,15 @@ pub fn setup(
 }
 
 /// Reads `from ADDRESS... [key NAME]`.
-fn read_primaries(words: &mut ArgumentCursor<'_>) -> Result<Vec<Primary>, ConfigError> {
+fn read_primaries(
+    words: &mut ArgumentCursor<'_>,
+) -> Result<Vec<PrimaryServerSettings>, ConfigError> {
     let from = words.expect()?;
     if from.text != "from" {
         return Err(words.error("write 'transfer from ADDRESS'"));
     }
     let primaries = read_addresses_with_keys(words, parse_server_address)?.into_iter();
     Ok(primaries
-        .map(|(server, key)| Primary { server, key })
+        .map(|(server, key)| PrimaryServerSettings { server, key })
         .collect())
 }

@@ -27,7 +27,7 @@ pub(crate) struct StoredZone {
 
 /// The reason why a stored zone cannot be loaded.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum StoreError {
+pub(crate) enum ZoneStoreError {
     /// The file cannot be read.
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -76,7 +76,7 @@ impl ZoneStore {
     }
 
     /// Loads a stored zone, or returns `Ok(None)` if it has no file.
-    pub(crate) fn load(&self, apex: &Name) -> Result<Option<StoredZone>, StoreError> {
+    pub(crate) fn load(&self, apex: &Name) -> Result<Option<StoredZone>, ZoneStoreError> {
         let path = self.path(apex);
         // This removes any temporary file left by a crash.
         with_temporary_file(&path, |_| ());
@@ -120,7 +120,7 @@ fn write(path: &Path, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()>
 }
 
 /// Parses the contents of a stored zone's file and checks that it is complete.
-fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreError> {
+fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, ZoneStoreError> {
     let ((confirmed, records), record_lines) = {
         let mut lines = octets.split(|octet| *octet == b'\n');
         let mut number = |before: &str| -> Option<u64> {
@@ -128,14 +128,14 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreEr
             line.strip_prefix(before)?.parse().ok()
         };
         let version = number(VERSION_PREFIX).filter(|version| *version == VERSION);
-        version.ok_or(StoreError::UnknownFormat)?;
+        version.ok_or(ZoneStoreError::UnknownFormat)?;
         let (confirmed, records) = (number(CONFIRMED_PREFIX), number(RECORDS_PREFIX));
-        let header = confirmed.zip(records).ok_or(StoreError::Incomplete)?;
+        let header = confirmed.zip(records).ok_or(ZoneStoreError::Incomplete)?;
         (header, lines.filter(|line| !line.is_empty()).count())
     };
     // The record count detects truncation between lines; this check detects it within a line.
     if !octets.ends_with(b"\n") {
-        return Err(StoreError::Incomplete);
+        return Err(ZoneStoreError::Incomplete);
     }
     let source = InputFile {
         name: path.to_string_lossy().into(),
@@ -147,7 +147,7 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreEr
     // An earlier release may have stored a record that this one skips with a warning.
     let has_all_lines = !warnings.is_empty() && record_lines as u64 == records;
     if zone.record_count() as u64 != records && !has_all_lines {
-        return Err(StoreError::Incomplete);
+        return Err(ZoneStoreError::Incomplete);
     }
     Ok(StoredZone { zone, confirmed })
 }

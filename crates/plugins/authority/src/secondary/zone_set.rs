@@ -8,12 +8,12 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portolan_proto::Name;
-use portolan_zone::{Unavailable, Zone, ZoneMap};
+use portolan_zone::{Zone, ZoneMap, ZoneUnavailable};
 use prometheus::IntCounterVec;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
-use super::expiry::ExpiryMetrics;
+use super::expiry::ZoneExpiryMetrics;
 use super::store::ZoneStore;
 use crate::clock::now;
 use crate::primary::PrimaryServer;
@@ -29,17 +29,17 @@ pub(crate) struct SecondaryZoneSet {
     /// Publishes the zones that are currently served.
     zones_tx: watch::Sender<ZoneMap>,
     /// The latest state of each zone, which the next configuration inherits on reload.
-    snapshots: Mutex<BTreeMap<Name, SecondarySnapshot>>,
+    snapshots: Mutex<BTreeMap<Name, SecondaryZoneSnapshot>>,
     /// The number of zones that are not loaded yet and whose first refresh has not failed.
     untried: AtomicUsize,
     /// Becomes `true` when `untried` reaches zero.
     settled: watch::Sender<bool>,
-    shared: SecondaryShared,
+    shared: SharedSecondaryResources,
 }
 
 /// The concurrency limits and metrics that all secondary zones of a process share.
 #[derive(Clone, Debug)]
-pub(crate) struct SecondaryShared {
+pub(crate) struct SharedSecondaryResources {
     /// The semaphore that limits concurrent zone transfers.
     pub(crate) transfer_permits: Arc<Semaphore>,
     /// The semaphore that limits concurrent SOA queries.
@@ -49,12 +49,12 @@ pub(crate) struct SecondaryShared {
     /// The counter `portolan_notifies_total`, with the labels direction and result.
     pub(crate) notifies: IntCounterVec,
     /// The gauge of the zones' expiry times.
-    pub(crate) expires: ExpiryMetrics,
+    pub(crate) expires: ZoneExpiryMetrics,
 }
 
 /// The state of a secondary zone that a reload passes on to a changed directive.
 #[derive(Clone, Debug)]
-pub(crate) struct SecondarySnapshot {
+pub(crate) struct SecondaryZoneSnapshot {
     zone: Arc<Zone>,
     expires: Instant,
     /// The primaries of the directive under which the zone was last confirmed.
@@ -75,15 +75,15 @@ impl SecondaryZoneSet {
         zones: Vec<Name>,
         primaries: Vec<PrimaryServer>,
         store: Option<ZoneStore>,
-        shared: SecondaryShared,
-        previous: impl Fn(&Name) -> Option<SecondarySnapshot>,
+        shared: SharedSecondaryResources,
+        previous: impl Fn(&Name) -> Option<SecondaryZoneSnapshot>,
     ) -> Self {
         let (zones_tx, mut snapshots) = (watch::Sender::default(), BTreeMap::new());
         zones_tx.send_modify(|served: &mut ZoneMap| {
             for apex in &zones {
                 let snapshot = previous(apex);
                 let zone = snapshot.as_ref().map(|it| Arc::clone(&it.zone));
-                served.insert(apex.clone(), zone.ok_or(Unavailable::NotReady));
+                served.insert(apex.clone(), zone.ok_or(ZoneUnavailable::NotReady));
                 snapshots.extend(snapshot.map(|it| (apex.clone(), it)));
             }
         });
@@ -118,7 +118,7 @@ impl SecondaryZoneSet {
     }
 
     /// Returns the current state of a zone, or `None` if it is not loaded or has expired.
-    pub(crate) fn snapshot(&self, apex: &Name) -> Option<SecondarySnapshot> {
+    pub(crate) fn snapshot(&self, apex: &Name) -> Option<SecondaryZoneSnapshot> {
         let snapshot = self.snapshots().get(apex).cloned();
         snapshot.filter(|it| now() < it.expires)
     }
@@ -149,14 +149,14 @@ impl SecondaryZoneSet {
         refresh::run(&self, apex, wake).await;
     }
 
-    fn snapshots(&self) -> MutexGuard<'_, BTreeMap<Name, SecondarySnapshot>> {
+    fn snapshots(&self) -> MutexGuard<'_, BTreeMap<Name, SecondaryZoneSnapshot>> {
         self.snapshots
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl SecondarySnapshot {
+impl SecondaryZoneSnapshot {
     /// Returns whether one of `primaries`, with the same key, was a source of the zone.
     pub(crate) fn is_from(&self, primaries: &[PrimaryServer]) -> bool {
         self.primaries.iter().any(|it| primaries.contains(it))

@@ -29,14 +29,14 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 const MAX_QUERIES: usize = 16;
 
 /// The apex of a zone and the index of a secondary.
-type LagCheckKey = (Name, usize);
+type SecondaryLagCheckKey = (Name, usize);
 
 /// The pending checks of whether secondaries have transferred the zone versions that they
 /// acknowledged.
 #[derive(Debug, Default)]
-pub(crate) struct LagChecks {
-    checks: BTreeMap<LagCheckKey, LagCheck>,
-    queries: JoinSet<(LagCheckKey, Result<u32, PrimaryError>)>,
+pub(crate) struct SecondaryLagChecks {
+    checks: BTreeMap<SecondaryLagCheckKey, SecondaryLagCheck>,
+    queries: JoinSet<(SecondaryLagCheckKey, Result<u32, PrimaryError>)>,
 }
 
 /// The result of checking whether a secondary has fetched a version that it acknowledged.
@@ -49,7 +49,7 @@ pub(crate) enum SecondaryLag {
 }
 
 #[derive(Debug)]
-struct LagCheck {
+struct SecondaryLagCheck {
     /// The time of the next query, or `None` while a query is running.
     due: Option<Instant>,
     /// The oldest acknowledged serial that has not been seen on the secondary.
@@ -61,14 +61,14 @@ struct LagCheck {
     pause: Option<Duration>,
 }
 
-impl LagChecks {
+impl SecondaryLagChecks {
     /// Schedules a check of the secondary's serial after it acknowledged a NOTIFY. A later zone
     /// version does not postpone the check, or a zone that keeps changing would never be checked.
-    pub(crate) fn acknowledged(&mut self, key: LagCheckKey, serial: u32, now: Instant) {
+    pub(crate) fn acknowledged(&mut self, key: SecondaryLagCheckKey, serial: u32, now: Instant) {
         let check = self
             .checks
             .entry(key)
-            .or_insert_with(|| LagCheck::new(serial, now));
+            .or_insert_with(|| SecondaryLagCheck::new(serial, now));
         check.latest = serial;
     }
 
@@ -81,7 +81,7 @@ impl LagChecks {
     pub(crate) async fn next(
         &mut self,
         secondaries: &[NotifyTarget],
-    ) -> (LagCheckKey, SecondaryLag) {
+    ) -> (SecondaryLagCheckKey, SecondaryLag) {
         loop {
             let due = self.start_due(secondaries);
             tokio::select! {
@@ -128,7 +128,7 @@ impl LagChecks {
     /// check was dropped.
     fn answered(
         &mut self,
-        key: &LagCheckKey,
+        key: &SecondaryLagCheckKey,
         answer: &Result<u32, PrimaryError>,
         now: Instant,
     ) -> Option<SecondaryLag> {
@@ -157,13 +157,13 @@ impl LagChecks {
         } else if check.latest == expected {
             self.checks.remove(key);
         } else {
-            *check = LagCheck::new(check.latest, now);
+            *check = SecondaryLagCheck::new(check.latest, now);
         }
         lag
     }
 }
 
-impl LagCheck {
+impl SecondaryLagCheck {
     fn new(serial: u32, now: Instant) -> Self {
         Self {
             due: Some(now + GRACE),
@@ -178,13 +178,13 @@ impl LagCheck {
 mod tests {
     use super::*;
 
-    fn key() -> LagCheckKey {
+    fn key() -> SecondaryLagCheckKey {
         ("example.org".parse().unwrap(), 0)
     }
 
     #[test]
     fn a_secondary_that_trails_a_changing_zone_is_not_stale() {
-        let (mut checks, start) = (LagChecks::default(), now());
+        let (mut checks, start) = (SecondaryLagChecks::default(), now());
         checks.acknowledged(key(), 1, start);
         checks.acknowledged(key(), 9, start + GRACE);
         assert_eq!(checks.checks[&key()].due, Some(start + GRACE));
@@ -213,7 +213,7 @@ mod tests {
             PrimaryError::NoZone(Rcode::REFUSED),
             PrimaryError::Timeout(GRACE),
         ] {
-            let mut checks = LagChecks::default();
+            let mut checks = SecondaryLagChecks::default();
             checks.acknowledged(key(), 1, now());
             assert_eq!(
                 checks.answered(&key(), &Err(failure), now()),
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_timeout_does_not_end_staleness() {
-        let mut checks = LagChecks::default();
+        let mut checks = SecondaryLagChecks::default();
         checks.acknowledged(key(), 1, now());
         let lag = checks.answered(&key(), &Err(PrimaryError::NoZone(Rcode::SERVFAIL)), now());
         assert_eq!(

@@ -10,14 +10,14 @@ use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Flags, Message, Name, Opcode, Rcode, RrsetRef, Rtype};
 use portolan_tsig::{TsigExchange, unix_seconds};
-use portolan_zone::{JournalSet, Zone, ZoneMap};
+use portolan_zone::{Zone, ZoneJournalSet, ZoneMap};
 use prometheus::IntCounterVec;
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::time::sleep_until;
 use tracing::warn;
 
-use super::lag::{LagChecks, SecondaryLag};
+use super::lag::{SecondaryLag, SecondaryLagChecks};
 use super::notify_queue::{NotifyOutcome, NotifyQueue, PendingNotify};
 use super::notify_target::NotifyTarget;
 use super::problems;
@@ -29,7 +29,7 @@ use crate::clock::now;
 #[derive(Debug)]
 pub(crate) struct ZoneNotifier {
     /// The journals from which outgoing transfers are served.
-    journals: Arc<ArcSwap<JournalSet>>,
+    journals: Arc<ArcSwap<ZoneJournalSet>>,
     secondaries: Vec<NotifyTarget>,
     /// The counter `portolan_notifies_total`, with the labels direction and result.
     count: IntCounterVec,
@@ -37,7 +37,7 @@ pub(crate) struct ZoneNotifier {
     /// timeouts are not recorded.
     errors: BTreeMap<usize, NotifyError>,
     /// Checks that secondaries transfer the zone versions whose NOTIFY they acknowledged.
-    lag: LagChecks,
+    lag: SecondaryLagChecks,
     reporter: ProblemReporter,
     queue: NotifyQueue,
     /// The TSIG state of signed messages that await an answer.
@@ -49,7 +49,7 @@ pub(crate) struct ZoneNotifier {
 impl ZoneNotifier {
     /// Creates a notifier that updates `journals` and notifies `secondaries`.
     pub(crate) fn new(
-        journals: Arc<ArcSwap<JournalSet>>,
+        journals: Arc<ArcSwap<ZoneJournalSet>>,
         secondaries: Vec<NotifyTarget>,
         count: IntCounterVec,
     ) -> Self {
@@ -58,7 +58,7 @@ impl ZoneNotifier {
             secondaries,
             count,
             errors: BTreeMap::new(),
-            lag: LagChecks::default(),
+            lag: SecondaryLagChecks::default(),
             reporter: ProblemReporter::new(),
             queue: NotifyQueue::default(),
             exchanges: BTreeMap::new(),
@@ -109,7 +109,7 @@ impl ZoneNotifier {
 
     /// Updates the journals from `zones` and schedules a NOTIFY for each changed zone.
     async fn update_zones(&mut self, zones: Arc<ZoneMap>) {
-        let mut journals = JournalSet::clone(&self.journals.load());
+        let mut journals = ZoneJournalSet::clone(&self.journals.load());
         let served = Arc::clone(&zones);
         // Comparing large zones is slow.
         let followed = tokio::task::spawn_blocking(move || {

@@ -4,17 +4,17 @@ use std::net::IpAddr;
 
 use portolan_proto::Name;
 
-use super::setup::{Transfer, TransferClients};
+use super::setup::{TransferClients, TransferSettings};
 
 /// Returns whether a client may transfer the zone `apex`. The directive with the closest zone
 /// decides, and among equally close directives the first.
 pub(super) fn is_allowed(
-    rules: &[Transfer],
+    rules: &[TransferSettings],
     apex: &Name,
     client: IpAddr,
     key: Option<&Name>,
 ) -> bool {
-    let closeness = |rule: &&Transfer| {
+    let closeness = |rule: &&TransferSettings| {
         let zones = rule.zones.iter().filter(|zone| apex.is_within(zone));
         zones.map(|zone| 1 + zone.label_count()).max().unwrap_or(0)
     };
@@ -40,9 +40,9 @@ mod tests {
     use super::*;
     use crate::transfer::TransferGrant;
 
-    fn rule(zone: &str, network: &str, key: &str) -> Transfer {
+    fn rule(zone: &str, network: &str, key: &str) -> TransferSettings {
         let position = SourcePosition::start_of("Corefile");
-        Transfer {
+        TransferSettings {
             zones: vec![zone.parse().unwrap()],
             to: vec![TransferGrant {
                 clients: network

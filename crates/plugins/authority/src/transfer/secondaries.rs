@@ -7,27 +7,27 @@ use std::sync::Arc;
 use portolan_corefile::position::Located;
 use portolan_proto::{Name, Rcode};
 
-use super::setup::{Transfer, TransferClients};
-use crate::coverage::ZoneCoverage;
+use super::setup::{TransferClients, TransferSettings};
+use crate::coverage::ZoneApexSet;
 use crate::primary::{PrimaryError, PrimaryServer};
 
 /// The clients that may transfer the zones of a block.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BlockSecondaries {
+pub(crate) struct AllowedSecondaries {
     /// The servers that the `transfer` directive's `to` lists by address, each with the zones that
     /// it may transfer.
-    pub(crate) servers: Vec<(Arc<ZoneCoverage>, SocketAddr)>,
+    pub(crate) servers: Vec<(Arc<ZoneApexSet>, SocketAddr)>,
     /// The zones that `transfer` allows to `*` or to a network, so that their secondaries have no
     /// known address to query.
-    pub(crate) unlisted: ZoneCoverage,
+    pub(crate) unlisted: ZoneApexSet,
 }
 
-impl BlockSecondaries {
+impl AllowedSecondaries {
     /// Collects the secondaries of all `transfer` directives of a block.
-    pub(crate) fn new(directives: &[Located<Transfer>]) -> Self {
+    pub(crate) fn new(directives: &[Located<TransferSettings>]) -> Self {
         let (mut servers, mut unlisted) = (Vec::new(), Vec::new());
         for transfer in directives {
-            let zones = Arc::new(ZoneCoverage::from_iter(&transfer.zones));
+            let zones = Arc::new(ZoneApexSet::from_iter(&transfer.zones));
             let mut has_unlisted = false;
             for to in &transfer.to {
                 match to.clients {

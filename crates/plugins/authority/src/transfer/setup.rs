@@ -4,9 +4,11 @@ use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
@@ -16,17 +18,17 @@ use portolan_proto::Name;
 use crate::address::{parse_server_address, read_addresses_with_keys};
 
 /// The syntax of the `transfer` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("transfer [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("transfer [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::words("to ADDRESS... [key NAME]"),
-        PropertyForm::word("source ADDRESS"),
+        PropertySyntax::words("to ADDRESS... [key NAME]"),
+        PropertySyntax::word("source ADDRESS"),
     ]);
 
 /// The settings of one `transfer` directive, which controls outgoing zone transfers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Transfer {
+pub struct TransferSettings {
     /// The directive applies to all zones at or below these names. Defaults to the server block's
     /// zones.
     pub zones: Vec<Name>,
@@ -57,7 +59,7 @@ pub enum TransferClients {
 }
 
 /// Returns a one-line description of the `transfer` directive's effect on queries.
-pub fn note(transfer: &Transfer) -> String {
+pub fn note(transfer: &TransferSettings) -> String {
     format!(
         "serves zone transfers for zones within {}",
         list(&transfer.zones)
@@ -65,13 +67,16 @@ pub fn note(transfer: &Transfer) -> String {
 }
 
 /// Parses the `transfer` directives of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<Located<Transfer>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<TransferSettings>> {
     let mut transfers = Vec::with_capacity(written.len());
     for directive in written {
         let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
         let tokens = words.rest();
         let zones = scope.zones_or_own(words, tokens);
-        let mut transfer = Transfer {
+        let mut transfer = TransferSettings {
             zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
             to: Vec::new(),
             source: None,

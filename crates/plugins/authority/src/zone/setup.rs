@@ -3,33 +3,38 @@
 use std::net::IpAddr;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::{ArgumentCursor, parse_integer};
 use portolan_proto::Name;
 
 /// The syntax of the `zone` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("zone [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("zone [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::tables(
+        PropertySyntax::tables(
             "ns NAME [ADDRESSES...]",
-            &[ArgumentForm::word("name"), ArgumentForm::words("addresses")],
-        ),
-        PropertyForm::word("mbox NAME"),
-        PropertyForm::table(
-            "times REFRESH RETRY EXPIRE MINIMUM",
             &[
-                ArgumentForm::word("refresh"),
-                ArgumentForm::word("retry"),
-                ArgumentForm::word("expire"),
-                ArgumentForm::word("minimum"),
+                ArgumentSyntax::word("name"),
+                ArgumentSyntax::words("addresses"),
             ],
         ),
-        PropertyForm::words("alias ZONES..."),
+        PropertySyntax::word("mbox NAME"),
+        PropertySyntax::table(
+            "times REFRESH RETRY EXPIRE MINIMUM",
+            &[
+                ArgumentSyntax::word("refresh"),
+                ArgumentSyntax::word("retry"),
+                ArgumentSyntax::word("expire"),
+                ArgumentSyntax::word("minimum"),
+            ],
+        ),
+        PropertySyntax::words("alias ZONES..."),
     ]);
 
 /// The settings of one `zone` directive, which synthesizes authoritative zones from local names.
@@ -39,19 +44,19 @@ pub struct SynthesizedZone {
     pub zones: Vec<Name>,
     /// The name servers, primary first. If empty, each zone gets the server `ns.ZONE` with this
     /// host's addresses.
-    pub servers: Vec<ZoneServer>,
+    pub servers: Vec<ZoneNameServer>,
     /// The SOA mailbox, whose first label is the part before the `@`. Defaults to `hostmaster` in
     /// each zone.
     pub mailbox: Option<Name>,
     /// The SOA timers.
-    pub times: ZoneTimes,
+    pub times: SoaTimerSettings,
     /// Additional zones that contain the same names.
     pub aliases: Vec<Name>,
 }
 
 /// A name server of a synthesized zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ZoneServer {
+pub struct ZoneNameServer {
     /// The server's host name.
     pub name: Name,
     /// The server's addresses. If empty and the name is within the zone, this host's addresses are
@@ -61,7 +66,7 @@ pub struct ZoneServer {
 
 /// The SOA timers of a zone, in seconds (RFC 1035 section 3.3.13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ZoneTimes {
+pub struct SoaTimerSettings {
     /// The interval at which secondaries check for changes. Defaults to 300.
     pub refresh: u32,
     /// The delay before a secondary retries a failed check. Defaults to 60.
@@ -80,12 +85,12 @@ impl SynthesizedZone {
     }
 
     /// Returns the name servers of `zone`, primary first.
-    pub fn servers_of(&self, zone: &Name) -> Vec<ZoneServer> {
+    pub fn servers_of(&self, zone: &Name) -> Vec<ZoneNameServer> {
         if !self.servers.is_empty() {
             return self.servers.clone();
         }
         let name = Name::from_wire(&[b"\x02ns", zone.as_wire()].concat());
-        let server = name.map(|name| ZoneServer {
+        let server = name.map(|name| ZoneNameServer {
             name,
             addresses: Vec::new(),
         });
@@ -102,7 +107,7 @@ impl SynthesizedZone {
     }
 }
 
-impl Default for ZoneTimes {
+impl Default for SoaTimerSettings {
     fn default() -> Self {
         Self {
             refresh: 300,
@@ -115,7 +120,7 @@ impl Default for ZoneTimes {
 
 /// Parses the `zone` directives of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<SynthesizedZone>> {
     let mut synthesized: Vec<Located<SynthesizedZone>> = Vec::with_capacity(written.len());
@@ -127,7 +132,7 @@ pub fn setup(
             zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
             servers: Vec::new(),
             mailbox: None,
-            times: ZoneTimes::default(),
+            times: SoaTimerSettings::default(),
             aliases: Vec::new(),
         };
         scope.properties(directive, |words, scope| {
@@ -150,7 +155,7 @@ pub fn setup(
 
 fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &DirectiveScope<'_>,
+    scope: &DirectiveParseContext<'_>,
     zone: &mut SynthesizedZone,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -166,7 +171,7 @@ fn read_property(
                 })
             });
             let addresses = addresses.collect::<Result<_, _>>()?;
-            zone.servers.push(ZoneServer { name, addresses });
+            zone.servers.push(ZoneNameServer { name, addresses });
         }
         "mbox" => {
             let token = words.expect()?;
@@ -197,7 +202,7 @@ fn read_property(
 }
 
 /// Reads `REFRESH RETRY EXPIRE MINIMUM`.
-fn read_times(words: &mut ArgumentCursor<'_>) -> Result<ZoneTimes, ConfigError> {
+fn read_times(words: &mut ArgumentCursor<'_>) -> Result<SoaTimerSettings, ConfigError> {
     let mut read = |what| {
         let token = words.expect()?;
         // A plain number is in seconds, as in zone files.
@@ -215,7 +220,7 @@ fn read_times(words: &mut ArgumentCursor<'_>) -> Result<ZoneTimes, ConfigError> 
             words.error_at(token, message)
         })
     };
-    let times = ZoneTimes {
+    let times = SoaTimerSettings {
         refresh: read("REFRESH")?,
         retry: read("RETRY")?,
         expire: read("EXPIRE")?,

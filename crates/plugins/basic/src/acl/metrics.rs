@@ -6,7 +6,7 @@ use crate::install::CounterRegistry;
 
 /// The `coredns_acl_*_requests_total` counters.
 #[derive(Clone, Debug)]
-pub(super) struct AclFamilies {
+pub(super) struct AclMetrics {
     /// Queries that were allowed.
     pub(super) allowed: IntCounterVec,
     /// Queries that were refused.
@@ -17,7 +17,7 @@ pub(super) struct AclFamilies {
     pub(super) dropped: IntCounterVec,
 }
 
-impl AclFamilies {
+impl AclMetrics {
     pub(super) fn new(counters: &CounterRegistry) -> prometheus::Result<Self> {
         let labels = ["server", "zone", "view"];
         Ok(Self {

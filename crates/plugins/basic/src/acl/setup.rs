@@ -1,29 +1,31 @@
 //! Parsing of the `acl` directive.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::mnemonic;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
 
 use super::{AclAction, AclPolicy, AclRule};
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("acl [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("zones")])
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("acl [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::line("allow [type TYPE...] [net RANGE...]"),
-        PropertyForm::line("block [type TYPE...] [net RANGE...]"),
-        PropertyForm::line("filter [type TYPE...] [net RANGE...]"),
-        PropertyForm::line("drop [type TYPE...] [net RANGE...]"),
-        PropertyForm::lines("", "rules"),
+        PropertySyntax::line("allow [type TYPE...] [net RANGE...]"),
+        PropertySyntax::line("block [type TYPE...] [net RANGE...]"),
+        PropertySyntax::line("filter [type TYPE...] [net RANGE...]"),
+        PropertySyntax::line("drop [type TYPE...] [net RANGE...]"),
+        PropertySyntax::lines("", "rules"),
     ]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<AclRule>> {
     let mut rules = Vec::with_capacity(written.len());

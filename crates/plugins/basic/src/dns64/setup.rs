@@ -4,28 +4,28 @@ use std::net::Ipv6Addr;
 
 use ipnet::Ipv6Net;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 
-use super::Dns64;
+use super::Dns64Settings;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dns64 [PREFIX]")
-    .arguments(&[ArgumentForm::word("prefix")])
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("dns64 [PREFIX]")
+    .arguments(&[ArgumentSyntax::word("prefix")])
     .properties(&[
-        PropertyForm::line("prefix PREFIX"),
-        PropertyForm::flag("translate_all"),
-        PropertyForm::flag("allow_ipv4"),
+        PropertySyntax::line("prefix PREFIX"),
+        PropertySyntax::flag("translate_all"),
+        PropertySyntax::flag("allow_ipv4"),
     ]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<Dns64>> {
+) -> Option<Located<Dns64Settings>> {
     let directive = scope.last(written)?;
-    let mut dns64 = Dns64 {
+    let mut dns64 = Dns64Settings {
         prefix: well_known(),
         translate_all: false,
         allow_ipv4: false,

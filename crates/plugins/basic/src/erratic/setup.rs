@@ -3,22 +3,22 @@
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 
 use super::ErraticSettings;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("erratic").properties(&[
-    PropertyForm::word("drop [AMOUNT]"),
-    PropertyForm::word("truncate [AMOUNT]"),
-    PropertyForm::words("delay [AMOUNT [DURATION]]"),
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("erratic").properties(&[
+    PropertySyntax::word("drop [AMOUNT]"),
+    PropertySyntax::word("truncate [AMOUNT]"),
+    PropertySyntax::words("delay [AMOUNT [DURATION]]"),
 ]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<ErraticSettings>> {
     let directive = scope.last(written)?;

@@ -1,26 +1,26 @@
 //! Parsing of the `header` directive.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Flags;
 
-use super::{HeaderBits, HeaderChanges};
+use super::{HeaderFlagChanges, HeaderFlagMasks};
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("header").properties(&[
-    PropertyForm::choice("query set|clear aa|ra|rd..."),
-    PropertyForm::choice("response set|clear aa|ra|rd..."),
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("header").properties(&[
+    PropertySyntax::choice("query set|clear aa|ra|rd..."),
+    PropertySyntax::choice("response set|clear aa|ra|rd..."),
 ]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<HeaderChanges>> {
+) -> Option<Located<HeaderFlagChanges>> {
     let first = written.first()?;
-    let mut header = HeaderChanges::default();
+    let mut header = HeaderFlagChanges::default();
     for directive in written {
         scope.warn_of_arguments(directive);
         scope.properties(directive, |words, _| {
@@ -36,7 +36,10 @@ pub(crate) fn setup(
 }
 
 /// Parses `set|clear FLAG...`. If two lines name the same flag, the later one wins.
-fn read_bits(words: &mut ArgumentCursor<'_>, bits: &mut HeaderBits) -> Result<(), ConfigError> {
+fn read_bits(
+    words: &mut ArgumentCursor<'_>,
+    bits: &mut HeaderFlagMasks,
+) -> Result<(), ConfigError> {
     let action = words.expect()?;
     for token in words.expect_rest()? {
         let bit = match token.text.to_ascii_lowercase().as_str() {

@@ -2,28 +2,28 @@
 
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
 
-use super::{LoadBalance, LoadBalancePolicy};
+use super::{LoadBalancePolicy, LoadBalanceSettings};
 
-pub(crate) const FORM: DirectiveForm =
-    DirectiveForm::new("loadbalance [round_robin | weighted WEIGHTFILE]")
-        .arguments(&[ArgumentForm::word("policy"), ArgumentForm::word("file")])
+pub(crate) const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("loadbalance [round_robin | weighted WEIGHTFILE]")
+        .arguments(&[ArgumentSyntax::word("policy"), ArgumentSyntax::word("file")])
         .properties(&[
-            PropertyForm::word("reload DURATION"),
-            PropertyForm::words("prefer CIDR..."),
+            PropertySyntax::word("reload DURATION"),
+            PropertySyntax::words("prefer CIDR..."),
         ]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
-) -> Option<Located<LoadBalance>> {
+) -> Option<Located<LoadBalanceSettings>> {
     let directive = scope.last(written)?;
     let policy = read_policy(
         &mut ArgumentCursor::arguments(scope.plugin, directive),
@@ -33,7 +33,7 @@ pub(crate) fn setup(
         .sink
         .ok_or_record(policy)
         .unwrap_or(LoadBalancePolicy::RoundRobin);
-    let mut balance = LoadBalance {
+    let mut balance = LoadBalanceSettings {
         policy,
         prefer: Vec::new(),
     };
@@ -48,7 +48,7 @@ pub(crate) fn setup(
             "reload" => {
                 let LoadBalancePolicy::Weighted { reload, .. } = &mut balance.policy else {
                     let message = "reload is ignored: it belongs to 'loadbalance weighted FILE'";
-                    scope.warn_ignored(words.current(), IgnoredExtent::Part, message);
+                    scope.warn_ignored(words.current(), IgnoredDirectiveExtent::Part, message);
                     words.take();
                     return Ok(());
                 };
@@ -64,7 +64,7 @@ pub(crate) fn setup(
 /// Parses `[round_robin | weighted FILE]`.
 fn read_policy(
     words: &mut ArgumentCursor<'_>,
-    scope: &DirectiveScope<'_>,
+    scope: &DirectiveParseContext<'_>,
 ) -> Result<LoadBalancePolicy, ConfigError> {
     let Some(token) = words.take() else {
         return Ok(LoadBalancePolicy::RoundRobin);

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
-use portolan_files::WriteWatch;
+use portolan_files::FileWriteWatch;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 
-use crate::install::InstallContext;
+use crate::install::DirectiveInstallContext;
 
 const BAD_WEIGHTS_FILE: ProblemKind = ProblemKind::warning("bad_weights_file");
 
@@ -26,7 +26,7 @@ pub(super) struct AddressWeights(BTreeMap<Name, BTreeMap<IpAddr, u8>>);
 /// A syntax error in a weights file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: expected {expected}, found {found:?}")]
-struct WeightsError {
+struct WeightsFileError {
     /// The line number, starting at 1.
     line: usize,
     /// A description of the expected content.
@@ -38,13 +38,13 @@ struct WeightsError {
 impl AddressWeights {
     /// Parses a weights file: a name on a line of its own, followed by one line with an address and
     /// a weight (1 to 255) for each address whose weight is not 1.
-    fn parse(text: &str) -> Result<Self, WeightsError> {
+    fn parse(text: &str) -> Result<Self, WeightsFileError> {
         let mut names: BTreeMap<Name, BTreeMap<IpAddr, u8>> = BTreeMap::new();
         let mut current: Option<Name> = None;
         for (index, line) in text.lines().enumerate() {
             let content = line.split('#').next().unwrap_or_default();
             let fields: Vec<&str> = content.split_whitespace().collect();
-            let error = |expected| WeightsError {
+            let error = |expected| WeightsFileError {
                 line: index + 1,
                 expected,
                 found: content.trim().to_owned(),
@@ -96,7 +96,7 @@ impl AddressWeights {
 pub(super) fn load(
     file: &Path,
     reload: Option<Duration>,
-    context: &InstallContext<'_>,
+    context: &DirectiveInstallContext<'_>,
 ) -> anyhow::Result<Arc<ArcSwap<AddressWeights>>> {
     let weights = Arc::new(ArcSwap::from_pointee(read_weights(file)?));
     if let Some(interval) = reload {
@@ -124,7 +124,7 @@ async fn reload_weights(
     weights: Arc<ArcSwap<AddressWeights>>,
 ) {
     let reporter = ProblemReporter::new();
-    let mut writers = WriteWatch::new(&file).await;
+    let mut writers = FileWriteWatch::new(&file).await;
     loop {
         tokio::time::sleep(interval).await;
         let path = file.clone();

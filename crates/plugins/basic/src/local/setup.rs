@@ -1,17 +1,17 @@
 //! Parsing of the `local` directive.
 
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 
 use super::LocalhostSettings;
 
-pub(crate) const FORM: DirectiveForm =
-    DirectiveForm::new("local").properties(&[PropertyForm::switch("localhost_prefix on|off")]);
+pub(crate) const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("local").properties(&[PropertySyntax::switch("localhost_prefix on|off")]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<LocalhostSettings>> {
     let directive = scope.last(written)?;

@@ -7,18 +7,18 @@ use portolan_server::{DnsRequest, Transport};
 
 /// A rule that adds, replaces or removes an EDNS option in a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OptionRewrite {
+pub struct EdnsOptionRewrite {
     /// The EDNS option code.
     pub code: u16,
     /// The operation on the option.
-    pub action: OptionAction,
+    pub action: EdnsOptionAction,
     /// The value to put into the option.
-    pub data: OptionData,
+    pub data: EdnsOptionValue,
 }
 
 /// The operation that a `rewrite edns0` rule performs on an EDNS option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OptionAction {
+pub enum EdnsOptionAction {
     /// Replace the option, or add it if it is missing.
     Set,
     /// Add the option only if it is missing.
@@ -31,7 +31,7 @@ pub enum OptionAction {
 
 /// The value that a `rewrite edns0` rule puts into an EDNS option.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OptionData {
+pub enum EdnsOptionValue {
     /// These literal octets.
     Octets(Vec<u8>),
     /// The queried name, as text.
@@ -67,20 +67,20 @@ impl EdnsOptionList {
     /// Applies a rule to the options of a query for `qname`. Returns whether the rule applied.
     pub(super) fn apply(
         &mut self,
-        rule: &OptionRewrite,
+        rule: &EdnsOptionRewrite,
         qname: &str,
         request: &DnsRequest<'_>,
     ) -> bool {
         let found = self.0.iter().position(|(code, _)| *code == rule.code);
         match (rule.action, found) {
-            (OptionAction::Append, Some(_)) => return false,
-            (OptionAction::Replace | OptionAction::Unset, None) => return false,
-            (OptionAction::Unset, Some(_)) => self.0.retain(|(code, _)| *code != rule.code),
-            (OptionAction::Set | OptionAction::Replace, Some(found)) => {
+            (EdnsOptionAction::Append, Some(_)) => return false,
+            (EdnsOptionAction::Replace | EdnsOptionAction::Unset, None) => return false,
+            (EdnsOptionAction::Unset, Some(_)) => self.0.retain(|(code, _)| *code != rule.code),
+            (EdnsOptionAction::Set | EdnsOptionAction::Replace, Some(found)) => {
                 let data = rule.data.octets(qname, request);
                 self.0.splice(found..=found, [(rule.code, data)]);
             }
-            (OptionAction::Set | OptionAction::Append, None) => {
+            (EdnsOptionAction::Set | EdnsOptionAction::Append, None) => {
                 self.0.push((rule.code, rule.data.octets(qname, request)));
             }
         }
@@ -96,7 +96,7 @@ impl EdnsOptionList {
     }
 }
 
-impl OptionData {
+impl EdnsOptionValue {
     /// Returns the option's data for a query.
     fn octets(&self, qname: &str, request: &DnsRequest<'_>) -> Vec<u8> {
         match self {
@@ -148,7 +148,7 @@ mod tests {
 
     /// Applies `rules` to a query that has option 65001 with the value `x`, and returns the
     /// resulting options.
-    fn changed(rules: &[(u16, OptionAction, OptionData)]) -> Vec<(u16, Vec<u8>)> {
+    fn changed(rules: &[(u16, EdnsOptionAction, EdnsOptionValue)]) -> Vec<(u16, Vec<u8>)> {
         let opt = [0, 41, 4, 208, 0, 0, 0, 0, 0, 5, 0xfd, 0xe9, 0, 1, b'x'];
         let octets = query_with("a.test", Rtype::TXT, portolan_proto::Class::IN, &opt);
         let query = Query::read(&octets).unwrap();
@@ -156,7 +156,7 @@ mod tests {
         let mut options = EdnsOptionList::from_request(&request);
         for (code, action, data) in rules {
             let (code, action, data) = (*code, *action, data.clone());
-            let rule = OptionRewrite { code, action, data };
+            let rule = EdnsOptionRewrite { code, action, data };
             options.apply(&rule, "a.test.", &request);
         }
         options.0
@@ -164,8 +164,8 @@ mod tests {
 
     #[test]
     fn an_option_is_set_appended_replaced_and_removed() {
-        use OptionAction::{Append, Replace, Set, Unset};
-        let y = || OptionData::Octets(b"y".to_vec());
+        use EdnsOptionAction::{Append, Replace, Set, Unset};
+        let y = || EdnsOptionValue::Octets(b"y".to_vec());
         for (code, action, expected) in [
             (65001, Set, &[(65001, "y")][..]),
             (65002, Set, &[(65001, "x"), (65002, "y")]),
@@ -189,11 +189,11 @@ mod tests {
     #[test]
     fn options_can_contain_details_of_the_query() {
         for (data, expected) in [
-            (OptionData::Qname, &b"a.test."[..]),
-            (OptionData::Qtype, &[0, 16]),
-            (OptionData::Protocol, b"udp"),
+            (EdnsOptionValue::Qname, &b"a.test."[..]),
+            (EdnsOptionValue::Qtype, &[0, 16]),
+            (EdnsOptionValue::Protocol, b"udp"),
         ] {
-            let options = changed(&[(7, OptionAction::Set, data)]);
+            let options = changed(&[(7, EdnsOptionAction::Set, data)]);
             assert_eq!(options.last().unwrap().1, expected);
         }
     }

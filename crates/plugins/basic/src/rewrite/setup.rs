@@ -3,9 +3,9 @@
 mod options;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{DirectiveForm, TomlShape};
+use portolan_corefile::form::{DirectiveSyntax, DirectiveTomlShape};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, RawProperty, Token};
 use portolan_corefile::values::MAX_TTL;
 use portolan_corefile::words::ArgumentCursor;
@@ -13,17 +13,18 @@ use portolan_corefile::{mnemonic, pattern};
 use portolan_proto::Rcode;
 
 use super::{
-    AliasRewrite, NameMatch, NameRewrite, NameSubstitution, RewriteAction, RewriteRule, TtlRange,
+    CnameTargetRewrite, NameMatch, NameRewrite, NameSubstitution, RewriteAction, RewriteRule,
+    TtlRange,
 };
-use crate::pattern::Pattern;
+use crate::pattern::ComparableRegex;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new(
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new(
     "rewrite [continue|stop] FIELD [exact|prefix|suffix|substring|regex] FROM TO",
 )
-.shaped(TomlShape::Lines);
+.shaped(DirectiveTomlShape::Lines);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<RewriteRule>> {
     let mut rules = Vec::with_capacity(written.len());
@@ -71,7 +72,7 @@ fn read_rule(words: &mut ArgumentCursor<'_>) -> Result<RewriteRule, ConfigError>
         "edns0" => RewriteAction::Option(options::read(words)?),
         "cname" => {
             let (from, to) = read_names(words)?;
-            RewriteAction::Alias(AliasRewrite { from, to })
+            RewriteAction::Alias(CnameTargetRewrite { from, to })
         }
         _ => {
             let message = format!(
@@ -120,7 +121,7 @@ fn read_name(words: &mut ArgumentCursor<'_>) -> Result<NameRewrite, ConfigError>
         let to = words.expect()?;
         check_groups(words, to, regex.captures_len())?;
         let substitution = NameSubstitution {
-            pattern: Pattern(regex),
+            pattern: ComparableRegex(regex),
             to: to.text.to_lowercase(),
         };
         match kind {
@@ -157,7 +158,9 @@ fn read_pattern(words: &mut ArgumentCursor<'_>, others: usize) -> Result<NameMat
         Some("substring") => NameMatch::Substring,
         Some("regex") => {
             let token = words.expect()?;
-            return Ok(NameMatch::Pattern(Pattern(pattern::compile(words, token)?)));
+            return Ok(NameMatch::Pattern(ComparableRegex(pattern::compile(
+                words, token,
+            )?)));
         }
         _ => return Ok(NameMatch::Exact(normalize_name(&first.text))),
     };

@@ -17,12 +17,12 @@ fn rule(from: NameMatch, to: &str, reverts: bool) -> RewriteRule {
     }
 }
 
-fn pattern(text: &str) -> Pattern {
-    Pattern(Regex::new(text).unwrap())
+fn pattern(text: &str) -> ComparableRegex {
+    ComparableRegex(Regex::new(text).unwrap())
 }
 
 /// Returns the verdict of `rules` on an A query for `qname`.
-fn check(rules: Vec<RewriteRule>, qname: &str) -> FilterVerdict {
+fn check(rules: Vec<RewriteRule>, qname: &str) -> QueryFilterVerdict {
     let octets = query(qname, Rtype::A);
     let query = Query::read(&octets).unwrap();
     RewriteFilter { rules }.check(&request(&query))
@@ -31,8 +31,8 @@ fn check(rules: Vec<RewriteRule>, qname: &str) -> FilterVerdict {
 /// Returns the rewritten name and the rewriter for its response, or `None` if no rule matches.
 fn rewritten(rules: Vec<RewriteRule>, qname: &str) -> Option<(String, Arc<dyn ResponseRewriter>)> {
     match check(rules, qname) {
-        FilterVerdict::Pass => None,
-        FilterVerdict::Rewrite(RewrittenQuery {
+        QueryFilterVerdict::Pass => None,
+        QueryFilterVerdict::Rewrite(RewrittenQuery {
             question, revert, ..
         }) => {
             let (name, _) = question.split_at(question.len() - 4);
@@ -102,7 +102,7 @@ fn a_rewrite_to_an_invalid_name_fails() {
         let rules = vec![rule(NameMatch::Pattern(pattern(r"^(\w+)\.")), to, false)];
         let verdict = check(rules, "abcdefghijklmno.test");
         assert!(
-            matches!(&verdict, FilterVerdict::Fail(why) if why.contains("invalid name")),
+            matches!(&verdict, QueryFilterVerdict::Fail(why) if why.contains("invalid name")),
             "{verdict:?}"
         );
     }

@@ -5,38 +5,38 @@ use std::sync::Arc;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::form::{
-    ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm, TomlShape,
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax, TomlArgumentFallback,
 };
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::{mnemonic, pattern};
 use portolan_gotemplate::Template as GoTemplate;
-use portolan_proto::{Class, Ede, Rcode, Rtype, Section};
+use portolan_proto::{Class, ExtendedDnsError, Rcode, Rtype, Section};
 
 use super::{RecordTemplate, Template};
-use crate::pattern::Pattern;
+use crate::pattern::ComparableRegex;
 
-pub(crate) const FORM: DirectiveForm = DirectiveForm::new("template CLASS TYPE [ZONES...]")
-    .shaped(TomlShape::Tables)
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("template CLASS TYPE [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
     .arguments(&[
-        ArgumentForm::word("class").or(ArgumentFallback::Always("ANY")),
-        ArgumentForm::word("type").or(ArgumentFallback::Always("ANY")),
-        ArgumentForm::words("zones"),
+        ArgumentSyntax::word("class").or(TomlArgumentFallback::Always("ANY")),
+        ArgumentSyntax::word("type").or(TomlArgumentFallback::Always("ANY")),
+        ArgumentSyntax::words("zones"),
     ])
     .properties(&[
-        PropertyForm::words("match REGEXP..."),
-        PropertyForm::words("answer RECORD..."),
-        PropertyForm::words("additional RECORD..."),
-        PropertyForm::words("authority RECORD..."),
-        PropertyForm::word("rcode RCODE"),
-        PropertyForm::words("ederror CODE [TEXT]"),
-        PropertyForm::zones("fallthrough [ZONES...]"),
+        PropertySyntax::words("match REGEXP..."),
+        PropertySyntax::words("answer RECORD..."),
+        PropertySyntax::words("additional RECORD..."),
+        PropertySyntax::words("authority RECORD..."),
+        PropertySyntax::word("rcode RCODE"),
+        PropertySyntax::words("ederror CODE [TEXT]"),
+        PropertySyntax::zones("fallthrough [ZONES...]"),
     ]);
 
 pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<Template>> {
     let mut templates = Vec::with_capacity(written.len());
@@ -59,7 +59,7 @@ pub(crate) fn setup(
 /// Reads `CLASS TYPE [ZONES...]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<Template, ConfigError> {
     let class = words.expect()?;
     let class = match mnemonic::class(&class.text) {
@@ -88,7 +88,7 @@ fn read_arguments(
 
 fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     template: &mut Template,
 ) -> Result<(), ConfigError> {
     let section = match words.current().text.as_str() {
@@ -99,7 +99,7 @@ fn read_property(
             for token in words.expect_rest()? {
                 template
                     .patterns
-                    .push(Pattern(pattern::compile(words, token)?));
+                    .push(ComparableRegex(pattern::compile(words, token)?));
             }
             return Ok(());
         }
@@ -114,7 +114,7 @@ fn read_property(
             let text = words
                 .take()
                 .map_or_else(String::new, |token| token.text.clone());
-            template.ederror = Some((Ede(code), text));
+            template.ederror = Some((ExtendedDnsError(code), text));
             return words.end();
         }
         "fallthrough" => {
@@ -148,7 +148,7 @@ fn read_property(
 /// Compiles a token as the template of a complete record.
 fn compile_record(
     words: &ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     token: &Token,
 ) -> Result<GoTemplate, ConfigError> {
     if !token.text.trim().contains(char::is_whitespace) {
@@ -192,7 +192,10 @@ mod tests {
             .collect();
         assert_eq!(sections, [Section::Answer, Section::Authority]);
         assert_eq!(template.rcode, Rcode::NXDOMAIN);
-        assert_eq!(template.ederror, Some((Ede(15), "no, thanks".to_owned())));
+        assert_eq!(
+            template.ederror,
+            Some((ExtendedDnsError(15), "no, thanks".to_owned()))
+        );
         assert!(template.fallthrough.is_some());
         let block = parse("template IN ANY");
         let template = &block.template.first().expect("a template").value;

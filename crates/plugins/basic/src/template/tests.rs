@@ -15,7 +15,7 @@ fn template(patterns: &[&str], answers: &[&str]) -> TemplateStage {
         zones: vec![name("test"), name("b.test")],
         patterns: patterns
             .iter()
-            .map(|p| Pattern(Regex::new(p).unwrap()))
+            .map(|p| ComparableRegex(Regex::new(p).unwrap()))
             .collect(),
         records: answers.iter().map(answer).collect(),
         rcode: Rcode::NOERROR,
@@ -30,7 +30,7 @@ fn template(patterns: &[&str], answers: &[&str]) -> TemplateStage {
     }
 }
 
-fn answer(template: &TemplateStage, qname: &str, qtype: Rtype, class: Class) -> StageResult {
+fn answer(template: &TemplateStage, qname: &str, qtype: Rtype, class: Class) -> QueryStageResult {
     let octets = query_with(qname, qtype, class, &[]);
     template.answer(&request(&Query::read(&octets).unwrap()))
 }
@@ -42,12 +42,12 @@ fn first_record(
     qname: &str,
 ) -> Result<(String, u32, Rtype, Vec<u8>), String> {
     match answer(template, qname, Rtype::A, Class::IN) {
-        StageResult::Reply(reply, _) => {
+        QueryStageResult::Reply(reply, _) => {
             let record = reply.records.first().unwrap();
             let data = record.rdata.clone();
             Ok((record.owner.to_string(), record.ttl, record.rtype, data))
         }
-        StageResult::Failed(why) => Err(why),
+        QueryStageResult::Failed(why) => Err(why),
         other => Err(format!("{other:?}").to_lowercase()),
     }
 }
@@ -155,13 +155,13 @@ fn queries_that_do_not_match_fall_through() {
     ] {
         let result = answer(&template, qname, qtype, class);
         assert_eq!(
-            matches!(result, StageResult::Next),
+            matches!(result, QueryStageResult::Next),
             is_next,
             "{qname} {qtype}: {result:?}"
         );
     }
     let result = answer(&template, "b.test", Rtype::A, Class::IN);
-    assert!(matches!(result, StageResult::Failed(_)));
+    assert!(matches!(result, QueryStageResult::Failed(_)));
 }
 
 #[test]

@@ -11,7 +11,7 @@ fn respond(qname: &str, qtype: Rtype, transport: Transport) -> Message {
         ..request(&query)
     };
     match WhoamiStage.answer(&request) {
-        StageResult::Reply(reply, None) => reply.to_message(query.question).unwrap(),
+        QueryStageResult::Reply(reply, None) => reply.to_message(query.question).unwrap(),
         other => panic!("{other:?}"),
     }
 }

@@ -116,7 +116,7 @@ async fn loopback_seed_selects_the_loopback_address() {
         networks: Vec::new(),
         discovery_port: 8_889,
         settings: crate::config::ClusterSettings {
-            seeds: vec![crate::config::Seed {
+            seeds: vec![crate::config::SeedAddress {
                 host: "localhost".to_owned(),
                 port: 7_946,
             }],

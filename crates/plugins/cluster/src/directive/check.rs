@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_proto::is_private;
 
 use super::ClusterOptions;
@@ -11,7 +11,7 @@ use crate::seeds::MAX_SEEDS;
 
 /// Reports conflicting ports, too many seeds, and a public address without a secret.
 pub(super) fn check(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     cluster: &ClusterOptions,
 ) {

@@ -2,7 +2,7 @@
 //! treated as unset.
 
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::setting;
 use portolan_corefile::setting::EnvOverrides;
 use portolan_corefile::words::is_true;
@@ -12,7 +12,7 @@ use super::{ClusterOptions, values};
 /// Applies the cluster's environment variables, except for the secret. They are validated even if
 /// clustering is disabled.
 pub(super) fn apply(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     into: &mut ClusterOptions,
 ) {
@@ -60,7 +60,7 @@ pub(super) fn apply(
 /// Applies the deprecated cluster environment variable of version 1 of Joyride, the DNS server that
 /// Portolan replaces. The current variables override it.
 pub(super) fn apply_legacy(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     into: &mut ClusterOptions,
 ) {

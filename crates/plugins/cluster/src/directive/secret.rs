@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::secret_file::{SecretFileError, read_file};
 use portolan_corefile::token::Token;
 
@@ -11,7 +11,7 @@ use crate::config::ClusterSecret;
 
 /// An error from parsing a cluster secret. It never contains any part of the secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-enum SecretError {
+enum ClusterSecretError {
     /// The secret has this length in octets, which is not a valid key length (16, 24 or 32).
     #[error("{0} bytes long, must be 16, 24 or 32")]
     NotKey(usize),
@@ -45,7 +45,7 @@ enum ClusterSecretFileError {
     Line {
         /// The line number, starting at 1.
         line: usize,
-        problem: SecretError,
+        problem: ClusterSecretError,
     },
 }
 
@@ -53,15 +53,15 @@ impl ClusterSecret {
     /// Parses the value of `CLUSTER_SECRET`: a key, or a passphrase if it has the `passphrase:`
     /// prefix. As in Joyride, other text without a valid key length is rejected, because it is more
     /// likely a typo than a passphrase.
-    fn from_variable(text: &str) -> Result<Self, SecretError> {
+    fn from_variable(text: &str) -> Result<Self, ClusterSecretError> {
         match text.strip_prefix(PASSPHRASE_PREFIX) {
             Some(phrase) => Self::passphrase(phrase),
-            None => Self::key(text.as_bytes()).ok_or(SecretError::NotKey(text.len())),
+            None => Self::key(text.as_bytes()).ok_or(ClusterSecretError::NotKey(text.len())),
         }
     }
 
     /// Parses a line of a secrets file as a key, or else as a passphrase.
-    fn from_line(line: &[u8]) -> Result<Self, SecretError> {
+    fn from_line(line: &[u8]) -> Result<Self, ClusterSecretError> {
         let text = std::str::from_utf8(line);
         if let Ok(text) = text
             && let Some(phrase) = text.strip_prefix(PASSPHRASE_PREFIX)
@@ -72,9 +72,9 @@ impl ClusterSecret {
             return Ok(key);
         }
         if line.len() < MIN_PASSPHRASE {
-            return Err(SecretError::TooShort(line.len()));
+            return Err(ClusterSecretError::TooShort(line.len()));
         }
-        text.map_err(|_| SecretError::NotText(line.len()))
+        text.map_err(|_| ClusterSecretError::NotText(line.len()))
             .and_then(Self::passphrase)
     }
 
@@ -96,9 +96,9 @@ impl ClusterSecret {
     }
 
     /// Returns a passphrase, or an error if `text` is too short.
-    fn passphrase(text: &str) -> Result<Self, SecretError> {
+    fn passphrase(text: &str) -> Result<Self, ClusterSecretError> {
         if text.len() < MIN_PASSPHRASE {
-            return Err(SecretError::WeakPassphrase(text.len()));
+            return Err(ClusterSecretError::WeakPassphrase(text.len()));
         }
         Ok(Self::Passphrase(text.to_owned()))
     }
@@ -107,7 +107,7 @@ impl ClusterSecret {
 /// Loads the cluster secrets from the environment, or else from the file that the configuration
 /// names. On failure, reports the error and returns no secrets.
 pub(super) fn find(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     file: Option<&Token>,
 ) -> Vec<ClusterSecret> {
@@ -238,12 +238,12 @@ mod tests {
         );
         assert_eq!(
             ClusterSecret::from_variable("passphrase:horse"),
-            Err(SecretError::WeakPassphrase(5))
+            Err(ClusterSecretError::WeakPassphrase(5))
         );
         for bad in ["x", "your-shared-secret-key", "0123456789abcde"] {
             assert_eq!(
                 ClusterSecret::from_variable(bad),
-                Err(SecretError::NotKey(bad.len()))
+                Err(ClusterSecretError::NotKey(bad.len()))
             );
         }
     }
@@ -276,7 +276,7 @@ mod tests {
         );
         assert_eq!(
             ClusterSecret::from_line(&key[..15]),
-            Err(SecretError::NotText(15))
+            Err(ClusterSecretError::NotText(15))
         );
     }
 

@@ -21,7 +21,7 @@ pub(super) struct DiscoveryPacket {
 
 /// The sender of a discovery datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum PacketSender {
+pub(super) enum DiscoveryPacketSender {
     Member(MemberId),
     /// A server with this name that runs Joyride, the DNS server that Portolan replaces.
     Joyride(String),
@@ -67,14 +67,14 @@ impl DiscoveryPacket {
     }
 
     /// Returns the sender, or `None` if its name or its random startup number is invalid.
-    pub(super) fn sender(&self) -> Option<PacketSender> {
+    pub(super) fn sender(&self) -> Option<DiscoveryPacketSender> {
         let Some(boot) = &self.b else {
             let name = MemberId::new(&self.n, 0).name().to_owned();
-            return Some(PacketSender::Joyride(name));
+            return Some(DiscoveryPacketSender::Joyride(name));
         };
         let number = u64::from_str_radix(boot, 16).ok()?;
         let fits = self.n.len() <= MAX_NAME && boot.len() <= 16;
-        fits.then(|| PacketSender::Member(MemberId::new(&self.n, number)))
+        fits.then(|| DiscoveryPacketSender::Member(MemberId::new(&self.n, number)))
     }
 
     /// Returns whether both packets come from the same process.
@@ -110,7 +110,7 @@ mod tests {
             Some(packet.clone())
         );
         let id = MemberId::new("node1", 0xab);
-        assert_eq!(packet.sender(), Some(PacketSender::Member(id)));
+        assert_eq!(packet.sender(), Some(DiscoveryPacketSender::Member(id)));
         assert!(packet.has_same_sender(&DiscoveryPacket::new(&MemberId::new("other", 0xab), 1)));
         assert!(
             !packet.has_same_sender(&DiscoveryPacket::new(&MemberId::new("node1", 0xac), 7_946))
@@ -123,7 +123,7 @@ mod tests {
             DiscoveryPacket::parse(br#"{"m":"COREDNS-CLUSTER","n":"no\nde","p":7946}"#).unwrap();
         assert_eq!(
             packet.sender(),
-            Some(PacketSender::Joyride("node".to_owned()))
+            Some(DiscoveryPacketSender::Joyride("node".to_owned()))
         );
         assert!(!packet.has_same_sender(&packet));
     }

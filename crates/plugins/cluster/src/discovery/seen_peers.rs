@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::DiscoveredPeer;
-use super::packet::{DiscoveryPacket, PacketSender};
+use super::packet::{DiscoveryPacket, DiscoveryPacketSender};
 
 /// The peers recently discovered by broadcast, used to rate-limit the replies to them and the
 /// reports of them to the cluster task.
@@ -16,7 +16,7 @@ use super::packet::{DiscoveryPacket, PacketSender};
 pub(super) struct SeenPeers {
     /// Our own datagram, for recognizing its echo.
     own: DiscoveryPacket,
-    members: BTreeMap<SocketAddr, PeerTimes>,
+    members: BTreeMap<SocketAddr, PeerDiscoveryTimes>,
     /// The Joyride servers that were already reported.
     joyrides: BTreeSet<SocketAddr>,
 }
@@ -24,7 +24,7 @@ pub(super) struct SeenPeers {
 /// The times at which a member discovered by broadcast was last reported to the cluster task and
 /// last sent a reply.
 #[derive(Clone, Copy, Debug)]
-struct PeerTimes {
+struct PeerDiscoveryTimes {
     reported: Instant,
     answered: Instant,
 }
@@ -62,7 +62,7 @@ impl SeenPeers {
             DiscoveryPacket::parse(octets).filter(|packet| !packet.has_same_sender(&self.own))?;
         let address = SocketAddr::new(from.ip().to_canonical(), packet.port());
         match packet.sender()? {
-            PacketSender::Member(id) => {
+            DiscoveryPacketSender::Member(id) => {
                 let (should_report, answer) = self.note(address, now)?;
                 if should_report
                     && discovered
@@ -74,7 +74,7 @@ impl SeenPeers {
                 }
                 Some(answer)
             }
-            PacketSender::Joyride(name) => {
+            DiscoveryPacketSender::Joyride(name) => {
                 let new = self.joyrides.len() < MAX_REMEMBERED && self.joyrides.insert(address);
                 if new
                     && discovered
@@ -110,7 +110,7 @@ impl SeenPeers {
                 .retain(|_, times| age(times.reported) < REPLY_INTERVAL);
         }
         (self.members.len() < MAX_REMEMBERED).then(|| {
-            let times = PeerTimes {
+            let times = PeerDiscoveryTimes {
                 reported: now,
                 answered: now,
             };

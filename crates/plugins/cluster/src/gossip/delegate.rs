@@ -20,7 +20,7 @@ use memberlist_core::delegate::{
 use memberlist_proto::{Meta, NodeState};
 use tokio::sync::mpsc;
 
-use super::gate::{AdmissionGate, MAX_MESSAGE};
+use super::gate::{GossipAdmissionGate, MAX_MESSAGE};
 use super::queue::BroadcastQueue;
 use super::{DropCounts, GossipEvent};
 use crate::features::ProtocolFeatures;
@@ -40,8 +40,8 @@ pub(super) struct GossipDelegate {
     /// The messages waiting to be gossiped.
     queue: Arc<BroadcastQueue>,
     /// Decides which addresses members may have.
-    gate: Arc<AdmissionGate>,
-    counts: Arc<DelegateCounters>,
+    gate: Arc<GossipAdmissionGate>,
+    counts: Arc<GossipDelegateCounters>,
     /// The live members.
     present: Mutex<BTreeMap<MemberId, SocketAddr>>,
 }
@@ -49,7 +49,7 @@ pub(super) struct GossipDelegate {
 /// The counters of gossip events and members that were dropped or rejected, and the size of the
 /// gossip event backlog.
 #[derive(Debug, Default)]
-pub(super) struct DelegateCounters {
+pub(super) struct GossipDelegateCounters {
     /// Events dropped because the queue was full.
     dropped: AtomicU64,
     /// Members that were rejected.
@@ -81,8 +81,8 @@ impl GossipDelegate {
         events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
         queue: Arc<BroadcastQueue>,
-        gate: Arc<AdmissionGate>,
-        counts: Arc<DelegateCounters>,
+        gate: Arc<GossipAdmissionGate>,
+        counts: Arc<GossipDelegateCounters>,
     ) -> Self {
         Self {
             me,
@@ -257,7 +257,7 @@ impl NodeDelegate for GossipDelegate {
     }
 }
 
-impl DelegateCounters {
+impl GossipDelegateCounters {
     /// Reserves queue space for `octets`. Returns `false` if the limit would be exceeded.
     fn claim(&self, octets: usize) -> bool {
         let fits =
@@ -387,7 +387,7 @@ mod tests {
             events,
             Arc::default(),
             Arc::default(),
-            Arc::new(AdmissionGate::new(networks, b"home", Vec::new())),
+            Arc::new(GossipAdmissionGate::new(networks, b"home", Vec::new())),
             Arc::default(),
         );
         (delegate, receiver)

@@ -16,7 +16,7 @@ use super::{DropCounts, PeerMismatch};
 
 /// The admission control that filters and limits traffic at the sockets, before memberlist reads
 /// any of it.
-pub(super) struct AdmissionGate {
+pub(super) struct GossipAdmissionGate {
     /// The networks that members must be in. Empty allows any.
     networks: Vec<IpNet>,
     /// The octets that every connection and datagram must start with: memberlist's label header
@@ -51,7 +51,7 @@ pub(super) struct AdmissionGate {
 /// A permit for one open incoming connection, released on drop.
 #[derive(Debug)]
 pub(super) struct ConnectionPermit {
-    gate: Arc<AdmissionGate>,
+    gate: Arc<GossipAdmissionGate>,
     /// The host that the connection is counted against.
     key: IpAddr,
 }
@@ -59,13 +59,13 @@ pub(super) struct ConnectionPermit {
 /// A reservation of buffer space for an incoming gossip message of known length, released on drop.
 #[derive(Debug)]
 pub(super) struct BufferReservation {
-    gate: Arc<AdmissionGate>,
+    gate: Arc<GossipAdmissionGate>,
     octets: usize,
 }
 
 /// The result of comparing the start of a peer's data with our label and encryption prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PrefixMatch {
+pub(super) enum GossipPrefixMatch {
     /// The data received so far matches our cluster label and encryption setting.
     Ours,
     /// The peer's cluster label is different or missing.
@@ -107,7 +107,7 @@ pub(super) const LABELED: u8 = 12;
 /// The tag with which memberlist introduces encrypted data.
 pub(super) const ENCRYPTED: u8 = 15;
 
-impl AdmissionGate {
+impl GossipAdmissionGate {
     /// Creates the admission filter for gossip traffic. It admits peers in `networks`, or all peers
     /// if that is empty.
     pub(super) fn new(networks: Vec<IpNet>, label: &[u8], keys: Vec<SecretKey>) -> Self {
@@ -169,7 +169,8 @@ impl AdmissionGate {
             self.datagrams.fetch_add(1, Ordering::Relaxed);
             return false;
         }
-        let ours = self.has_full_prefix(octets) && self.match_prefix(octets) == PrefixMatch::Ours;
+        let ours =
+            self.has_full_prefix(octets) && self.match_prefix(octets) == GossipPrefixMatch::Ours;
         if !ours {
             self.foreign.fetch_add(1, Ordering::Relaxed);
         }
@@ -199,7 +200,7 @@ impl AdmissionGate {
 
     /// Compares the start of `octets` with our cluster label and encryption prefix. Data that is
     /// too short to decide counts as matching.
-    pub(super) fn match_prefix(&self, octets: &[u8]) -> PrefixMatch {
+    pub(super) fn match_prefix(&self, octets: &[u8]) -> GossipPrefixMatch {
         let both = self.prefix.len().min(octets.len());
         let (ours, theirs) = (self.prefix.get(..both), octets.get(..both));
         let encrypted = self.prefix.last() == Some(&ENCRYPTED);
@@ -207,14 +208,14 @@ impl AdmissionGate {
             let last = both == self.prefix.len();
             let label = both.saturating_sub(1);
             if encrypted && last && self.prefix.get(..label) == octets.get(..label) {
-                return PrefixMatch::Plaintext;
+                return GossipPrefixMatch::Plaintext;
             }
-            return PrefixMatch::Label;
+            return GossipPrefixMatch::Label;
         }
         if !encrypted && octets.get(self.prefix.len()) == Some(&ENCRYPTED) {
-            return PrefixMatch::Encrypted;
+            return GossipPrefixMatch::Encrypted;
         }
-        PrefixMatch::Ours
+        GossipPrefixMatch::Ours
     }
 
     /// Returns whether `octets` is long enough to compare with our cluster label and encryption
@@ -224,13 +225,13 @@ impl AdmissionGate {
     }
 
     /// Counts traffic from outside our cluster, and logs it with a rate limit.
-    pub(super) fn report_foreign(&self, ip: IpAddr, opening: PrefixMatch) {
+    pub(super) fn report_foreign(&self, ip: IpAddr, opening: GossipPrefixMatch) {
         self.foreign.fetch_add(1, Ordering::Relaxed);
         let reason = match opening {
-            PrefixMatch::Ours => "it uses a different cluster secret",
-            PrefixMatch::Label => "it belongs to another cluster, or is not a cluster member",
-            PrefixMatch::Plaintext => "it has no cluster secret, but this server has one",
-            PrefixMatch::Encrypted => "it has a cluster secret, but this server has none",
+            GossipPrefixMatch::Ours => "it uses a different cluster secret",
+            GossipPrefixMatch::Label => "it belongs to another cluster, or is not a cluster member",
+            GossipPrefixMatch::Plaintext => "it has no cluster secret, but this server has one",
+            GossipPrefixMatch::Encrypted => "it has a cluster secret, but this server has none",
         };
         self.note_mismatch(ip, opening);
         if self.should_log(ip) {
@@ -250,11 +251,11 @@ impl AdmissionGate {
         lock(&self.mismatches).remove(&ip);
     }
 
-    fn note_mismatch(&self, ip: IpAddr, opening: PrefixMatch) {
+    fn note_mismatch(&self, ip: IpAddr, opening: GossipPrefixMatch) {
         let mismatch = match opening {
-            PrefixMatch::Ours => PeerMismatch::Secret,
-            PrefixMatch::Label => PeerMismatch::Label,
-            PrefixMatch::Plaintext | PrefixMatch::Encrypted => PeerMismatch::Encryption,
+            GossipPrefixMatch::Ours => PeerMismatch::Secret,
+            GossipPrefixMatch::Label => PeerMismatch::Label,
+            GossipPrefixMatch::Plaintext | GossipPrefixMatch::Encrypted => PeerMismatch::Encryption,
         };
         let mut all = lock(&self.mismatches);
         if all.len() < MAX_MISMATCHED_PEERS || all.contains_key(&ip) {
@@ -316,7 +317,7 @@ impl AdmissionGate {
     }
 }
 
-impl fmt::Debug for AdmissionGate {
+impl fmt::Debug for GossipAdmissionGate {
     /// Omits the keys, which memberlist's `Debug` would print.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Gate").finish_non_exhaustive()
@@ -361,13 +362,13 @@ mod tests {
 
     #[test]
     fn keys_are_not_shown() {
-        let gate = AdmissionGate::new(Vec::new(), b"l", vec![SecretKey::Aes128([1; 16])]);
+        let gate = GossipAdmissionGate::new(Vec::new(), b"l", vec![SecretKey::Aes128([1; 16])]);
         assert!(!format!("{gate:?}").contains("Aes128"));
     }
 
     #[test]
     fn large_reservations_leave_room_for_small_messages() {
-        let gate = Arc::new(AdmissionGate::new(Vec::new(), b"l", Vec::new()));
+        let gate = Arc::new(GossipAdmissionGate::new(Vec::new(), b"l", Vec::new()));
         let large: Vec<_> = (0..8).filter_map(|_| gate.claim(MAX_MESSAGE)).collect();
         assert_eq!(large.len(), MAX_ANNOUNCED / MAX_MESSAGE);
         assert!(gate.claim(SMALL_MESSAGE + 1).is_none());
@@ -376,7 +377,7 @@ mod tests {
 
     #[test]
     fn connections_are_limited_per_host_and_in_total() {
-        let gate = Arc::new(AdmissionGate::new(Vec::new(), b"l", Vec::new()));
+        let gate = Arc::new(GossipAdmissionGate::new(Vec::new(), b"l", Vec::new()));
         let ip = |n: u8| IpAddr::from([192, 0, 2, n]);
         let one: Vec<_> = (0..40).filter_map(|_| gate.admit(ip(1))).collect();
         assert_eq!(one.len(), MAX_CONNECTIONS_PER_HOST);
@@ -389,7 +390,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn persistent_peer_is_logged_with_a_rate_limit() {
-        let gate = AdmissionGate::new(Vec::new(), b"l", Vec::new());
+        let gate = GossipAdmissionGate::new(Vec::new(), b"l", Vec::new());
         let ip = IpAddr::from([192, 0, 2, 1]);
         let mut log_count = 0;
         for _ in 0..900 {
@@ -401,7 +402,7 @@ mod tests {
 
     #[test]
     fn ipv6_subnet_counts_as_one_host() {
-        let gate = Arc::new(AdmissionGate::new(Vec::new(), b"l", Vec::new()));
+        let gate = Arc::new(GossipAdmissionGate::new(Vec::new(), b"l", Vec::new()));
         let ip = |n: u16| IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, n]);
         let one: Vec<_> = (0..40).filter_map(|n| gate.admit(ip(n))).collect();
         assert_eq!(one.len(), MAX_CONNECTIONS_PER_HOST);
@@ -410,7 +411,7 @@ mod tests {
     #[test]
     fn only_allowed_networks_are_admitted() {
         let networks = vec!["192.0.2.0/25".parse().unwrap()];
-        let gate = Arc::new(AdmissionGate::new(networks, b"l", Vec::new()));
+        let gate = Arc::new(GossipAdmissionGate::new(networks, b"l", Vec::new()));
         assert!(gate.admit("192.0.2.1".parse().unwrap()).is_some());
         assert!(gate.admit("::ffff:192.0.2.1".parse().unwrap()).is_some());
         assert!(gate.admit("192.0.2.129".parse().unwrap()).is_none());
@@ -420,7 +421,7 @@ mod tests {
 
     #[test]
     fn announced_octets_are_limited() {
-        let gate = Arc::new(AdmissionGate::new(Vec::new(), b"l", Vec::new()));
+        let gate = Arc::new(GossipAdmissionGate::new(Vec::new(), b"l", Vec::new()));
         assert!(gate.claim(MAX_MESSAGE + 1).is_none());
         let claims: Vec<_> = (0..9).filter_map(|_| gate.claim(MAX_MESSAGE)).collect();
         assert_eq!(claims.len(), 4);
@@ -431,24 +432,40 @@ mod tests {
 
     #[test]
     fn foreign_traffic_is_recognized_by_its_prefix() {
-        let plain = AdmissionGate::new(Vec::new(), b"ab", Vec::new());
-        let secret = AdmissionGate::new(Vec::new(), b"ab", vec![SecretKey::Aes128([1; 16])]);
-        let table: [(&[u8], PrefixMatch, PrefixMatch); 7] = [
+        let plain = GossipAdmissionGate::new(Vec::new(), b"ab", Vec::new());
+        let secret = GossipAdmissionGate::new(Vec::new(), b"ab", vec![SecretKey::Aes128([1; 16])]);
+        let table: [(&[u8], GossipPrefixMatch, GossipPrefixMatch); 7] = [
             (
                 b"\x0c\x02ab\x08...",
-                PrefixMatch::Ours,
-                PrefixMatch::Plaintext,
+                GossipPrefixMatch::Ours,
+                GossipPrefixMatch::Plaintext,
             ),
             (
                 b"\x0c\x02ab\x0f...",
-                PrefixMatch::Encrypted,
-                PrefixMatch::Ours,
+                GossipPrefixMatch::Encrypted,
+                GossipPrefixMatch::Ours,
             ),
-            (b"\x0c\x02ac\x0f...", PrefixMatch::Label, PrefixMatch::Label),
-            (b"\x0c\x03abc\x0f..", PrefixMatch::Label, PrefixMatch::Label),
-            (b"\x08....", PrefixMatch::Label, PrefixMatch::Label),
-            (b"\x0c\x02a", PrefixMatch::Ours, PrefixMatch::Ours),
-            (b"", PrefixMatch::Ours, PrefixMatch::Ours),
+            (
+                b"\x0c\x02ac\x0f...",
+                GossipPrefixMatch::Label,
+                GossipPrefixMatch::Label,
+            ),
+            (
+                b"\x0c\x03abc\x0f..",
+                GossipPrefixMatch::Label,
+                GossipPrefixMatch::Label,
+            ),
+            (
+                b"\x08....",
+                GossipPrefixMatch::Label,
+                GossipPrefixMatch::Label,
+            ),
+            (
+                b"\x0c\x02a",
+                GossipPrefixMatch::Ours,
+                GossipPrefixMatch::Ours,
+            ),
+            (b"", GossipPrefixMatch::Ours, GossipPrefixMatch::Ours),
         ];
         for (octets, by_plain, by_secret) in table {
             assert_eq!(plain.match_prefix(octets), by_plain, "{octets:?}");

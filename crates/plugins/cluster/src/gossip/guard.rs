@@ -20,19 +20,19 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::{Instant, timeout_at};
 
 use super::gate::{
-    AdmissionGate, BufferReservation, ConnectionPermit, ENCRYPTED, LABELED, PrefixMatch,
+    BufferReservation, ConnectionPermit, ENCRYPTED, GossipAdmissionGate, GossipPrefixMatch, LABELED,
 };
 
 /// A TCP connection for memberlist, with a deadline and validated message lengths.
 #[derive(Debug)]
-pub(super) struct GuardedConnection {
-    reader: GuardedReader,
-    writer: GuardedWriter,
+pub(super) struct GossipConnection {
+    reader: GossipStreamReader,
+    writer: GossipStreamWriter,
 }
 
 /// The read half of a gossip TCP connection, which validates the length prefixes of messages.
 #[derive(Debug)]
-pub(super) struct GuardedReader {
+pub(super) struct GossipStreamReader {
     half: OwnedReadHalf,
     /// Data that was received but not yet consumed.
     buffer: BytesMut,
@@ -50,7 +50,7 @@ pub(super) struct GuardedReader {
     claim: Option<BufferReservation>,
     /// The encryption algorithm of the next message, on an inbound connection.
     sealed: Option<u8>,
-    gate: Arc<AdmissionGate>,
+    gate: Arc<GossipAdmissionGate>,
     /// The permit that counts an inbound connection against the connection limits; `None` for an
     /// outbound one.
     _permit: Option<Arc<ConnectionPermit>>,
@@ -58,7 +58,7 @@ pub(super) struct GuardedReader {
 
 /// The write half of a gossip TCP connection, which enforces the connection's deadline.
 #[derive(Debug)]
-pub(super) struct GuardedWriter {
+pub(super) struct GossipStreamWriter {
     half: OwnedWriteHalf,
     /// The time at which the connection times out.
     deadline: Instant,
@@ -90,12 +90,12 @@ const MAX_TEST_DECRYPT_LEN: usize = 64 << 10;
 /// The maximum size in octets of a 32-bit varint.
 const MAX_VARINT: usize = 5;
 
-impl GuardedConnection {
+impl GossipConnection {
     /// Wraps a connection with `peer`. Inbound connections come with a `permit`.
     pub(super) fn new(
         stream: TcpStream,
         peer: SocketAddr,
-        gate: Arc<AdmissionGate>,
+        gate: Arc<GossipAdmissionGate>,
         permit: Option<ConnectionPermit>,
     ) -> Self {
         let deadline = Instant::now() + CONNECTION_TIMEOUT;
@@ -103,7 +103,7 @@ impl GuardedConnection {
         let permit = permit.map(Arc::new);
         let (reader, writer) = stream.into_split();
         Self {
-            reader: GuardedReader {
+            reader: GossipStreamReader {
                 half: reader,
                 buffer: BytesMut::new(),
                 deadline,
@@ -116,7 +116,7 @@ impl GuardedConnection {
                 gate,
                 _permit: permit.clone(),
             },
-            writer: GuardedWriter {
+            writer: GossipStreamWriter {
                 half: writer,
                 deadline,
                 _permit: permit,
@@ -125,11 +125,11 @@ impl GuardedConnection {
     }
 }
 
-impl Connection for GuardedConnection {
-    type Reader = GuardedReader;
-    type Writer = GuardedWriter;
+impl Connection for GossipConnection {
+    type Reader = GossipStreamReader;
+    type Writer = GossipStreamWriter;
 
-    fn split(self) -> (GuardedReader, GuardedWriter) {
+    fn split(self) -> (GossipStreamReader, GossipStreamWriter) {
         (self.reader, self.writer)
     }
 
@@ -162,7 +162,7 @@ impl Connection for GuardedConnection {
     }
 }
 
-impl GuardedReader {
+impl GossipStreamReader {
     /// Reads more data into the buffer. Returns `false` at the end of the stream.
     async fn fill(&mut self) -> io::Result<bool> {
         let read = self.half.read_buf(&mut self.buffer);
@@ -177,7 +177,7 @@ impl GuardedReader {
     async fn check_prefix(&mut self) -> io::Result<()> {
         while !self.is_prefix_checked {
             let opening = self.gate.match_prefix(&self.buffer);
-            if opening != PrefixMatch::Ours {
+            if opening != GossipPrefixMatch::Ours {
                 self.foreign = true;
                 self.gate.report_foreign(self.peer.ip(), opening);
             }
@@ -220,7 +220,7 @@ impl GuardedReader {
     }
 }
 
-impl ProtoReader for GuardedReader {
+impl ProtoReader for GossipStreamReader {
     async fn read(&mut self, octets: &mut [u8]) -> io::Result<usize> {
         self.check_prefix().await?;
         if self.buffer.is_empty() && !octets.is_empty() {
@@ -253,7 +253,8 @@ impl ProtoReader for GuardedReader {
         if let Some(algorithm) = sealed.filter(|_| octets.len() <= MAX_TEST_DECRYPT_LEN)
             && !self.gate.can_decrypt(algorithm, octets)
         {
-            self.gate.report_foreign(self.peer.ip(), PrefixMatch::Ours);
+            self.gate
+                .report_foreign(self.peer.ip(), GossipPrefixMatch::Ours);
         }
         Ok(())
     }
@@ -278,7 +279,7 @@ impl ProtoReader for GuardedReader {
     }
 }
 
-impl ProtoWriter for GuardedWriter {
+impl ProtoWriter for GossipStreamWriter {
     async fn write_all(&mut self, octets: &[u8]) -> io::Result<()> {
         let write = self.half.write_all(octets);
         timeout_at(self.deadline, write)

@@ -24,8 +24,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::gate::AdmissionGate;
-use super::guard::GuardedConnection;
+use super::gate::GossipAdmissionGate;
+use super::guard::GossipConnection;
 
 /// The memberlist transport, with UDP and TCP on one port.
 pub(super) struct GossipTransport {
@@ -35,27 +35,27 @@ pub(super) struct GossipTransport {
     advertise: SocketAddr,
     /// The maximum number of octets that memberlist may put into a datagram.
     max_packet: usize,
-    gate: Arc<AdmissionGate>,
+    gate: Arc<GossipAdmissionGate>,
     /// The UDP socket, or `None` after shutdown.
     datagrams: ArcSwapOption<UdpSocket>,
     /// Received datagrams.
     packets: PacketSubscriber<SocketAddr, Instant>,
     /// Accepted connections.
-    streams: StreamSubscriber<SocketAddr, GuardedConnection>,
+    streams: StreamSubscriber<SocketAddr, GossipConnection>,
     /// Stops the listener tasks.
     stop: CancellationToken,
     tasks: TaskTracker,
 }
 
 /// The configuration of the gossip transport.
-pub(super) struct TransportOptions {
+pub(super) struct GossipTransportOptions {
     pub(super) id: Arc<str>,
     pub(super) bind: SocketAddr,
     /// The address at which others reach us. Port 0 means the bound port.
     pub(super) advertise: SocketAddr,
     /// The maximum number of octets that memberlist may put into a datagram.
     pub(super) max_packet: usize,
-    pub(super) gate: Arc<AdmissionGate>,
+    pub(super) gate: Arc<GossipAdmissionGate>,
 }
 
 /// An error of the gossip transport.
@@ -95,11 +95,11 @@ impl MemberlistTransport for GossipTransport {
     type Address = SocketAddr;
     type ResolvedAddress = SocketAddr;
     type Resolver = SocketAddrResolver<TokioRuntime>;
-    type Connection = GuardedConnection;
+    type Connection = GossipConnection;
     type Runtime = TokioRuntime;
-    type Options = TransportOptions;
+    type Options = GossipTransportOptions;
 
-    async fn new(options: TransportOptions) -> Result<Self, GossipTransportError> {
+    async fn new(options: GossipTransportOptions) -> Result<Self, GossipTransportError> {
         let (listener, datagrams) = bind(options.bind)?;
         let bound = listener.local_addr()?;
         let mut advertise = options.advertise;
@@ -181,7 +181,7 @@ impl MemberlistTransport for GossipTransport {
         &self,
         address: &SocketAddr,
         deadline: Instant,
-    ) -> Result<GuardedConnection, GossipTransportError> {
+    ) -> Result<GossipConnection, GossipTransportError> {
         self.blocked_address(address)?;
         let socket = if address.is_ipv4() {
             TcpSocket::new_v4()
@@ -199,7 +199,7 @@ impl MemberlistTransport for GossipTransport {
                 io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out")
             })??;
         stream.set_nodelay(true)?;
-        Ok(GuardedConnection::new(
+        Ok(GossipConnection::new(
             stream,
             *address,
             Arc::clone(&self.gate),
@@ -211,7 +211,7 @@ impl MemberlistTransport for GossipTransport {
         self.packets.clone()
     }
 
-    fn stream(&self) -> StreamSubscriber<SocketAddr, GuardedConnection> {
+    fn stream(&self) -> StreamSubscriber<SocketAddr, GossipConnection> {
         self.streams.clone()
     }
 
@@ -261,11 +261,11 @@ impl TransportError for GossipTransportError {
     }
 }
 
-/// Accepts gossip connections, and immediately closes those that the `AdmissionGate` rejects.
+/// Accepts gossip connections, and immediately closes those that the `GossipAdmissionGate` rejects.
 async fn accept(
     listener: TcpListener,
-    gate: Arc<AdmissionGate>,
-    streams: StreamProducer<SocketAddr, GuardedConnection>,
+    gate: Arc<GossipAdmissionGate>,
+    streams: StreamProducer<SocketAddr, GossipConnection>,
 ) {
     loop {
         let (stream, peer) = match listener.accept().await {
@@ -282,18 +282,18 @@ async fn accept(
         // A failure here only delays responses.
         let _ = stream.set_nodelay(true);
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let guarded = GuardedConnection::new(stream, peer, Arc::clone(&gate), Some(permit));
+        let guarded = GossipConnection::new(stream, peer, Arc::clone(&gate), Some(permit));
         if streams.send(peer, guarded).await.is_err() {
             return;
         }
     }
 }
 
-/// Receives gossip datagrams, and drops those that the `AdmissionGate` rejects or that do not fit
+/// Receives gossip datagrams, and drops those that the `GossipAdmissionGate` rejects or that do not fit
 /// into the queue.
 async fn receive(
     socket: Arc<UdpSocket>,
-    gate: Arc<AdmissionGate>,
+    gate: Arc<GossipAdmissionGate>,
     packets: PacketProducer<SocketAddr, Instant>,
 ) {
     let mut buffer = [0; MAX_DATAGRAM];

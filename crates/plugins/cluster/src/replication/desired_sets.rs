@@ -1,6 +1,6 @@
 //! Exchanges the members' desired records for `publish`, and elects the publisher of each job.
 //!
-//! Each member has one [`DesiredSet`], which only it writes and sends, always in full. A member
+//! Each member has one [`DesiredRecordsMessage`], which only it writes and sends, always in full. A member
 //! with a publisher requests the others' sets. After the first request a member sends every new
 //! version unprompted, and requests continue in order to repair losses. A cluster without
 //! publishers sends nothing, and members without the feature are skipped.
@@ -14,25 +14,27 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portolan_table::{DesiredBySource, DesiredRecord, JobLeader, JobOffers, PeerPublishState};
+use portolan_table::{
+    DesiredRecord, DesiredRecordsBySource, PeerPublishState, PublishJobLeader, PublishJobOffers,
+};
 
 use super::member::{RemoteMember, SendBudget};
 use super::{MAX_MEMBERS, OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
 use crate::validate;
-use crate::wire::{DesiredSet, DesiredSetRequest, MAX_VERSION, Message};
+use crate::wire::{ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, MAX_VERSION};
 
 /// The records that each cluster member wants published to external DNS servers (its desired set),
 /// and the state of their exchange.
 #[derive(Debug)]
-pub(super) struct DesiredSetExchange {
+pub(super) struct DesiredRecordsExchange {
     /// The records that this member wants published to external DNS servers.
-    own: DesiredSet,
+    own: DesiredRecordsMessage,
     /// The cached encodings of `own`, by whether the receiver understands provider-specific
     /// properties.
     encoded: BTreeMap<bool, Bytes>,
     /// The records that each other member wants published to external DNS servers.
-    received: BTreeMap<MemberId, DesiredSet>,
+    received: BTreeMap<MemberId, DesiredRecordsMessage>,
     /// The members, including this one, whose latest set of records to publish exceeded the limits.
     oversized: BTreeSet<MemberId>,
     /// The members that have requested our set of records to publish, each with its rate limit for
@@ -61,15 +63,15 @@ const REPAIR_FANOUT: usize = 10;
 /// offers of all other members.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl DesiredSetExchange {
+impl DesiredRecordsExchange {
     pub(super) fn new(me: &MemberId) -> Self {
         Self {
-            own: DesiredSet {
+            own: DesiredRecordsMessage {
                 from: me.clone(),
                 version: 1,
                 is_complete: false,
                 missing: None,
-                offers: JobOffers::new(),
+                offers: PublishJobOffers::new(),
                 wanted: Arc::default(),
             },
             encoded: BTreeMap::new(),
@@ -104,8 +106,8 @@ impl ReplicationState {
     /// `None` while sources are still being read, and the previous records then stay.
     pub(crate) fn set_desired(
         &mut self,
-        wanted: Option<Arc<DesiredBySource>>,
-        offers: JobOffers,
+        wanted: Option<Arc<DesiredRecordsBySource>>,
+        offers: PublishJobOffers,
         now: Instant,
     ) -> ReplicationActions {
         let mut actions = self.begin(now);
@@ -120,7 +122,7 @@ impl ReplicationState {
             .missing
             .iter()
             .find(|(_, (_, since))| now < *since + MISSING_GRACE);
-        let own = DesiredSet {
+        let own = DesiredRecordsMessage {
             from: self.me.clone(),
             version: all.own.version,
             is_complete: wanted.is_some(),
@@ -143,7 +145,7 @@ impl ReplicationState {
     /// Returns the cluster state that this member's `publish` directives need: the records that
     /// other members want published, and the leader of each publishing job.
     pub(crate) fn others(&self, now: Instant) -> PeerPublishState {
-        let DesiredSetExchange {
+        let DesiredRecordsExchange {
             own,
             received,
             offering,
@@ -170,8 +172,8 @@ impl ReplicationState {
             Some((
                 *job,
                 match *id == self.me {
-                    true => JobLeader::ThisMember,
-                    false => JobLeader::OtherMember(id.name().to_owned()),
+                    true => PublishJobLeader::ThisMember,
+                    false => PublishJobLeader::OtherMember(id.name().to_owned()),
                 },
             ))
         };
@@ -200,7 +202,7 @@ impl ReplicationState {
     }
 
     /// Returns the members that have more names to publish to external DNS servers than one
-    /// `DesiredSet` may contain.
+    /// `DesiredRecordsMessage` may contain.
     pub(crate) fn oversized_desired_sets(&self) -> impl Iterator<Item = &MemberId> {
         self.desired_sets.oversized.iter()
     }
@@ -208,7 +210,7 @@ impl ReplicationState {
     /// Handles a member's request for the records that we want published to external DNS servers.
     pub(super) fn on_desired_set_request(
         &mut self,
-        request: &DesiredSetRequest,
+        request: &DesiredRecordsRequest,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
@@ -223,7 +225,7 @@ impl ReplicationState {
 
     /// Stores the records that a member wants published to external DNS servers, without the names
     /// that it may not claim.
-    pub(super) fn on_desired_set(&mut self, mut desired_set: DesiredSet) {
+    pub(super) fn on_desired_set(&mut self, mut desired_set: DesiredRecordsMessage) {
         let known = self.desired_sets.received.get(&desired_set.from);
         let is_online = self
             .members
@@ -266,7 +268,7 @@ impl ReplicationState {
         else {
             return;
         };
-        let DesiredSetExchange {
+        let DesiredRecordsExchange {
             own,
             encoded,
             requesters,
@@ -276,11 +278,11 @@ impl ReplicationState {
         let with_properties = member.features.properties;
         let octets = encoded.entry(with_properties).or_insert_with(|| {
             let whole = own.encode(with_properties);
-            if whole.len() <= self.rules.max_octets && Message::decode(&whole).is_ok() {
+            if whole.len() <= self.rules.max_octets && ClusterMessage::decode(&whole).is_ok() {
                 return whole;
             }
             oversized.insert(own.from.clone());
-            Message::DesiredSet(DesiredSet {
+            ClusterMessage::DesiredSet(DesiredRecordsMessage {
                 is_complete: false,
                 wanted: Arc::default(),
                 ..own.clone()
@@ -328,7 +330,7 @@ impl ReplicationState {
                 .get(&to)
                 .map_or(0, |it| it.version);
             if have == 0 || index < REPAIR_FANOUT {
-                let octets = Message::DesiredSetRequest(DesiredSetRequest {
+                let octets = ClusterMessage::DesiredSetRequest(DesiredRecordsRequest {
                     from: self.me.clone(),
                     have,
                 })

@@ -5,7 +5,7 @@ use portolan_proto::Name;
 
 use super::ReplicationState;
 use super::member::RemoteMember;
-use super::serve::RejectionCounts;
+use super::serve::RecordRejectionCounts;
 use crate::member::MemberId;
 use crate::validate;
 
@@ -31,8 +31,8 @@ impl ReplicationState {
     }
 
     /// Counts the records of an online member, or of this one, that fail validation.
-    pub(crate) fn refusals(&self, id: &MemberId) -> RejectionCounts {
-        let mut all = RejectionCounts::new();
+    pub(crate) fn refusals(&self, id: &MemberId) -> RecordRejectionCounts {
+        let mut all = RecordRejectionCounts::new();
         if *id == self.me {
             for (reason, records) in self.own_refusals.values().flatten() {
                 *all.entry(reason).or_default() += records;

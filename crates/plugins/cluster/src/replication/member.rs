@@ -7,7 +7,7 @@ use super::set::RemoteRecordSet;
 use crate::config::MAX_OCTETS;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-use crate::wire::SetVersion;
+use crate::wire::RecordSetVersion;
 
 /// The time without a new heartbeat after which a member's records are not served.
 const LEASE: Duration = Duration::from_secs(30);
@@ -36,7 +36,7 @@ pub(super) struct RemoteMember {
     pub(super) served: bool,
     /// The request for the member's record set that is scheduled because a newer version exists, if
     /// any.
-    pub(super) pending_pull: Option<PendingPull>,
+    pub(super) pending_pull: Option<PendingRecordPull>,
     /// The time before which the member's record set is not requested again because it exceeded the
     /// limits, or `None` if it did not.
     pub(super) refused_until: Option<Instant>,
@@ -85,9 +85,9 @@ pub(super) enum MemberPresence {
 
 /// A scheduled request for a member's record set, of which a newer version is known to exist.
 #[derive(Debug)]
-pub(super) struct PendingPull {
+pub(super) struct PendingRecordPull {
     /// The newest known version.
-    pub(super) target: SetVersion,
+    pub(super) target: RecordSetVersion,
     /// The time at which the newer version became known.
     pub(super) since: Instant,
     /// The time of the next request.

@@ -12,7 +12,7 @@ use crate::versions::ZoneVersion;
 
 /// The new records of one of this member's sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LocalChange {
+pub(crate) struct LocalRecordChange {
     /// The source's key, assigned by the caller and never reused within a process.
     pub(crate) key: u64,
     /// A human-readable description of the source.
@@ -23,7 +23,7 @@ pub(crate) struct LocalChange {
 
 /// The new records of another member's source, to be applied to the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RemoteChange {
+pub(crate) struct RemoteRecordChange {
     pub(crate) member: MemberId,
     /// The source's key at that member.
     pub(crate) key: u64,
@@ -38,7 +38,7 @@ pub(crate) struct RemoteChange {
 #[derive(Debug, Default)]
 pub(crate) struct ReplicationActions {
     /// Changes to apply to the record table.
-    pub(crate) changes: Vec<RemoteChange>,
+    pub(crate) changes: Vec<RemoteRecordChange>,
     /// Messages to send to single members.
     pub(crate) sends: Vec<OutgoingMessage>,
     /// Messages to gossip to all members, each at most [`MAX_GOSSIP`](super::MAX_GOSSIP) octets
@@ -75,7 +75,7 @@ pub(crate) enum ReplicationNotice {
         member: MemberId,
         /// The number of records withdrawn.
         records: usize,
-        why: WithdrawalReason,
+        why: RecordWithdrawalReason,
     },
     /// Two members have the same name.
     NameClash(MemberId, MemberId),
@@ -125,7 +125,7 @@ pub(crate) enum ReplicationNotice {
 
 /// The reason why a member's records are no longer served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WithdrawalReason {
+pub(crate) enum RecordWithdrawalReason {
     Left,
     Failed,
     /// The member was restarted, and its new instance has taken over.
@@ -136,7 +136,7 @@ pub(crate) enum WithdrawalReason {
 
 /// A snapshot of one member's replication status, for status output.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct MemberView {
+pub(crate) struct MemberReplicationStatus {
     pub(crate) id: MemberId,
     pub(crate) address: Option<SocketAddr>,
     /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
@@ -153,7 +153,7 @@ pub(crate) struct MemberView {
     pub(crate) complete: bool,
 }
 
-impl WithdrawalReason {
+impl RecordWithdrawalReason {
     /// Returns the reason as a word for logs and metric labels.
     pub(crate) fn as_str(self) -> &'static str {
         match self {

@@ -12,7 +12,9 @@ use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::wire;
-use crate::wire::{DeltaPacker, MAX_EPOCH, MAX_ROWS, SetChange, SetVersion, SourceRecords};
+use crate::wire::{
+    MAX_EPOCH, MAX_ROWS, RecordSetChange, RecordSetDeltaPacker, RecordSetVersion, SourceRecords,
+};
 
 /// The minimum interval between announcements of record changes to the cluster. Changes within it
 /// are sent together.
@@ -28,7 +30,7 @@ const MAX_PENDING: usize = 300;
 #[derive(Debug)]
 pub(super) struct LocalRecordSet {
     /// The current epoch and version.
-    stamp: SetVersion,
+    stamp: RecordSetVersion,
     /// Whether this member has finished the initial sync of its own record sources.
     complete: bool,
     /// The record sources that are replicated to other members, by key.
@@ -59,7 +61,7 @@ pub(super) struct LocalRecordSet {
 impl LocalRecordSet {
     pub(super) fn new(rules: &ReplicationRules) -> Self {
         Self {
-            stamp: SetVersion {
+            stamp: RecordSetVersion {
                 epoch: 1,
                 version: 0,
             },
@@ -78,7 +80,7 @@ impl LocalRecordSet {
         }
     }
 
-    pub(super) fn stamp(&self) -> SetVersion {
+    pub(super) fn stamp(&self) -> RecordSetVersion {
         self.stamp
     }
 
@@ -133,7 +135,7 @@ impl LocalRecordSet {
     pub(super) fn set_complete(&mut self, now: Instant) {
         if !self.complete {
             self.complete = true;
-            self.write(&SetChange::Complete, now);
+            self.write(&RecordSetChange::Complete, now);
         }
     }
 
@@ -178,7 +180,7 @@ impl LocalRecordSet {
 
     /// Moves to an epoch after that of `seen`, because a peer has a newer version of our record set
     /// than we do. Returns `false` if the epochs are exhausted.
-    pub(super) fn advance_epoch(&mut self, seen: SetVersion, now: Instant) -> bool {
+    pub(super) fn advance_epoch(&mut self, seen: RecordSetVersion, now: Instant) -> bool {
         let epoch = seen.epoch.max(self.stamp.epoch) + 1;
         if epoch > MAX_EPOCH {
             return false;
@@ -211,9 +213,9 @@ impl LocalRecordSet {
         let ops = ops.filter(|_| all.contains(needed));
         self.flush_at = None;
         self.flushed = Some(now);
-        let SetVersion { epoch, version } = self.stamp;
+        let RecordSetVersion { epoch, version } = self.stamp;
         let max_len = MAX_GOSSIP;
-        let deltas = DeltaPacker {
+        let deltas = RecordSetDeltaPacker {
             owner: me,
             epoch,
             max_size: max_len,
@@ -253,7 +255,7 @@ impl LocalRecordSet {
         self.records += source.rows.len();
         self.weight += source.encoded_size();
         self.needed = self.needed.with_needs_of(key, &source);
-        let op = SetChange::Put(key, source.clone());
+        let op = RecordSetChange::Put(key, source.clone());
         if let Some(before) = self.shared.insert(key, source) {
             self.records -= before.rows.len();
             self.weight -= before.encoded_size();
@@ -267,12 +269,12 @@ impl LocalRecordSet {
         let before = self.shared.remove(&key)?;
         self.records -= before.rows.len();
         self.weight -= before.encoded_size();
-        self.write(&SetChange::Remove(key), now);
+        self.write(&RecordSetChange::Remove(key), now);
         Some(before)
     }
 
     /// Increments the version and queues the change for announcement.
-    fn write(&mut self, op: &SetChange, now: Instant) {
+    fn write(&mut self, op: &RecordSetChange, now: Instant) {
         self.stamp.version += 1;
         self.snapshot = None;
         if let Some(pending) = &mut self.pending {

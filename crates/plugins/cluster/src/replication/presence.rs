@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use super::member::{MAX_FORMERS, MemberPresence, RemoteMember};
 use super::{
-    MAX_MEMBERS, ReplicationActions, ReplicationNotice, ReplicationState, WithdrawalReason, serve,
+    MAX_MEMBERS, RecordWithdrawalReason, ReplicationActions, ReplicationNotice, ReplicationState,
+    serve,
 };
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-use crate::wire::{LeaveNotice, Message, RestartNotice};
+use crate::wire::{ClusterMessage, LeaveNotice, RestartNotice};
 
 /// A member that is missing from the gossip layer's member list for this long is treated as failed.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -304,7 +305,12 @@ impl ReplicationState {
     /// Withdraws a member that a new process has replaced.
     fn replace(&mut self, former: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         if let Some(mut member) = self.members.remove(former) {
-            serve::withdraw(former, &mut member, WithdrawalReason::Replaced, actions);
+            serve::withdraw(
+                former,
+                &mut member,
+                RecordWithdrawalReason::Replaced,
+                actions,
+            );
             self.tombstones.insert(former, now);
         }
     }
@@ -312,7 +318,7 @@ impl ReplicationState {
     /// Gossips that this member replaces `former`.
     fn announce_restart(&self, former: &MemberId, actions: &mut ReplicationActions) {
         if !self.has_left {
-            let message = Message::Restarted(RestartNotice {
+            let message = ClusterMessage::Restarted(RestartNotice {
                 owner: self.me.clone(),
                 former: former.clone(),
             });

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::rounds::PullDelay;
-use super::set::ApplyOutcome;
+use super::rounds::RecordPullDelay;
+use super::set::RecordSetUpdateOutcome;
 use super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::MemberId;
 use crate::wire;
-use crate::wire::{Delta, Digest, Message, SetSnapshot, SetVersion, ZoneAnnouncement};
+use crate::wire::{
+    ClusterMessage, Digest, RecordSetDelta, RecordSetSnapshot, RecordSetVersion, ZoneAnnouncement,
+};
 
 impl ReplicationState {
     /// Handles a message from any transport.
@@ -18,22 +20,22 @@ impl ReplicationState {
         let Some(octets) = wire::skip_unknown_kinds(octets) else {
             return actions;
         };
-        match Message::decode(octets) {
-            Ok(Message::Delta(delta)) => self.on_delta(delta, octets, now, &mut actions),
-            Ok(Message::Digest(digest)) => self.on_digest(digest, now, &mut actions),
-            Ok(Message::Pull(pull)) => self.on_pull(pull, now, &mut actions),
-            Ok(Message::Snapshot(snapshot)) => self.on_snapshot(snapshot, now, &mut actions),
-            Ok(Message::Bye(bye)) => self.on_bye(&bye, octets, now, &mut actions),
-            Ok(Message::Restarted(restarted)) => {
+        match ClusterMessage::decode(octets) {
+            Ok(ClusterMessage::Delta(delta)) => self.on_delta(delta, octets, now, &mut actions),
+            Ok(ClusterMessage::Digest(digest)) => self.on_digest(digest, now, &mut actions),
+            Ok(ClusterMessage::Pull(pull)) => self.on_pull(pull, now, &mut actions),
+            Ok(ClusterMessage::Snapshot(snapshot)) => self.on_snapshot(snapshot, now, &mut actions),
+            Ok(ClusterMessage::Bye(bye)) => self.on_bye(&bye, octets, now, &mut actions),
+            Ok(ClusterMessage::Restarted(restarted)) => {
                 self.on_restarted(restarted, octets, now, &mut actions);
             }
-            Ok(Message::Poll(poll)) => self.on_poll(&poll, now, &mut actions),
-            Ok(Message::Votes(votes)) => self.on_votes(votes, now),
-            Ok(Message::Zones(zones)) => self.on_zones(zones, &mut actions),
-            Ok(Message::DesiredSetRequest(request)) => {
+            Ok(ClusterMessage::Poll(poll)) => self.on_poll(&poll, now, &mut actions),
+            Ok(ClusterMessage::Votes(votes)) => self.on_votes(votes, now),
+            Ok(ClusterMessage::Zones(zones)) => self.on_zones(zones, &mut actions),
+            Ok(ClusterMessage::DesiredSetRequest(request)) => {
                 self.on_desired_set_request(&request, now, &mut actions);
             }
-            Ok(Message::DesiredSet(desired_set)) => self.on_desired_set(desired_set),
+            Ok(ClusterMessage::DesiredSet(desired_set)) => self.on_desired_set(desired_set),
             Err(error) => actions
                 .notices
                 .push(ReplicationNotice::BadMessage(error.text())),
@@ -45,7 +47,7 @@ impl ReplicationState {
     /// and gossips it if it is new.
     fn on_delta(
         &mut self,
-        delta: Delta,
+        delta: RecordSetDelta,
         octets: &[u8],
         now: Instant,
         actions: &mut ReplicationActions,
@@ -59,7 +61,7 @@ impl ReplicationState {
         }
         let id = delta.owner.clone();
         let count = u64::try_from(delta.ops.len()).unwrap_or(u64::MAX);
-        let target = SetVersion {
+        let target = RecordSetVersion {
             epoch: delta.epoch,
             version: delta.first.saturating_add(count) - 1,
         };
@@ -75,29 +77,29 @@ impl ReplicationState {
             return;
         };
         if delta.ops.is_empty() {
-            if self.note_behind(&id, target, None, PullDelay::Short, now) {
+            if self.note_behind(&id, target, None, RecordPullDelay::Short, now) {
                 self.relay(octets, actions);
             }
             return;
         }
         let delay = match delta.epoch > member.set.stamp().epoch {
-            true => PullDelay::Short,
-            false => PullDelay::Long,
+            true => RecordPullDelay::Short,
+            false => RecordPullDelay::Long,
         };
         match member.set.apply_delta(delta, &self.rules) {
-            ApplyOutcome::Old => return,
-            ApplyOutcome::Applied(changed) => self.on_applied(&id, changed, now, actions),
-            ApplyOutcome::Held => {
+            RecordSetUpdateOutcome::Old => return,
+            RecordSetUpdateOutcome::Applied(changed) => self.on_applied(&id, changed, now, actions),
+            RecordSetUpdateOutcome::Held => {
                 actions.notices.push(ReplicationNotice::Gap);
                 self.note_behind(&id, target, None, delay, now);
             }
-            ApplyOutcome::Dropped => {
+            RecordSetUpdateOutcome::Dropped => {
                 if !self.note_behind(&id, target, None, delay, now) {
                     return;
                 }
                 actions.notices.push(ReplicationNotice::Gap);
             }
-            ApplyOutcome::Refused(changed, records) => {
+            RecordSetUpdateOutcome::Refused(changed, records) => {
                 self.on_applied(&id, changed, now, actions);
                 self.on_refused(id, records, now, actions);
             }
@@ -108,7 +110,7 @@ impl ReplicationState {
     /// Applies a snapshot of a member's whole record set.
     fn on_snapshot(
         &mut self,
-        snapshot: SetSnapshot,
+        snapshot: RecordSetSnapshot,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
@@ -125,13 +127,15 @@ impl ReplicationState {
             return;
         };
         match member.set.apply_snapshot(snapshot, &self.rules) {
-            ApplyOutcome::Old | ApplyOutcome::Held | ApplyOutcome::Dropped => {}
-            ApplyOutcome::Applied(changed) => {
+            RecordSetUpdateOutcome::Old
+            | RecordSetUpdateOutcome::Held
+            | RecordSetUpdateOutcome::Dropped => {}
+            RecordSetUpdateOutcome::Applied(changed) => {
                 member.refused_until = None;
                 self.on_applied(&id, changed, now, actions);
                 self.on_answered(&id, now);
             }
-            ApplyOutcome::Refused(changed, records) => {
+            RecordSetUpdateOutcome::Refused(changed, records) => {
                 self.on_applied(&id, changed, now, actions);
                 self.on_refused(id, records, now, actions);
             }
@@ -190,13 +194,19 @@ impl ReplicationState {
             serve::reconcile(&entry.owner, member, &self.rules, now, actions);
             let at = member.set.stamp();
             if entry.stamp < at {
-                newer.push(wire::DigestEntry {
+                newer.push(wire::AntiEntropyDigestEntry {
                     owner: entry.owner,
                     stamp: at,
                     beat: member.beat,
                 });
             } else if entry.stamp > at {
-                self.note_behind(&entry.owner, entry.stamp, Some(&from), PullDelay::Long, now);
+                self.note_behind(
+                    &entry.owner,
+                    entry.stamp,
+                    Some(&from),
+                    RecordPullDelay::Long,
+                    now,
+                );
             }
         }
         let requester = self.members.get(&from).filter(|member| member.is_online());
@@ -210,7 +220,7 @@ impl ReplicationState {
     /// that this machine was restored to an earlier state, so a new epoch must replace all copies.
     pub(super) fn check_own_version(
         &mut self,
-        seen: SetVersion,
+        seen: RecordSetVersion,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
-use super::member::PendingPull;
+use super::member::PendingRecordPull;
 use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::MemberId;
-use crate::wire::{MAX_VERSION, Message, PullRequest, SetVersion};
+use crate::wire::{ClusterMessage, MAX_VERSION, RecordSetRequest, RecordSetVersion};
 
 /// The reason given for refusing a member's record set that exceeds the limits.
 pub(crate) const TOO_MANY_RECORDS: &str = "more records than a member may have";
@@ -51,7 +51,7 @@ const EARLY_PULL_TTL: Duration = Duration::from_secs(3);
 
 /// The delay before a member's record set is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PullDelay {
+pub(super) enum RecordPullDelay {
     /// A short random delay, used when nothing but the request will deliver the missing changes.
     Short,
     /// A longer delay, because the missing incremental update may still be on its way.
@@ -66,7 +66,7 @@ impl ReplicationState {
         self.awaited
             .retain(|_, since| now < *since + AWAIT_JOIN_TIMEOUT);
         self.members.retain(|_, member| !member.is_forgettable(now));
-        let is_late = |(since, _): &(Instant, PullRequest)| *since + EARLY_PULL_TTL < now;
+        let is_late = |(since, _): &(Instant, RecordSetRequest)| *since + EARLY_PULL_TTL < now;
         while self
             .early_pulls
             .pop_front_if(|early| is_late(early))
@@ -98,15 +98,15 @@ impl ReplicationState {
     pub(super) fn note_behind(
         &mut self,
         id: &MemberId,
-        target: SetVersion,
+        target: RecordSetVersion,
         reported_by: Option<&MemberId>,
-        delay: PullDelay,
+        delay: RecordPullDelay,
         now: Instant,
     ) -> bool {
         let jitter = jitter(&mut self.rng);
         let at = match delay {
-            PullDelay::Short => now + jitter,
-            PullDelay::Long => now + DELTA_TIMEOUT + jitter,
+            RecordPullDelay::Short => now + jitter,
+            RecordPullDelay::Long => now + DELTA_TIMEOUT + jitter,
         };
         // The owner is queried anyway. A third member may be reachable when the owner is not.
         let reported_by = reported_by.filter(|reported_by| *reported_by != id);
@@ -117,7 +117,7 @@ impl ReplicationState {
             return false;
         }
         let Some(pending) = &mut member.pending_pull else {
-            member.pending_pull = Some(PendingPull {
+            member.pending_pull = Some(PendingRecordPull {
                 target,
                 since: now,
                 at,
@@ -142,17 +142,17 @@ impl ReplicationState {
     pub(super) fn schedule_first_pull(&mut self, id: &MemberId, now: Instant) {
         let is_known = |member: &super::member::RemoteMember| member.set.is_known();
         if !self.members.get(id).is_none_or(is_known) {
-            let target = SetVersion {
+            let target = RecordSetVersion {
                 epoch: 1,
                 version: 0,
             };
-            self.note_behind(id, target, None, PullDelay::Short, now);
+            self.note_behind(id, target, None, RecordPullDelay::Short, now);
         }
     }
 
     /// Sends all requests for record sets that are due.
     pub(super) fn pull_due(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        let is_due = |pending: &&mut PendingPull| pending.at <= now;
+        let is_due = |pending: &&mut PendingRecordPull| pending.at <= now;
         let mut pulls = Vec::new();
         for (id, member) in &mut self.members {
             let Some(pending) = member.pending_pull.as_mut().filter(is_due) else {
@@ -229,7 +229,7 @@ impl ReplicationState {
         let Some(member) = self.members.get(owner).filter(|_| !self.has_left) else {
             return;
         };
-        let message = Message::Pull(PullRequest {
+        let message = ClusterMessage::Pull(RecordSetRequest {
             from: self.me.clone(),
             owner: owner.clone(),
             have: member.set.stamp(),
@@ -246,7 +246,7 @@ impl ReplicationState {
     /// Handles a peer's request for a member's record set.
     pub(super) fn on_pull(
         &mut self,
-        pull: PullRequest,
+        pull: RecordSetRequest,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
@@ -291,7 +291,7 @@ impl ReplicationState {
     /// allows it.
     fn answer(
         &mut self,
-        pull: &PullRequest,
+        pull: &RecordSetRequest,
         address: std::net::SocketAddr,
         now: Instant,
         actions: &mut ReplicationActions,

@@ -10,7 +10,9 @@ use super::{MAX_GOSSIP, OutgoingMessage, ReplicationActions, ReplicationNotice, 
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::versions::ZoneVersion;
-use crate::wire::{DigestBuilder, DigestEntry, Message, ZoneAnnouncement};
+use crate::wire::{
+    AntiEntropyDigestBuilder, AntiEntropyDigestEntry, ClusterMessage, ZoneAnnouncement,
+};
 
 /// The number of members that get a change directly. The others get it by gossip.
 const EAGER_FANOUT: usize = 10;
@@ -58,7 +60,7 @@ impl ReplicationState {
         members.retain(|(id, _)| self.members.get(id).is_some_and(|it| it.features.zones));
         members.truncate(EAGER_FANOUT);
         for versions in versions.chunks(VERSIONS_PER_MESSAGE) {
-            let message = Message::Zones(ZoneAnnouncement {
+            let message = ClusterMessage::Zones(ZoneAnnouncement {
                 from: self.me.clone(),
                 versions: versions.to_vec(),
             });
@@ -114,7 +116,7 @@ impl ReplicationState {
             if targets.is_empty() {
                 return;
             }
-            let mut digest = DigestBuilder::new(&self.me, false, MAX_GOSSIP);
+            let mut digest = AntiEntropyDigestBuilder::new(&self.me, false, MAX_GOSSIP);
             digest.push(&self.own_entry());
             let mut is_stuck = true;
             while let Some(entry) = rest.next_if(|entry| digest.push(entry)) {
@@ -136,10 +138,10 @@ impl ReplicationState {
         &self,
         to: MemberId,
         address: SocketAddr,
-        entries: &[DigestEntry],
+        entries: &[AntiEntropyDigestEntry],
         actions: &mut ReplicationActions,
     ) {
-        let mut digest = DigestBuilder::new(&self.me, true, MAX_GOSSIP);
+        let mut digest = AntiEntropyDigestBuilder::new(&self.me, true, MAX_GOSSIP);
         for entry in entries {
             if !digest.push(entry) {
                 break;
@@ -152,7 +154,7 @@ impl ReplicationState {
 
     /// Encodes a digest that lists the versions of all known record sets.
     pub(super) fn full_digest(&self) -> Bytes {
-        let mut digest = DigestBuilder::new(&self.me, true, usize::MAX);
+        let mut digest = AntiEntropyDigestBuilder::new(&self.me, true, usize::MAX);
         digest.push(&self.own_entry());
         for entry in self.entries() {
             digest.push(&entry);
@@ -161,8 +163,8 @@ impl ReplicationState {
     }
 
     /// Returns the digest entry (version and heartbeat) of our own record set.
-    pub(super) fn own_entry(&self) -> DigestEntry {
-        DigestEntry {
+    pub(super) fn own_entry(&self) -> AntiEntropyDigestEntry {
+        AntiEntropyDigestEntry {
             owner: self.me.clone(),
             stamp: self.own.stamp(),
             beat: self.beat,
@@ -186,18 +188,19 @@ impl ReplicationState {
 
     /// Returns the digest entries (version and heartbeat) of all online members whose record set we
     /// have.
-    fn entries(&self) -> Vec<DigestEntry> {
+    fn entries(&self) -> Vec<AntiEntropyDigestEntry> {
         let is_included =
             |member: &super::member::RemoteMember| member.is_online() && member.set.is_known();
         let included = self
             .members
             .iter()
             .filter(|(_, member)| is_included(member));
-        let entry = |(id, member): (&MemberId, &super::member::RemoteMember)| DigestEntry {
-            owner: id.clone(),
-            stamp: member.set.stamp(),
-            beat: member.beat,
-        };
+        let entry =
+            |(id, member): (&MemberId, &super::member::RemoteMember)| AntiEntropyDigestEntry {
+                owner: id.clone(),
+                stamp: member.set.stamp(),
+                beat: member.beat,
+            };
         included.map(entry).collect()
     }
 }

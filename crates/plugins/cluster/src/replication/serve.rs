@@ -8,20 +8,20 @@ use portolan_proto::Name;
 use portolan_table::RecordRow;
 
 use super::member::{MemberPresence, RemoteMember};
-use super::{RemoteChange, ReplicationActions, ReplicationNotice, WithdrawalReason};
+use super::{RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice};
 use crate::config::ReplicationRules;
 use crate::member::MemberId;
 use crate::validate;
 use crate::wire::SourceRecords;
 
 /// The number of rejected records per reason.
-pub(crate) type RejectionCounts = BTreeMap<&'static str, usize>;
+pub(crate) type RecordRejectionCounts = BTreeMap<&'static str, usize>;
 
 /// Returns the valid rows, and counts the others in `refused`.
 pub(super) fn retain_valid(
     rows: Vec<RecordRow>,
     zones: &[Name],
-    refused: &mut RejectionCounts,
+    refused: &mut RecordRejectionCounts,
 ) -> Vec<RecordRow> {
     let mut fits = |row: &RecordRow| match validate::check(row, zones) {
         Ok(()) => true,
@@ -49,7 +49,7 @@ pub(super) fn is_ignored(member: &RemoteMember, rules: &ReplicationRules) -> boo
 /// Adds a notice for each reason why records of a member were rejected.
 pub(super) fn report_refused(
     member: &MemberId,
-    refused: RejectionCounts,
+    refused: RecordRejectionCounts,
     actions: &mut ReplicationActions,
 ) {
     for (why, records) in refused {
@@ -70,7 +70,7 @@ pub(super) fn emit_changed(
     rules: &ReplicationRules,
     actions: &mut ReplicationActions,
 ) {
-    let mut refused = RejectionCounts::new();
+    let mut refused = RecordRejectionCounts::new();
     for key in changed {
         let source = member.set.sources().get(&key);
         let rows = source.map(|source| source.rows.clone()).unwrap_or_default();
@@ -105,9 +105,9 @@ pub(super) fn reconcile(
         }
     } else {
         let why = match member.presence {
-            MemberPresence::Online(_) => WithdrawalReason::Silent,
-            MemberPresence::Failed { .. } => WithdrawalReason::Failed,
-            MemberPresence::Leaving(_) => WithdrawalReason::Left,
+            MemberPresence::Online(_) => RecordWithdrawalReason::Silent,
+            MemberPresence::Failed { .. } => RecordWithdrawalReason::Failed,
+            MemberPresence::Leaving(_) => RecordWithdrawalReason::Left,
         };
         withdraw(id, member, why, actions);
     }
@@ -117,7 +117,7 @@ pub(super) fn reconcile(
 pub(super) fn withdraw(
     id: &MemberId,
     member: &mut RemoteMember,
-    why: WithdrawalReason,
+    why: RecordWithdrawalReason,
     actions: &mut ReplicationActions,
 ) {
     if !std::mem::take(&mut member.served) {
@@ -141,7 +141,7 @@ pub(super) fn revalidate(
     after: &ReplicationRules,
     actions: &mut ReplicationActions,
 ) {
-    let mut refused = RejectionCounts::new();
+    let mut refused = RecordRejectionCounts::new();
     for (key, source) in member.set.sources() {
         let had = valid_rows(source, &before.allowed_zones);
         let rows = retain_valid(source.rows.clone(), &after.allowed_zones, &mut refused);
@@ -159,7 +159,7 @@ fn emit(
     rows: Vec<RecordRow>,
     actions: &mut ReplicationActions,
 ) {
-    actions.changes.push(RemoteChange {
+    actions.changes.push(RemoteRecordChange {
         member: id.clone(),
         key,
         origin,

@@ -9,7 +9,9 @@ use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::wire;
-use crate::wire::{Delta, SetChange, SetSnapshot, SetVersion, SourceRecords};
+use crate::wire::{
+    RecordSetChange, RecordSetDelta, RecordSetSnapshot, RecordSetVersion, SourceRecords,
+};
 
 /// Maximum number of out-of-order deltas that are buffered per member.
 const MAX_HELD: usize = 64;
@@ -21,7 +23,7 @@ const MAX_HELD: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct RemoteRecordSet {
     /// The epoch and version of the copy. Epoch 0 means that nothing has been received.
-    stamp: SetVersion,
+    stamp: RecordSetVersion,
     /// Whether the member that owns the record set has finished the initial sync of its sources.
     complete: bool,
     sources: BTreeMap<u64, SourceRecords>,
@@ -29,14 +31,14 @@ pub(super) struct RemoteRecordSet {
     /// The wire size of the records, in octets.
     weight: usize,
     /// Buffered out-of-order deltas, by epoch and first version.
-    held: BTreeMap<SetVersion, Vec<SetChange>>,
+    held: BTreeMap<RecordSetVersion, Vec<RecordSetChange>>,
     /// The cached snapshot message of the current version.
     snapshot: Option<Bytes>,
 }
 
 /// The result of applying a delta or snapshot to a copy of a record set.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum ApplyOutcome {
+pub(super) enum RecordSetUpdateOutcome {
     /// The message contains nothing new.
     Old,
     /// The message was applied and changed these sources, possibly none.
@@ -51,7 +53,7 @@ pub(super) enum ApplyOutcome {
 }
 
 impl RemoteRecordSet {
-    pub(super) fn stamp(&self) -> SetVersion {
+    pub(super) fn stamp(&self) -> RecordSetVersion {
         self.stamp
     }
 
@@ -74,12 +76,16 @@ impl RemoteRecordSet {
     }
 
     /// Applies a delta and any buffered ones that follow it, or buffers it if it is out of order.
-    pub(super) fn apply_delta(&mut self, delta: Delta, rules: &ReplicationRules) -> ApplyOutcome {
+    pub(super) fn apply_delta(
+        &mut self,
+        delta: RecordSetDelta,
+        rules: &ReplicationRules,
+    ) -> RecordSetUpdateOutcome {
         let count = u64::try_from(delta.ops.len()).unwrap_or(u64::MAX);
         let last = delta.first.saturating_add(count) - 1;
-        let SetVersion { epoch, version } = self.stamp;
+        let RecordSetVersion { epoch, version } = self.stamp;
         if (delta.epoch, last) <= (epoch, version) {
-            return ApplyOutcome::Old;
+            return RecordSetUpdateOutcome::Old;
         }
         if delta.epoch > epoch || delta.first > version + 1 {
             return self.hold(delta);
@@ -88,25 +94,25 @@ impl RemoteRecordSet {
         let refused = self.apply_ops(delta.first, delta.ops, rules, &mut changed);
         let refused = refused.and_then(|()| self.apply_held(rules, &mut changed));
         match refused {
-            Ok(()) => ApplyOutcome::Applied(changed),
-            Err(records) => ApplyOutcome::Refused(changed, records),
+            Ok(()) => RecordSetUpdateOutcome::Applied(changed),
+            Err(records) => RecordSetUpdateOutcome::Refused(changed, records),
         }
     }
 
     /// Applies a snapshot if it is newer, and then any buffered deltas that follow it.
     pub(super) fn apply_snapshot(
         &mut self,
-        snapshot: SetSnapshot,
+        snapshot: RecordSetSnapshot,
         rules: &ReplicationRules,
-    ) -> ApplyOutcome {
+    ) -> RecordSetUpdateOutcome {
         if snapshot.stamp <= self.stamp {
-            return ApplyOutcome::Old;
+            return RecordSetUpdateOutcome::Old;
         }
         let sources = snapshot.entries.iter().map(|(_, source)| source);
         let records = sources.clone().map(|source| source.rows.len()).sum();
         let weight = sources.map(SourceRecords::encoded_size).sum();
         if records > rules.max_records || weight > rules.max_octets {
-            return ApplyOutcome::Refused(BTreeSet::new(), records);
+            return RecordSetUpdateOutcome::Refused(BTreeSet::new(), records);
         }
         let mut before = std::mem::take(&mut self.sources);
         let mut changed = BTreeSet::new();
@@ -123,8 +129,8 @@ impl RemoteRecordSet {
         self.weight = weight;
         self.snapshot = None;
         match self.apply_held(rules, &mut changed) {
-            Ok(()) => ApplyOutcome::Applied(changed),
-            Err(records) => ApplyOutcome::Refused(changed, records),
+            Ok(()) => RecordSetUpdateOutcome::Applied(changed),
+            Err(records) => RecordSetUpdateOutcome::Refused(changed, records),
         }
     }
 
@@ -147,19 +153,19 @@ impl RemoteRecordSet {
     }
 
     /// Buffers an out-of-order delta.
-    fn hold(&mut self, delta: Delta) -> ApplyOutcome {
-        let at = SetVersion {
+    fn hold(&mut self, delta: RecordSetDelta) -> RecordSetUpdateOutcome {
+        let at = RecordSetVersion {
             epoch: delta.epoch,
             version: delta.first,
         };
         if delta.ops.is_empty() || self.held.contains_key(&at) {
-            return ApplyOutcome::Old;
+            return RecordSetUpdateOutcome::Old;
         }
         if self.held.len() >= MAX_HELD {
-            return ApplyOutcome::Dropped;
+            return RecordSetUpdateOutcome::Dropped;
         }
         self.held.insert(at, delta.ops);
-        ApplyOutcome::Held
+        RecordSetUpdateOutcome::Held
     }
 
     /// Applies buffered deltas up to the first gap.
@@ -186,7 +192,7 @@ impl RemoteRecordSet {
     fn apply_ops(
         &mut self,
         first: u64,
-        ops: Vec<SetChange>,
+        ops: Vec<RecordSetChange>,
         rules: &ReplicationRules,
         changed: &mut BTreeSet<u64>,
     ) -> Result<(), usize> {
@@ -203,14 +209,14 @@ impl RemoteRecordSet {
 
     fn apply(
         &mut self,
-        op: SetChange,
+        op: RecordSetChange,
         rules: &ReplicationRules,
         changed: &mut BTreeSet<u64>,
     ) -> Result<(), usize> {
         let (key, source) = match op {
-            SetChange::Put(key, source) => (key, Some(source)),
-            SetChange::Remove(key) => (key, None),
-            SetChange::Complete => {
+            RecordSetChange::Put(key, source) => (key, Some(source)),
+            RecordSetChange::Remove(key) => (key, None),
+            RecordSetChange::Complete => {
                 self.complete = true;
                 return Ok(());
             }

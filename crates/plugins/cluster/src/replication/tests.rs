@@ -4,7 +4,10 @@ use portolan_table::RecordRow;
 
 use super::*;
 use crate::features::ProtocolFeatures;
-use crate::wire::{Delta, Digest, DigestEntry, RestartNotice, SetChange, SetSnapshot, SetVersion};
+use crate::wire::{
+    AntiEntropyDigestEntry, Digest, RecordSetChange, RecordSetDelta, RecordSetSnapshot,
+    RecordSetVersion, RestartNotice,
+};
 
 mod desired_sets;
 mod fuzz;
@@ -77,12 +80,12 @@ impl ReplicationFixture {
         self.act(|replication, now| replication.joined(who.clone(), at(address), features, now))
     }
 
-    fn receive(&mut self, message: &Message) -> ReplicationActions {
+    fn receive(&mut self, message: &ClusterMessage) -> ReplicationActions {
         let octets = message.encode();
         self.act(|replication, now| replication.receive(&octets, now))
     }
 
-    fn local(&mut self, changes: Vec<LocalChange>) -> ReplicationActions {
+    fn local(&mut self, changes: Vec<LocalRecordChange>) -> ReplicationActions {
         self.act(|replication, now| replication.apply_local(changes, now))
     }
 
@@ -142,15 +145,15 @@ fn source(key: u64) -> SourceRecords {
 }
 
 /// Returns a change that gives a local source one record.
-fn local(key: u64) -> LocalChange {
+fn local(key: u64) -> LocalRecordChange {
     let SourceRecords { origin, rows } = source(key);
-    LocalChange { key, origin, rows }
+    LocalRecordChange { key, origin, rows }
 }
 
 /// Returns a change that withdraws a local source.
-fn gone(key: u64) -> LocalChange {
+fn gone(key: u64) -> LocalRecordChange {
     let origin = "a source".into();
-    LocalChange {
+    LocalRecordChange {
         key,
         origin,
         rows: Vec::new(),
@@ -158,8 +161,8 @@ fn gone(key: u64) -> LocalChange {
 }
 
 /// Returns a delta in epoch 1.
-fn delta(owner: &MemberId, first: u64, ops: Vec<SetChange>) -> Message {
-    Message::Delta(Delta {
+fn delta(owner: &MemberId, first: u64, ops: Vec<RecordSetChange>) -> ClusterMessage {
+    ClusterMessage::Delta(RecordSetDelta {
         owner: owner.clone(),
         epoch: 1,
         first,
@@ -167,39 +170,39 @@ fn delta(owner: &MemberId, first: u64, ops: Vec<SetChange>) -> Message {
     })
 }
 
-fn put(key: u64) -> SetChange {
-    SetChange::Put(key, source(key))
+fn put(key: u64) -> RecordSetChange {
+    RecordSetChange::Put(key, source(key))
 }
 
 /// Returns a complete snapshot with these sources.
-fn snapshot(owner: &MemberId, epoch: u64, version: u64, keys: &[u64]) -> Message {
-    Message::Snapshot(SetSnapshot {
+fn snapshot(owner: &MemberId, epoch: u64, version: u64, keys: &[u64]) -> ClusterMessage {
+    ClusterMessage::Snapshot(RecordSetSnapshot {
         owner: owner.clone(),
-        stamp: SetVersion { epoch, version },
+        stamp: RecordSetVersion { epoch, version },
         complete: true,
         entries: keys.iter().map(|key| (*key, source(*key))).collect(),
     })
 }
 
 /// Returns a digest with one entry.
-fn digest(from: &MemberId, owner: &MemberId, version: u64, beat: u64) -> Message {
-    Message::Digest(Digest {
+fn digest(from: &MemberId, owner: &MemberId, version: u64, beat: u64) -> ClusterMessage {
+    ClusterMessage::Digest(Digest {
         from: from.clone(),
         reply: false,
-        entries: vec![DigestEntry {
+        entries: vec![AntiEntropyDigestEntry {
             owner: owner.clone(),
-            stamp: SetVersion { epoch: 1, version },
+            stamp: RecordSetVersion { epoch: 1, version },
             beat,
         }],
     })
 }
 
-fn bye(owner: &MemberId, hold_ms: u64) -> Message {
-    let stamp = SetVersion {
+fn bye(owner: &MemberId, hold_ms: u64) -> ClusterMessage {
+    let stamp = RecordSetVersion {
         epoch: 1,
         version: 1,
     };
-    Message::Bye(LeaveNotice {
+    ClusterMessage::Bye(LeaveNotice {
         owner: owner.clone(),
         stamp,
         hold_ms,
@@ -207,13 +210,13 @@ fn bye(owner: &MemberId, hold_ms: u64) -> Message {
 }
 
 /// Decodes the direct messages, each with its recipient's name.
-fn sent(actions: &ReplicationActions) -> Vec<(String, Message)> {
+fn sent(actions: &ReplicationActions) -> Vec<(String, ClusterMessage)> {
     let sends = actions.sends.iter();
     sends
         .map(|send| {
             (
                 send.to.name().into(),
-                Message::decode(&send.octets).unwrap(),
+                ClusterMessage::decode(&send.octets).unwrap(),
             )
         })
         .collect()
@@ -222,14 +225,14 @@ fn sent(actions: &ReplicationActions) -> Vec<(String, Message)> {
 /// Returns the recipient and set owner of each pull request.
 fn pulls(actions: &ReplicationActions) -> Vec<(String, String)> {
     let pull = |(to, message)| match message {
-        Message::Pull(pull) => Some((to, pull.owner.name().into())),
+        ClusterMessage::Pull(pull) => Some((to, pull.owner.name().into())),
         _ => None,
     };
     sent(actions).into_iter().filter_map(pull).collect()
 }
 
 /// Returns the reasons of all withdrawals.
-fn withdrawals(actions: &ReplicationActions) -> Vec<WithdrawalReason> {
+fn withdrawals(actions: &ReplicationActions) -> Vec<RecordWithdrawalReason> {
     let why = |notice: &ReplicationNotice| match notice {
         ReplicationNotice::Withdrawn { why, .. } => Some(*why),
         _ => None,

@@ -12,13 +12,13 @@ const TOMBSTONE_TTL: Duration = Duration::from_mins(10);
 
 /// The IDs of members that will not return. Later messages about them are stale.
 #[derive(Debug, Default)]
-pub(super) struct Tombstones {
+pub(super) struct MemberTombstones {
     ids: BTreeSet<MemberId>,
     /// The tombstones with their creation time, oldest first.
     order: VecDeque<(Instant, MemberId)>,
 }
 
-impl Tombstones {
+impl MemberTombstones {
     /// Returns whether the member has a tombstone.
     pub(super) fn contains(&self, id: &MemberId) -> bool {
         self.ids.contains(id)
@@ -61,7 +61,7 @@ mod tests {
     #[expect(clippy::disallowed_methods, reason = "any instant will do")]
     fn tombstones_expire_by_age_and_count() {
         let start = Instant::now();
-        let mut tombstones = Tombstones::default();
+        let mut tombstones = MemberTombstones::default();
         for number in 0..5_000u64 {
             assert!(tombstones.insert(&MemberId::new("a", number), start));
         }

@@ -10,24 +10,24 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use portolan_target::{HealthBallot, PeerVotes};
+use portolan_target::{HealthBallot, PeerHealthVotes};
 
 use super::member::SendBudget;
 use super::{OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
-use crate::wire::{BallotMessage, BallotPoll, MAX_VERSION, Message};
+use crate::wire::{ClusterMessage, HealthBallotMessage, HealthBallotPoll, MAX_VERSION};
 
 /// Each cluster member's health check results for `pool` targets (its ballot), and the state of
 /// their exchange.
 #[derive(Debug, Default)]
-pub(super) struct BallotExchange {
+pub(super) struct HealthBallotExchange {
     /// This member's health check results for `pool` targets.
     own: HealthBallot,
     /// The version of `own`.
     version: u64,
     /// The other members' health check results, each with the time at which its sender last
     /// confirmed them.
-    received: BTreeMap<MemberId, (BallotMessage, Instant)>,
+    received: BTreeMap<MemberId, (HealthBallotMessage, Instant)>,
     /// For each member, the rate limit on sending it our health check results.
     send_budgets: BTreeMap<MemberId, SendBudget>,
     /// The time at which the other members were last polled for their health check results.
@@ -79,22 +79,22 @@ impl ReplicationState {
 
     /// Tallies the other members' health check results. Returns `None` if none has changed since
     /// the last tally.
-    pub(crate) fn count_votes(&mut self) -> Option<PeerVotes> {
+    pub(crate) fn count_votes(&mut self) -> Option<PeerHealthVotes> {
         std::mem::take(&mut self.ballots.has_changed).then(|| {
             let others = self
                 .ballots
                 .received
                 .values()
                 .map(|(votes, _)| &votes.ballot);
-            PeerVotes::from_ballots(&self.ballots.own, &others.collect::<Vec<_>>())
+            PeerHealthVotes::from_ballots(&self.ballots.own, &others.collect::<Vec<_>>())
         })
     }
 
-    /// Handles a `BallotPoll`: marks the sender's health check results as still current, and sends
+    /// Handles a `HealthBallotPoll`: marks the sender's health check results as still current, and sends
     /// ours if the sender's copy is outdated.
     pub(super) fn on_poll(
         &mut self,
-        poll: &BallotPoll,
+        poll: &HealthBallotPoll,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
@@ -109,7 +109,7 @@ impl ReplicationState {
     }
 
     /// Stores a member's health check results if they are newer than our copy.
-    pub(super) fn on_votes(&mut self, votes: BallotMessage, now: Instant) {
+    pub(super) fn on_votes(&mut self, votes: HealthBallotMessage, now: Instant) {
         let all = &mut self.ballots;
         let is_online = self
             .members
@@ -132,7 +132,7 @@ impl ReplicationState {
             .iter()
             .filter(|(_, it)| it.is_online() && it.features.checks)
         {
-            let poll = BallotPoll {
+            let poll = HealthBallotPoll {
                 from: self.me.clone(),
                 version: self.ballots.version,
                 have: self
@@ -145,7 +145,7 @@ impl ReplicationState {
                 to: id.clone(),
                 address: member.address,
                 reliable: false,
-                octets: Message::Poll(poll).encode(),
+                octets: ClusterMessage::Poll(poll).encode(),
             });
         }
     }
@@ -165,8 +165,8 @@ impl ReplicationState {
             .send_budgets
             .entry(to.clone())
             .or_insert_with(|| SendBudget::full(now));
-        if budget.try_spend(all.own.len() * BallotMessage::VOTE_SIZE, now) {
-            let votes = BallotMessage {
+        if budget.try_spend(all.own.len() * HealthBallotMessage::VOTE_SIZE, now) {
+            let votes = HealthBallotMessage {
                 from: self.me.clone(),
                 version: all.version,
                 ballot: all.own.clone(),
@@ -175,7 +175,7 @@ impl ReplicationState {
                 to: to.clone(),
                 address: member.address,
                 reliable: true,
-                octets: Message::Votes(votes).encode(),
+                octets: ClusterMessage::Votes(votes).encode(),
             });
         }
     }

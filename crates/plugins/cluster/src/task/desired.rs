@@ -2,34 +2,36 @@
 
 use std::sync::Arc;
 
-use portolan_table::{DesiredBySource, DesiredState, RecordSource, SourceCaption};
+use portolan_table::{
+    DesiredRecordStore, DesiredRecordsBySource, RecordSource, RemoteSourceDescription,
+};
 use tokio::sync::watch;
 
 use super::{ClusterTask, now};
-use crate::attachment::AttachmentStage;
+use crate::attachment::TableAttachmentStage;
 use crate::local_sources::origin;
 use crate::member::MemberId;
 use crate::replication::MISSING_GRACE;
 
 /// The records that this server's sources want published to external DNS servers, with a cached
 /// form for other members.
-pub(super) struct LocalDesired {
+pub(super) struct LocalDesiredRecords {
     /// The records as the sources report them.
-    wanted: watch::Receiver<DesiredBySource>,
+    wanted: watch::Receiver<DesiredRecordsBySource>,
     /// The cached form that is sent to other members, or `None` after a change.
-    announced: Option<Arc<DesiredBySource>>,
+    announced: Option<Arc<DesiredRecordsBySource>>,
 }
 
-impl LocalDesired {
+impl LocalDesiredRecords {
     pub(super) fn new() -> Self {
         Self {
-            wanted: DesiredState::default().subscribe(),
+            wanted: DesiredRecordStore::default().subscribe(),
             announced: None,
         }
     }
 
-    /// Switches to watching `desired`, the records to publish of another `LayerAttachment`.
-    pub(super) fn follow(&mut self, desired: &DesiredState) {
+    /// Switches to watching `desired`, the records to publish of another `TableAttachment`.
+    pub(super) fn follow(&mut self, desired: &DesiredRecordStore) {
         self.wanted = desired.subscribe();
         self.announced = None;
     }
@@ -44,12 +46,13 @@ impl LocalDesired {
 
     /// Returns the records that we currently want published, with each source described as other
     /// members display it.
-    fn for_peers(&mut self, me: &MemberId) -> Arc<DesiredBySource> {
+    fn for_peers(&mut self, me: &MemberId) -> Arc<DesiredRecordsBySource> {
         let wanted = self.wanted.borrow_and_update();
         self.announced.take_if(|_| wanted.has_changed());
         Arc::clone(self.announced.get_or_insert_with(|| {
             let sources = (0..).zip(wanted.iter()).map(|(key, (source, desired))| {
-                let caption = SourceCaption(format!("{} on {}", origin(source), me.name()).into());
+                let caption =
+                    RemoteSourceDescription(format!("{} on {}", origin(source), me.name()).into());
                 (
                     RecordSource::Remote {
                         member: me.shared(),
@@ -71,7 +74,7 @@ impl ClusterTask {
         let is_complete = self
             .published
             .as_ref()
-            .is_some_and(|it| it.layer.stage() == AttachmentStage::Complete);
+            .is_some_and(|it| it.layer.stage() == TableAttachmentStage::Complete);
         let wanted = is_complete.then(|| self.local_desired.for_peers(&self.discovery.me));
         let mut offers = self.shared.election.offers.borrow().clone();
         // Make no offers during start-up, when this member may only seem to be alone.

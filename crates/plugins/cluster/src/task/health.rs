@@ -9,15 +9,15 @@ use portolan_proto::Name;
 
 use super::{ClusterTask, now};
 use crate::advertise;
-use crate::config::Seed;
+use crate::config::SeedAddress;
 use crate::gossip::{JoinError, PeerMismatch};
 use crate::member::MemberId;
 use crate::problems::{
-    IsolationCause, PLUGIN, {self},
+    MemberIsolationCause, PLUGIN, {self},
 };
 use crate::replication::{
-    MAX_MEMBERS, MISSING_GRACE, MemberView, RejectionCounts, ReplicationNotice, ReplicationState,
-    TOO_MANY_RECORDS,
+    MAX_MEMBERS, MISSING_GRACE, MemberReplicationStatus, RecordRejectionCounts, ReplicationNotice,
+    ReplicationState, TOO_MANY_RECORDS,
 };
 use crate::seeds::SeedLookup;
 
@@ -48,11 +48,11 @@ struct InvalidRecordCounts {
     /// The epoch and version of the record set whose invalid records were counted. Counting reads
     /// the whole set.
     counted: Option<(u64, u64)>,
-    refusals: RejectionCounts,
+    refusals: RecordRejectionCounts,
 }
 
 /// The peers with which a connection fails because of different settings.
-type PeerMismatches = BTreeMap<IpAddr, PeerMismatch>;
+type PeerConfigMismatches = BTreeMap<IpAddr, PeerMismatch>;
 
 impl ClusterTask {
     /// Handles the replication notices that raise or clear a problem.
@@ -86,7 +86,7 @@ impl ClusterTask {
     }
 
     /// Raises and clears the problems that concern other members and seeds.
-    pub(super) fn report_membership(&mut self, views: &[MemberView]) {
+    pub(super) fn report_membership(&mut self, views: &[MemberReplicationStatus]) {
         self.health.track_failures(views, now());
         for view in views.iter().filter(|view| is_live(view)) {
             self.join_errors
@@ -135,11 +135,11 @@ impl ClusterTask {
     ///
     /// A different label or an excluded network is the normal way for separate clusters to share a
     /// network, so those are reported only for a peer that is expected to be a member.
-    fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerMismatches {
+    fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerConfigMismatches {
         let failed = self.health.failed.values().map(|(address, _)| address);
         let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
         let is_expected = |ip| expected.clone().any(|address| address.ip() == ip);
-        let mut all = PeerMismatches::new();
+        let mut all = PeerConfigMismatches::new();
         for (ip, mismatch) in self.gossip.mismatches() {
             if mismatch.concerns_secret() || is_expected(ip) {
                 all.insert(ip, mismatch);
@@ -166,20 +166,23 @@ impl ClusterTask {
     fn isolation<'s>(
         &self,
         seeds: &'s [SeedLookup],
-        mismatches: &PeerMismatches,
-    ) -> IsolationCause<'s> {
+        mismatches: &PeerConfigMismatches,
+    ) -> MemberIsolationCause<'s> {
         if let Some((ip, mismatch)) = mismatches.first_key_value() {
-            IsolationCause::Refused(*ip, *mismatch)
+            MemberIsolationCause::Refused(*ip, *mismatch)
         } else if let Some((address, error)) = seeds.iter().find_map(|it| self.join_error(it)) {
-            IsolationCause::SeedUnreachable(address, error.to_string())
+            MemberIsolationCause::SeedUnreachable(address, error.to_string())
         } else if let Some(lookup) = seeds.iter().find(|it| it.failure.is_some()) {
-            IsolationCause::SeedUnresolved(&lookup.seed)
+            MemberIsolationCause::SeedUnresolved(&lookup.seed)
         } else if let Some(address) = self.former_peer(seeds) {
-            IsolationCause::SeedUnreachable(address, "it is not currently a member".to_owned())
+            MemberIsolationCause::SeedUnreachable(
+                address,
+                "it is not currently a member".to_owned(),
+            )
         } else if self.discovered.is_none() {
-            IsolationCause::NoOtherSeed
+            MemberIsolationCause::NoOtherSeed
         } else {
-            IsolationCause::NothingDiscovered {
+            MemberIsolationCause::NothingDiscovered {
                 port: self.config.bind.port(),
                 discovery_port: self.config.discovery_port,
             }
@@ -201,7 +204,7 @@ impl ClusterTask {
     }
 
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
-    fn unreachable(&self, seed: &SeedLookup, mismatches: &PeerMismatches) -> Option<Problem> {
+    fn unreachable(&self, seed: &SeedLookup, mismatches: &PeerConfigMismatches) -> Option<Problem> {
         let (address, error) = self.join_error(seed)?;
         let mut failed = self.health.failed.values();
         let is_covered = mismatches.contains_key(&address.ip())
@@ -213,7 +216,7 @@ impl ClusterTask {
         let reporter = &self.health.reporter;
         let failures = seeds.iter();
         let failures = failures.filter_map(|it| Some((&it.seed, it.failure.as_deref()?)));
-        let failures: Vec<(&Seed, &str)> = failures.collect();
+        let failures: Vec<(&SeedAddress, &str)> = failures.collect();
         reporter.retain(problems::SEED_UNRESOLVED, |host| {
             failures.iter().any(|(seed, _)| seed.host == host)
         });
@@ -273,8 +276,8 @@ impl ClusterTask {
 
 impl ClusterHealth {
     /// Remembers failed members until they are back, possibly as a new process, or for an hour.
-    fn track_failures(&mut self, views: &[MemberView], now: Instant) {
-        let is_failed = |view: &MemberView| matches!(view.state, "failed" | "silent");
+    fn track_failures(&mut self, views: &[MemberReplicationStatus], now: Instant) {
+        let is_failed = |view: &MemberReplicationStatus| matches!(view.state, "failed" | "silent");
         for view in views.iter().filter(|view| is_failed(view)) {
             if let Some(address) = view.address.filter(|_| self.failed.len() < MAX_MEMBERS) {
                 self.failed.entry(view.id.clone()).or_insert((address, now));
@@ -288,7 +291,11 @@ impl ClusterHealth {
         });
     }
 
-    fn report_failures(&self, views: &[MemberView], mismatches: &PeerMismatches) {
+    fn report_failures(
+        &self,
+        views: &[MemberReplicationStatus],
+        mismatches: &PeerConfigMismatches,
+    ) {
         // A host whose server keeps crashing has one entry for each process.
         let mut latest: Vec<_> = self.failed.iter().collect();
         latest.sort_by_key(|(_, (_, since))| *since);
@@ -410,7 +417,7 @@ impl ClusterHealth {
     }
 }
 
-fn is_live(view: &MemberView) -> bool {
+fn is_live(view: &MemberReplicationStatus) -> bool {
     matches!(view.state, "self" | "alive")
 }
 
@@ -420,8 +427,8 @@ mod tests {
 
     use super::*;
 
-    fn view(name: &str, boot: u64, port: u16, state: &'static str) -> MemberView {
-        MemberView {
+    fn view(name: &str, boot: u64, port: u16, state: &'static str) -> MemberReplicationStatus {
+        MemberReplicationStatus {
             id: MemberId::new(name, boot),
             address: Some(SocketAddr::from(([192, 0, 2, 1], port))),
             state,
@@ -434,9 +441,13 @@ mod tests {
         }
     }
 
-    fn reported(health: &mut ClusterHealth, views: &[MemberView], now: Instant) -> usize {
+    fn reported(
+        health: &mut ClusterHealth,
+        views: &[MemberReplicationStatus],
+        now: Instant,
+    ) -> usize {
         health.track_failures(views, now);
-        health.report_failures(views, &PeerMismatches::new());
+        health.report_failures(views, &PeerConfigMismatches::new());
         health.reporter.active().len()
     }
 

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{ClusterTask, now};
-use crate::config::Seed;
+use crate::config::SeedAddress;
 use crate::discovery;
 use crate::discovery::DiscoveredPeer;
 use crate::gossip::JoinError;
@@ -115,7 +115,7 @@ impl ClusterTask {
     }
 
     /// Resolves the seeds in the background. The result goes to [`on_seeds`](Self::on_seeds).
-    pub(super) fn find_seeds(&self, wanted: Vec<Seed>) {
+    pub(super) fn find_seeds(&self, wanted: Vec<SeedAddress>) {
         let Ok(result) = self.lookup_results.clone().try_reserve_owned() else {
             // The previous lookup has not finished yet.
             return;

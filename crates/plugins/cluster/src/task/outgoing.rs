@@ -2,23 +2,26 @@
 
 use std::sync::Arc;
 
-use portolan_table::{ChangeBatch, FeedSubscription, RecordSource, SourceCaption, SourceChange};
+use portolan_table::{
+    RecordChangeBatch, RecordFeedSubscription, RecordSource, RemoteSourceDescription,
+    SourceRecordsUpdate,
+};
 
 use super::{ClusterTask, now};
-use crate::attachment::{AttachmentStage, AttachmentState};
+use crate::attachment::{TableAttachmentStage, TableAttachmentState};
 use crate::features::is_derived;
 use crate::replication::{
-    LocalChange, OutgoingMessage, RemoteChange, ReplicationActions, ReplicationNotice,
+    LocalRecordChange, OutgoingMessage, RemoteRecordChange, ReplicationActions, ReplicationNotice,
 };
 
 /// The record table layer whose local records this member announces to the cluster, with
 /// subscriptions to their changes.
-pub(super) struct AnnouncedLayer {
-    pub(super) layer: Arc<AttachmentState>,
+pub(super) struct AnnouncedTableLayer {
+    pub(super) layer: Arc<TableAttachmentState>,
     /// Yields the changed record sources with explicitly configured names.
-    sources: FeedSubscription,
+    sources: RecordFeedSubscription,
     /// Yields the changed record sources with names derived from name patterns.
-    derived: FeedSubscription,
+    derived: RecordFeedSubscription,
 }
 
 impl ClusterTask {
@@ -27,7 +30,7 @@ impl ClusterTask {
     pub(super) async fn sync_layers(&mut self) {
         let layers = {
             let mut layers = self.shared.layers();
-            layers.retain(|layer| layer.stage() != AttachmentStage::Detached);
+            layers.retain(|layer| layer.stage() != TableAttachmentStage::Detached);
             layers.clone()
         };
         for layer in &layers {
@@ -36,14 +39,14 @@ impl ClusterTask {
             }
         }
         let is_published =
-            |layer: &&Arc<AttachmentState>| layer.stage() >= AttachmentStage::Published;
+            |layer: &&Arc<TableAttachmentState>| layer.stage() >= TableAttachmentStage::Published;
         let current = layers.iter().rfind(is_published).map(Arc::clone);
         self.known = layers;
         let Some(current) = current else {
             return;
         };
         // Read the stage before the sources, so that a complete layer is seen with all its records.
-        let is_complete = current.stage() == AttachmentStage::Complete;
+        let is_complete = current.stage() == TableAttachmentStage::Complete;
         let changes = match &self.published {
             Some(same) if Arc::ptr_eq(&same.layer, &current) => {
                 let mut changes = self.locals.apply(same.sources.take());
@@ -57,7 +60,7 @@ impl ClusterTask {
                 let mut changes = self.locals.replace(sources.take());
                 changes.extend(self.derived.replace(derived.take()));
                 self.local_desired.follow(&current.desired);
-                self.published = Some(AnnouncedLayer {
+                self.published = Some(AnnouncedTableLayer {
                     layer: current,
                     sources,
                     derived,
@@ -66,7 +69,7 @@ impl ClusterTask {
             }
         };
         for change in &changes {
-            let LocalChange { key, origin, rows } = change;
+            let LocalRecordChange { key, origin, rows } = change;
             self.collisions.note(None, *key, origin, rows);
         }
         let actions = self.replication.apply_local(changes, now());
@@ -163,11 +166,11 @@ impl ClusterTask {
 }
 
 /// Sends other members' record changes to the record table layers of `to`.
-async fn send_to_table(to: &AttachmentState, changes: &[RemoteChange]) {
+async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]) {
     if changes.is_empty() {
         return;
     }
-    let change = |change: &RemoteChange| SourceChange {
+    let change = |change: &RemoteRecordChange| SourceRecordsUpdate {
         layer: match is_derived(change.key) {
             true => to.derived.layer,
             false => to.written.layer,
@@ -175,11 +178,13 @@ async fn send_to_table(to: &AttachmentState, changes: &[RemoteChange]) {
         source: RecordSource::Remote {
             member: change.member.shared(),
             key: change.key,
-            caption: SourceCaption(format!("{} on {}", change.origin, change.member.name()).into()),
+            caption: RemoteSourceDescription(
+                format!("{} on {}", change.origin, change.member.name()).into(),
+            ),
         },
         rows: change.rows.clone(),
     };
-    let batch = ChangeBatch {
+    let batch = RecordChangeBatch {
         changes: changes.iter().map(change).collect(),
         published: None,
     };

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_table::ChangeBatch;
+use portolan_table::RecordChangeBatch;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::ClusterTask;
-use crate::attachment::AttachmentState;
+use crate::attachment::TableAttachmentState;
 
 /// The progress of a member's initial join and sync.
 pub(super) struct StartupProgress {
@@ -25,7 +25,7 @@ pub(super) struct StartupProgress {
 }
 
 /// A guard that signals the end of start-up when its last reference is dropped.
-struct SettledGuard(watch::Sender<bool>);
+struct StartupCompletionGuard(watch::Sender<bool>);
 
 /// The time after which start-up ends even if records are missing.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,7 +58,7 @@ impl ClusterTask {
         let quiet = now.duration_since(*last_change) >= QUIET_PERIOD;
         let complete = tried && listened && quiet && self.replication.is_settled();
         if complete || now.duration_since(*began) >= STARTUP_TIMEOUT {
-            let settling = Arc::new(SettledGuard(settled.clone()));
+            let settling = Arc::new(StartupCompletionGuard(settled.clone()));
             self.start.is_over = true;
             // Before the server counts as ready, so that it is not called healthy while alone.
             self.report_membership(&self.replication.views(now.into_std()));
@@ -69,7 +69,7 @@ impl ClusterTask {
     }
 }
 
-impl Drop for SettledGuard {
+impl Drop for StartupCompletionGuard {
     fn drop(&mut self) {
         self.0.send_replace(true);
     }
@@ -77,8 +77,8 @@ impl Drop for SettledGuard {
 
 /// Drops `settling`, the guard that signals the end of start-up, once all earlier changes to the
 /// record table layer are visible to queries.
-async fn await_table(layer: &AttachmentState, settling: Arc<SettledGuard>) {
-    let batch = ChangeBatch {
+async fn await_table(layer: &TableAttachmentState, settling: Arc<StartupCompletionGuard>) {
+    let batch = RecordChangeBatch {
         changes: Vec::new(),
         published: Some(Box::new(move || drop(settling))),
     };

@@ -5,17 +5,18 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::{
-    DesiredBySource, DesiredRecord, JobOffers, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, Precedence,
-    ProviderSpecific, RecordRow, RecordSource, SourceCaption,
+    DesiredRecord, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, ProviderProperties,
+    PublishJobOffers, PublishPrecedence, RecordRow, RecordSource, RemoteSourceDescription,
 };
 use portolan_target::{HealthBallot, MAX_VOTES};
 
 use super::write::rtype;
 use super::{
-    BallotMessage, BallotPoll, Delta, DesiredSet, DesiredSetRequest, Digest, DigestEntry,
-    LeaveNotice, MAX_ENTRIES, MAX_EPOCH, MAX_ORIGIN, MAX_ROWS, MAX_VERSION, Message, PROTOCOL,
-    PullRequest, RestartNotice, SetChange, SetSnapshot, SetVersion, SourceRecords, WireError,
-    ZoneAnnouncement, kind, op,
+    AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, Digest,
+    HealthBallotMessage, HealthBallotPoll, LeaveNotice, MAX_ENTRIES, MAX_EPOCH, MAX_ORIGIN,
+    MAX_ROWS, MAX_VERSION, PROTOCOL, RecordSetChange, RecordSetDelta, RecordSetRequest,
+    RecordSetSnapshot, RecordSetVersion, RestartNotice, SourceRecords, WireError, ZoneAnnouncement,
+    kind, op,
 };
 use crate::member::{MAX_NAME, MemberId};
 use crate::versions::ZoneVersion;
@@ -42,7 +43,7 @@ struct WireReader<'a> {
     rows_left: usize,
 }
 
-impl Message {
+impl ClusterMessage {
     pub(crate) fn decode(octets: &[u8]) -> Result<Self, WireError> {
         let mut reader = WireReader {
             rest: octets,
@@ -54,7 +55,7 @@ impl Message {
         let message = match reader.octet()? {
             kind::DELTA => Self::Delta(reader.delta()?),
             kind::DIGEST => Self::Digest(reader.digest()?),
-            kind::PULL => Self::Pull(PullRequest {
+            kind::PULL => Self::Pull(RecordSetRequest {
                 from: reader.member()?,
                 owner: reader.member()?,
                 have: reader.set_version()?,
@@ -196,8 +197,8 @@ impl<'a> WireReader<'a> {
         MemberId::parse(self.text(MAX_ID)?).ok_or(WireError::Text)
     }
 
-    fn set_version(&mut self) -> Result<SetVersion, WireError> {
-        Ok(SetVersion {
+    fn set_version(&mut self) -> Result<RecordSetVersion, WireError> {
+        Ok(RecordSetVersion {
             epoch: self.bounded_number(MAX_EPOCH)?,
             version: self.bounded_number(MAX_VERSION)?,
         })
@@ -247,16 +248,16 @@ impl<'a> WireReader<'a> {
         Ok(SourceRecords { origin, rows })
     }
 
-    fn op(&mut self) -> Result<SetChange, WireError> {
+    fn op(&mut self) -> Result<RecordSetChange, WireError> {
         match self.octet()? {
-            op::PUT => Ok(SetChange::Put(self.number()?, self.source_records()?)),
-            op::REMOVE => Ok(SetChange::Remove(self.number()?)),
-            op::COMPLETE => Ok(SetChange::Complete),
+            op::PUT => Ok(RecordSetChange::Put(self.number()?, self.source_records()?)),
+            op::REMOVE => Ok(RecordSetChange::Remove(self.number()?)),
+            op::COMPLETE => Ok(RecordSetChange::Complete),
             _ => Err(WireError::Kind),
         }
     }
 
-    fn delta(&mut self) -> Result<Delta, WireError> {
+    fn delta(&mut self) -> Result<RecordSetDelta, WireError> {
         let owner = self.member()?;
         let epoch = self.bounded_number(MAX_EPOCH)?;
         let first = self.bounded_number(MAX_VERSION)?;
@@ -268,7 +269,7 @@ impl<'a> WireReader<'a> {
         for _ in 0..count {
             ops.push(self.op()?);
         }
-        Ok(Delta {
+        Ok(RecordSetDelta {
             owner,
             epoch,
             first,
@@ -282,7 +283,7 @@ impl<'a> WireReader<'a> {
         let count = self.count(MIN_ID + 3, MAX_ENTRIES)?;
         let mut entries = Vec::with_capacity(count);
         for _ in 0..count {
-            entries.push(DigestEntry {
+            entries.push(AntiEntropyDigestEntry {
                 owner: self.member()?,
                 stamp: self.set_version()?,
                 beat: self.bounded_number(MAX_VERSION)?,
@@ -318,15 +319,15 @@ impl<'a> WireReader<'a> {
         Ok(items)
     }
 
-    fn desired_set_request(&mut self) -> Result<DesiredSetRequest, WireError> {
+    fn desired_set_request(&mut self) -> Result<DesiredRecordsRequest, WireError> {
         self.length()?;
-        Ok(DesiredSetRequest {
+        Ok(DesiredRecordsRequest {
             from: self.member()?,
             have: self.bounded_number(MAX_VERSION)?,
         })
     }
 
-    fn desired_set(&mut self, with_properties: bool) -> Result<DesiredSet, WireError> {
+    fn desired_set(&mut self, with_properties: bool) -> Result<DesiredRecordsMessage, WireError> {
         self.length()?;
         let from = self.member()?;
         let version = self.bounded_number(MAX_VERSION)?;
@@ -338,9 +339,9 @@ impl<'a> WireReader<'a> {
         }
         let read_record = |reader: &mut Self| reader.desired_record(with_properties);
         let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(read_record)?)))?;
-        let mut wanted = DesiredBySource::new();
+        let mut wanted = DesiredRecordsBySource::new();
         for (key, (origin, records)) in (0..).zip(sources) {
-            let (member, caption) = (from.shared(), SourceCaption(origin.into()));
+            let (member, caption) = (from.shared(), RemoteSourceDescription(origin.into()));
             wanted.insert(
                 RecordSource::Remote {
                     member,
@@ -350,12 +351,12 @@ impl<'a> WireReader<'a> {
                 records.into(),
             );
         }
-        let desired_set = DesiredSet {
+        let desired_set = DesiredRecordsMessage {
             from,
             version,
             is_complete,
             missing,
-            offers: JobOffers::from_iter(offers),
+            offers: PublishJobOffers::from_iter(offers),
             wanted: Arc::new(wanted),
         };
         match desired_set.has_properties() == with_properties {
@@ -375,9 +376,9 @@ impl<'a> WireReader<'a> {
             proxied: self.flag()?.then(|| self.flag()).transpose()?,
             publishers: self.list(|it| it.text(MAX_ORIGIN).map(Arc::from))?,
             precedence: match self.octet()? {
-                0 => Precedence::Labelled,
-                1 => Precedence::Explicit,
-                2 => Precedence::Derived,
+                0 => PublishPrecedence::Labelled,
+                1 => PublishPrecedence::Explicit,
+                2 => PublishPrecedence::Derived,
                 _ => return Err(WireError::Number),
             },
             provider_specific: match with_properties {
@@ -389,8 +390,8 @@ impl<'a> WireReader<'a> {
 
     /// Reads the DNS-provider-specific properties of a record to publish, which must be sorted by
     /// name. Returns `None` if there are none.
-    fn properties(&mut self) -> Result<Option<Arc<ProviderSpecific>>, WireError> {
-        let mut properties = ProviderSpecific::new();
+    fn properties(&mut self) -> Result<Option<Arc<ProviderProperties>>, WireError> {
+        let mut properties = ProviderProperties::new();
         for _ in 0..self.count(2, MAX_PROPERTIES)? {
             let name = self.text(MAX_PROPERTY_LENGTH)?.to_owned();
             if properties.keys().next_back() >= Some(&name) {
@@ -401,20 +402,20 @@ impl<'a> WireReader<'a> {
         Ok((!properties.is_empty()).then(|| Arc::new(properties)))
     }
 
-    fn poll(&mut self) -> Result<BallotPoll, WireError> {
+    fn poll(&mut self) -> Result<HealthBallotPoll, WireError> {
         self.length()?;
-        Ok(BallotPoll {
+        Ok(HealthBallotPoll {
             from: self.member()?,
             version: self.bounded_number(MAX_VERSION)?,
             have: self.bounded_number(MAX_VERSION)?,
         })
     }
 
-    fn votes(&mut self) -> Result<BallotMessage, WireError> {
+    fn votes(&mut self) -> Result<HealthBallotMessage, WireError> {
         self.length()?;
         let (from, version) = (self.member()?, self.bounded_number(MAX_VERSION)?);
         let mut ballot = HealthBallot::new();
-        for _ in 0..self.count(BallotMessage::VOTE_SIZE, MAX_VOTES)? {
+        for _ in 0..self.count(HealthBallotMessage::VOTE_SIZE, MAX_VOTES)? {
             let (target, vote) = (u64::from_be_bytes(self.array()?), self.bounded_number(2)?);
             if ballot
                 .last_key_value()
@@ -424,7 +425,7 @@ impl<'a> WireReader<'a> {
             }
             ballot.insert(target, (vote < 2).then_some(vote == 1));
         }
-        Ok(BallotMessage {
+        Ok(HealthBallotMessage {
             from,
             version,
             ballot,
@@ -446,7 +447,7 @@ impl<'a> WireReader<'a> {
         Ok(ZoneAnnouncement { from, versions })
     }
 
-    fn snapshot(&mut self) -> Result<SetSnapshot, WireError> {
+    fn snapshot(&mut self) -> Result<RecordSetSnapshot, WireError> {
         let owner = self.member()?;
         let stamp = self.set_version()?;
         let complete = self.flag()?;
@@ -459,7 +460,7 @@ impl<'a> WireReader<'a> {
             }
             entries.push((key, self.source_records()?));
         }
-        Ok(SetSnapshot {
+        Ok(RecordSetSnapshot {
             owner,
             stamp,
             complete,

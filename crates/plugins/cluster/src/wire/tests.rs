@@ -9,12 +9,12 @@ use super::*;
 proptest! {
     #[test]
     fn messages_round_trip(message in messages()) {
-        prop_assert_eq!(Message::decode(&message.encode()), Ok(message));
+        prop_assert_eq!(ClusterMessage::decode(&message.encode()), Ok(message));
     }
 
     #[test]
     fn arbitrary_input_round_trips_or_is_an_error(octets in any_octets()) {
-        if let Ok(message) = Message::decode(&octets) {
+        if let Ok(message) = ClusterMessage::decode(&octets) {
             prop_assert_eq!(message.encode().to_ascii_lowercase(), octets.to_ascii_lowercase());
         }
     }
@@ -26,17 +26,17 @@ proptest! {
         more in 0u8..,
     ) {
         let octets = message.encode();
-        prop_assert!(Message::decode(&octets[..end.index(octets.len())]).is_err());
+        prop_assert!(ClusterMessage::decode(&octets[..end.index(octets.len())]).is_err());
         let mut longer = octets.to_vec();
         longer.push(more);
-        prop_assert!(Message::decode(&longer).is_err());
+        prop_assert!(ClusterMessage::decode(&longer).is_err());
     }
 
     #[test]
     fn changes_are_packed_in_order_within_the_size_limit(ops in vec(op(), 1..80)) {
         let owner = MemberId::new("node", 7);
-        let encoded: Vec<Vec<u8>> = ops.iter().map(SetChange::encode).collect();
-        let deltas = DeltaPacker { owner: &owner, epoch: 3, max_size: 1_250 };
+        let encoded: Vec<Vec<u8>> = ops.iter().map(RecordSetChange::encode).collect();
+        let deltas = RecordSetDeltaPacker { owner: &owner, epoch: 3, max_size: 1_250 };
         let Some(messages) = deltas.pack(10, &encoded) else {
             prop_assert!(encoded.iter().any(|op| op.len() > 1_100));
             return Ok(());
@@ -44,7 +44,7 @@ proptest! {
         let mut unpacked = Vec::new();
         for octets in messages {
             prop_assert!(octets.len() <= 1_250);
-            let Ok(Message::Delta(delta)) = Message::decode(&octets) else {
+            let Ok(ClusterMessage::Delta(delta)) = ClusterMessage::decode(&octets) else {
                 return Err(TestCaseError::fail("not a delta"));
             };
             prop_assert_eq!(delta.first, 10 + unpacked.len() as u64);
@@ -72,7 +72,7 @@ fn counts_larger_than_the_input_are_rejected_before_allocating() {
     ] {
         let octets = [head, id, tail].concat();
         assert_eq!(
-            Message::decode(&octets),
+            ClusterMessage::decode(&octets),
             Err(WireError::Truncated),
             "{octets:?}"
         );
@@ -81,7 +81,7 @@ fn counts_larger_than_the_input_are_rejected_before_allocating() {
         more.truncate(octets.len() - if tail.len() == 3 { 2 } else { 3 });
         more.extend([0xff, 0xff, 0xff, 0xff, 0x0f]);
         assert_eq!(
-            Message::decode(&more),
+            ClusterMessage::decode(&more),
             Err(WireError::LimitExceeded),
             "{more:?}"
         );
@@ -91,10 +91,10 @@ fn counts_larger_than_the_input_are_rejected_before_allocating() {
 #[test]
 fn malformed_messages_give_specific_errors() {
     let id = b"\x12n#0000000000000001";
-    let with = |head: &[u8], tail: &[u8]| Message::decode(&[head, id, tail].concat());
-    assert_eq!(Message::decode(&[]), Err(WireError::Truncated));
-    assert_eq!(Message::decode(&[2, 1]), Err(WireError::Protocol));
-    assert_eq!(Message::decode(&[1, 99]), Err(WireError::Kind));
+    let with = |head: &[u8], tail: &[u8]| ClusterMessage::decode(&[head, id, tail].concat());
+    assert_eq!(ClusterMessage::decode(&[]), Err(WireError::Truncated));
+    assert_eq!(ClusterMessage::decode(&[2, 1]), Err(WireError::Protocol));
+    assert_eq!(ClusterMessage::decode(&[1, 99]), Err(WireError::Kind));
     // Numbers: padded, too long, too high.
     assert_eq!(with(&[1, 1], &[0x81, 0x00, 1, 0]), Err(WireError::Number));
     assert_eq!(with(&[1, 1], &[0xff; 11]), Err(WireError::Number));
@@ -119,7 +119,7 @@ fn malformed_messages_give_specific_errors() {
     );
     // An invalid member id.
     assert_eq!(
-        Message::decode(b"\x01\x05\x02n#\x01\x01\x00"),
+        ClusterMessage::decode(b"\x01\x05\x02n#\x01\x01\x00"),
         Err(WireError::Text)
     );
 }
@@ -147,7 +147,7 @@ fn the_size_estimate_of_a_source_is_a_tight_upper_bound() {
             origin: "a source".into(),
             rows: vec![row; 100],
         };
-        let octets = SetChange::Put(7, source.clone()).encode().len();
+        let octets = RecordSetChange::Put(7, source.clone()).encode().len();
         let weight = source.encoded_size();
         assert!(
             octets <= weight && weight < octets + 12,
@@ -175,10 +175,10 @@ fn any_octets() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![vec(any::<u8>(), 0..200), headed, mutated]
 }
 
-pub(crate) fn messages() -> impl Strategy<Value = Message> {
+pub(crate) fn messages() -> impl Strategy<Value = ClusterMessage> {
     let delta = (member(), 0..=MAX_EPOCH, 1..=MAX_VERSION, vec(op(), 0..5));
     let delta = delta.prop_map(|(owner, epoch, first, ops)| {
-        Message::Delta(Delta {
+        ClusterMessage::Delta(RecordSetDelta {
             owner,
             epoch,
             first,
@@ -186,23 +186,25 @@ pub(crate) fn messages() -> impl Strategy<Value = Message> {
         })
     });
     let entry = (member(), set_version(), 0..MAX_VERSION);
-    let entry = entry.prop_map(|(owner, stamp, beat)| DigestEntry { owner, stamp, beat });
+    let entry =
+        entry.prop_map(|(owner, stamp, beat)| AntiEntropyDigestEntry { owner, stamp, beat });
     let digest = (member(), any::<bool>(), vec(entry, 0..5));
     let digest = digest.prop_map(|(from, reply, entries)| {
-        Message::Digest(Digest {
+        ClusterMessage::Digest(Digest {
             from,
             reply,
             entries,
         })
     });
     let pull = (member(), member(), set_version());
-    let pull =
-        pull.prop_map(|(from, owner, have)| Message::Pull(PullRequest { from, owner, have }));
+    let pull = pull.prop_map(|(from, owner, have)| {
+        ClusterMessage::Pull(RecordSetRequest { from, owner, have })
+    });
     let sources = prop::collection::btree_map(any::<u64>(), source_records(), 0..5);
     let snapshot = (member(), set_version(), any::<bool>(), sources);
     let snapshot = snapshot.prop_map(|(owner, stamp, complete, sources)| {
         let entries = sources.into_iter().collect();
-        Message::Snapshot(SetSnapshot {
+        ClusterMessage::Snapshot(RecordSetSnapshot {
             owner,
             stamp,
             complete,
@@ -216,19 +218,19 @@ pub(crate) fn messages() -> impl Strategy<Value = Message> {
         content,
     });
     let zones = (member(), vec(version, 0..5));
-    let zones =
-        zones.prop_map(|(from, versions)| Message::Zones(ZoneAnnouncement { from, versions }));
+    let zones = zones
+        .prop_map(|(from, versions)| ClusterMessage::Zones(ZoneAnnouncement { from, versions }));
     let bye = (member(), set_version(), any::<u64>());
     let bye = bye.prop_map(|(owner, stamp, hold_ms)| {
-        Message::Bye(LeaveNotice {
+        ClusterMessage::Bye(LeaveNotice {
             owner,
             stamp,
             hold_ms,
         })
     });
     let restarted = (member(), member());
-    let restarted =
-        restarted.prop_map(|(owner, former)| Message::Restarted(RestartNotice { owner, former }));
+    let restarted = restarted
+        .prop_map(|(owner, former)| ClusterMessage::Restarted(RestartNotice { owner, former }));
     prop_oneof![delta, digest, pull, snapshot, bye, restarted, zones]
 }
 
@@ -236,19 +238,19 @@ fn member() -> impl Strategy<Value = MemberId> {
     (0..4u8, 0..3u64).prop_map(|(node, boot)| MemberId::new(&format!("n{node}"), boot))
 }
 
-fn set_version() -> impl Strategy<Value = SetVersion> {
+fn set_version() -> impl Strategy<Value = RecordSetVersion> {
     let near = (0..3u64, 0..20u64);
     let stamp = prop_oneof![near, (0..=MAX_EPOCH, 0..=MAX_VERSION)];
-    stamp.prop_map(|(epoch, version)| SetVersion { epoch, version })
+    stamp.prop_map(|(epoch, version)| RecordSetVersion { epoch, version })
 }
 
-fn op() -> impl Strategy<Value = SetChange> {
-    let put =
-        (any::<u64>(), source_records()).prop_map(|(key, source)| SetChange::Put(key, source));
+fn op() -> impl Strategy<Value = RecordSetChange> {
+    let put = (any::<u64>(), source_records())
+        .prop_map(|(key, source)| RecordSetChange::Put(key, source));
     prop_oneof![
         put,
-        any::<u64>().prop_map(SetChange::Remove),
-        Just(SetChange::Complete)
+        any::<u64>().prop_map(RecordSetChange::Remove),
+        Just(RecordSetChange::Complete)
     ]
 }
 

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use portolan_proto::Rdata;
-use portolan_table::{DesiredRecord, Precedence, ProviderSpecific, RecordRow};
+use portolan_table::{DesiredRecord, ProviderProperties, PublishPrecedence, RecordRow};
 
 use super::{
-    DesiredSet, DigestEntry, MAX_ORIGIN, Message, PROTOCOL, SetChange, SetVersion, SourceRecords,
-    kind, op,
+    AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, MAX_ORIGIN, PROTOCOL,
+    RecordSetChange, RecordSetVersion, SourceRecords, kind, op,
 };
 use crate::member::MemberId;
 
@@ -20,7 +20,7 @@ pub(super) mod rtype {
 
 /// Packs the changes to one record set into delta messages of limited size.
 #[derive(Debug)]
-pub(crate) struct DeltaPacker<'a> {
+pub(crate) struct RecordSetDeltaPacker<'a> {
     /// The member that owns the record set.
     pub(crate) owner: &'a MemberId,
     pub(crate) epoch: u64,
@@ -30,7 +30,7 @@ pub(crate) struct DeltaPacker<'a> {
 
 /// Packs entries into one digest message of limited size.
 #[derive(Debug)]
-pub(crate) struct DigestBuilder {
+pub(crate) struct AntiEntropyDigestBuilder {
     /// The encoded fields that precede the entry count.
     head: Vec<u8>,
     /// The encoded entries.
@@ -41,15 +41,15 @@ pub(crate) struct DigestBuilder {
     max_size: usize,
 }
 
-impl Message {
+impl ClusterMessage {
     pub(crate) fn encode(&self) -> Bytes {
         let out = match self {
             Self::Delta(delta) => {
-                let ops: Vec<Vec<u8>> = delta.ops.iter().map(SetChange::encode).collect();
+                let ops: Vec<Vec<u8>> = delta.ops.iter().map(RecordSetChange::encode).collect();
                 write_delta(&delta.owner, delta.epoch, delta.first, &ops)
             }
             Self::Digest(digest) => {
-                let mut all = DigestBuilder::new(&digest.from, digest.reply, usize::MAX);
+                let mut all = AntiEntropyDigestBuilder::new(&digest.from, digest.reply, usize::MAX);
                 for entry in &digest.entries {
                     all.push(entry);
                 }
@@ -120,7 +120,7 @@ impl Message {
     }
 }
 
-impl DesiredSet {
+impl DesiredRecordsMessage {
     /// Encodes this member's records to publish and job offers. Provider-specific properties are
     /// included only if the receiver supports them, as `understood` indicates.
     pub(crate) fn encode(&self, understood: bool) -> Bytes {
@@ -128,7 +128,7 @@ impl DesiredSet {
     }
 }
 
-impl SetChange {
+impl RecordSetChange {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
@@ -147,7 +147,7 @@ impl SetChange {
     }
 }
 
-impl DeltaPacker<'_> {
+impl RecordSetDeltaPacker<'_> {
     /// Packs encoded changes into messages, starting at version `first`. Returns `None` if a single
     /// change does not fit into a message.
     pub(crate) fn pack(&self, first: u64, ops: &[Vec<u8>]) -> Option<Vec<Bytes>> {
@@ -181,7 +181,7 @@ impl DeltaPacker<'_> {
     }
 }
 
-impl DigestBuilder {
+impl AntiEntropyDigestBuilder {
     /// Starts an empty digest from the member `from`, limited to `max_size` octets.
     pub(crate) fn new(from: &MemberId, reply: bool, max_size: usize) -> Self {
         let mut head = start(kind::DIGEST);
@@ -196,7 +196,7 @@ impl DigestBuilder {
     }
 
     /// Adds an entry. Returns `false` if it does not fit.
-    pub(crate) fn push(&mut self, entry: &DigestEntry) -> bool {
+    pub(crate) fn push(&mut self, entry: &AntiEntropyDigestEntry) -> bool {
         let before = self.body.len();
         write_member(&mut self.body, &entry.owner);
         write_set_version(&mut self.body, entry.stamp);
@@ -225,7 +225,7 @@ impl DigestBuilder {
 /// Encodes a snapshot message. `entries` must be in ascending order of their keys.
 pub(crate) fn snapshot<'a>(
     owner: &MemberId,
-    stamp: SetVersion,
+    stamp: RecordSetVersion,
     complete: bool,
     entries: impl ExactSizeIterator<Item = (u64, &'a SourceRecords)>,
 ) -> Bytes {
@@ -281,7 +281,7 @@ fn write_member(out: &mut Vec<u8>, member: &MemberId) {
     write_text(out, member.as_str());
 }
 
-fn write_set_version(out: &mut Vec<u8>, stamp: SetVersion) {
+fn write_set_version(out: &mut Vec<u8>, stamp: RecordSetVersion) {
     write_number(out, stamp.epoch);
     write_number(out, stamp.version);
 }
@@ -318,7 +318,7 @@ fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
     out
 }
 
-fn write_desired_set(desired_set: &DesiredSet, with_properties: bool) -> Vec<u8> {
+fn write_desired_set(desired_set: &DesiredRecordsMessage, with_properties: bool) -> Vec<u8> {
     let mut out = Vec::new();
     write_member(&mut out, &desired_set.from);
     write_number(&mut out, desired_set.version);
@@ -351,7 +351,7 @@ fn write_desired_set(desired_set: &DesiredSet, with_properties: bool) -> Vec<u8>
 
 fn write_properties(out: &mut Vec<u8>, record: &DesiredRecord) {
     let properties = record.provider_specific.as_deref();
-    write_count(out, properties.map_or(0, ProviderSpecific::len));
+    write_count(out, properties.map_or(0, ProviderProperties::len));
     for (name, value) in properties.into_iter().flatten() {
         write_text(out, name);
         write_text(out, value);
@@ -374,9 +374,9 @@ fn write_desired_record(out: &mut Vec<u8>, record: &DesiredRecord) {
         write_truncated(out, publisher);
     }
     out.push(match record.precedence {
-        Precedence::Labelled => 0,
-        Precedence::Explicit => 1,
-        Precedence::Derived => 2,
+        PublishPrecedence::Labelled => 0,
+        PublishPrecedence::Explicit => 1,
+        PublishPrecedence::Derived => 2,
     });
 }
 

@@ -3,10 +3,10 @@
 
 use portolan_corefile::host_ip::host_of_environment;
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::setting;
 use portolan_corefile::setting::EnvOverrides;
-use portolan_corefile::unknown_action::{UnknownAction, VALID_ACTIONS};
+use portolan_corefile::unknown_action::{UnknownNameAction, VALID_ACTIONS};
 use portolan_corefile::words::is_true;
 use portolan_proto::Name;
 use portolan_text::{unquoted, words};
@@ -16,7 +16,7 @@ use super::{DockerEndpoint, DockerSettings, bad_endpoint};
 /// Applies the environment variables to the Docker settings. Errors name the variable, and are
 /// reported at the position of the directive.
 pub(super) fn apply(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     docker: &mut DockerSettings,
 ) {
@@ -34,7 +34,7 @@ pub(super) fn apply(
         }
     }
     if let Some(value) = scope.variable("DNS_UNKNOWN_ACTION") {
-        match UnknownAction::parse(unquoted(&value)) {
+        match UnknownNameAction::parse(unquoted(&value)) {
             Some(action) => docker.unknown_action = action,
             None => scope.error_in(
                 position,
@@ -49,7 +49,7 @@ pub(super) fn apply(
 
 /// Applies `JOYRIDE_HOSTNAME`, the host's own name, if `JOYRIDE_HOSTNAME_DNS_ENTRY` is true.
 fn apply_host_name(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     docker: &mut DockerSettings,
 ) {
@@ -73,14 +73,14 @@ fn apply_host_name(
 /// Applies the deprecated environment variable of version 1 of Joyride, the DNS server that
 /// Portolan replaces. The current variables override it.
 fn apply_legacy(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     docker: &mut DockerSettings,
 ) {
     if let Some(value) = scope.variable("JOYRIDE_NXDOMAIN_ENABLED") {
         // Any other value leaves the action as it is.
         if is_true(&value) {
-            docker.unknown_action = UnknownAction::NxDomain;
+            docker.unknown_action = UnknownNameAction::NxDomain;
         }
         scope.sink.warn(
             position,

@@ -2,19 +2,19 @@
 //! address that names point to.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::Token;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
-use portolan_text::{LabelSelector, NamePattern, PatternSegment, Placeholder};
+use portolan_text::{LabelSelector, NamePattern, NamePatternPlaceholder, NamePatternSegment};
 
 use super::DockerSettings;
 
 /// Parses a `names`, `names_of`, `only` or `target` property.
 pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     docker: &mut DockerSettings,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -138,13 +138,13 @@ fn read_pattern(text: &str) -> Result<NamePattern, String> {
             .split_once('}')
             .ok_or_else(|| format!("'{{{after}' lacks a closing brace"))?;
         if !before.is_empty() {
-            parts.push(PatternSegment::Text(before.to_owned()));
+            parts.push(NamePatternSegment::Text(before.to_owned()));
         }
-        parts.push(PatternSegment::Value(read_placeholder(word)?));
+        parts.push(NamePatternSegment::Value(read_placeholder(word)?));
         rest = next;
     }
     if !rest.is_empty() {
-        parts.push(PatternSegment::Text(rest.to_owned()));
+        parts.push(NamePatternSegment::Text(rest.to_owned()));
     }
     let pattern = NamePattern(parts);
     if pattern.placeholders().next().is_none() {
@@ -156,8 +156,8 @@ fn read_pattern(text: &str) -> Result<NamePattern, String> {
     }
     // Validate a sample name in which each placeholder is one label.
     let sample = pattern.0.iter().map(|part| match part {
-        PatternSegment::Text(text) => text.as_str(),
-        PatternSegment::Value(_) => "x",
+        NamePatternSegment::Text(text) => text.as_str(),
+        NamePatternSegment::Value(_) => "x",
     });
     let sample: String = sample.collect();
     let is_odd = |c: &char| c.is_ascii() && !c.is_ascii_alphanumeric() && !"-_.*".contains(*c);
@@ -169,7 +169,7 @@ fn read_pattern(text: &str) -> Result<NamePattern, String> {
 }
 
 /// Parses the text between the braces of a placeholder.
-fn read_placeholder(text: &str) -> Result<Placeholder, String> {
+fn read_placeholder(text: &str) -> Result<NamePatternPlaceholder, String> {
     if let Some(key) = text.strip_prefix("label:") {
         return match key {
             "" => Err("{label:} lacks a label, as in {label:app.name}".to_owned()),
@@ -185,7 +185,7 @@ fn read_placeholder(text: &str) -> Result<Placeholder, String> {
                      {image}"
                     .to_owned(),
             ),
-            _ => Ok(Placeholder::Label(key.to_owned())),
+            _ => Ok(NamePatternPlaceholder::Label(key.to_owned())),
         };
     }
     let placeholder = PLACEHOLDERS.into_iter().find(|it| it.to_string() == text);
@@ -205,13 +205,13 @@ fn read_placeholder(text: &str) -> Result<Placeholder, String> {
 fn pattern_warning(pattern: &NamePattern) -> Option<&'static str> {
     // A container name is unique on a host.
     let mut distinguishing = [
-        Placeholder::Project,
-        Placeholder::Container,
-        Placeholder::Name,
+        NamePatternPlaceholder::Project,
+        NamePatternPlaceholder::Container,
+        NamePatternPlaceholder::Name,
     ]
     .iter();
     let end = match pattern.0.last() {
-        Some(PatternSegment::Text(text)) => text.trim_end_matches('.').to_ascii_lowercase(),
+        Some(NamePatternSegment::Text(text)) => text.trim_end_matches('.').to_ascii_lowercase(),
         _ => String::new(),
     };
     if !end.contains('.') {
@@ -224,7 +224,9 @@ fn pattern_warning(pattern: &NamePattern) -> Option<&'static str> {
             "clients resolve .local names with multicast DNS and do not query this server: write \
              .home.arpa",
         )
-    } else if pattern.has(&Placeholder::Service) && !distinguishing.any(|it| pattern.has(it)) {
+    } else if pattern.has(&NamePatternPlaceholder::Service)
+        && !distinguishing.any(|it| pattern.has(it))
+    {
         Some(
             "services in two projects can have the same name: use {service}.{project} to \
              distinguish them",
@@ -256,16 +258,16 @@ const BRIDGE_NETWORK_WARNING: &str = "target container: addresses on bridge netw
      this host; list networks that other hosts can reach, as in 'target container lan'";
 
 /// All placeholders that a name pattern may contain, except `{label:KEY}`.
-const PLACEHOLDERS: [Placeholder; 9] = [
-    Placeholder::Service,
-    Placeholder::Project,
-    Placeholder::Number,
-    Placeholder::Container,
-    Placeholder::Image,
-    Placeholder::Name,
-    Placeholder::Node,
-    Placeholder::Hostname,
-    Placeholder::Alias,
+const PLACEHOLDERS: [NamePatternPlaceholder; 9] = [
+    NamePatternPlaceholder::Service,
+    NamePatternPlaceholder::Project,
+    NamePatternPlaceholder::Number,
+    NamePatternPlaceholder::Container,
+    NamePatternPlaceholder::Image,
+    NamePatternPlaceholder::Name,
+    NamePatternPlaceholder::Node,
+    NamePatternPlaceholder::Hostname,
+    NamePatternPlaceholder::Alias,
 ];
 
 #[cfg(test)]
@@ -274,17 +276,20 @@ mod tests {
 
     #[test]
     fn a_pattern_is_read_part_by_part() {
-        let text = |text: &str| PatternSegment::Text(text.to_owned());
+        let text = |text: &str| NamePatternSegment::Text(text.to_owned());
         for (written, expected) in [
             (
                 "{service}.lan",
-                vec![PatternSegment::Value(Placeholder::Service), text(".lan")],
+                vec![
+                    NamePatternSegment::Value(NamePatternPlaceholder::Service),
+                    text(".lan"),
+                ],
             ),
             (
                 "*.a-{label:x.y}",
                 vec![
                     text("*.a-"),
-                    PatternSegment::Value(Placeholder::Label("x.y".to_owned())),
+                    NamePatternSegment::Value(NamePatternPlaceholder::Label("x.y".to_owned())),
                 ],
             ),
         ] {

@@ -7,7 +7,7 @@ use crate::model::WorkloadKind;
 /// A container or service that has a given DNS name, or would have it but for a problem such as a
 /// wrong label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ContainerMatch {
+pub struct ContainerNameMatch {
     /// Whether this is a container or a service.
     pub kind: WorkloadKind,
     /// The container or service ID.
@@ -15,7 +15,7 @@ pub struct ContainerMatch {
     /// The container or service name.
     pub container: String,
     /// The reason why the DNS name is or is not served.
-    pub reason: MatchReason,
+    pub reason: ContainerMatchReason,
     /// The errors in the running container's labels that keep the name from being published to
     /// external DNS servers, if any.
     pub unpublished: Option<String>,
@@ -23,7 +23,7 @@ pub struct ContainerMatch {
 
 /// The reason why a container does or does not serve a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MatchReason {
+pub enum ContainerMatchReason {
     /// The container runs and has the name in this label. `None` means that the name comes from a
     /// pattern or another tool's labels.
     Served(Option<String>),

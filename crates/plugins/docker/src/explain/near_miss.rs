@@ -4,7 +4,7 @@ use portolan_proto::Name;
 use portolan_text::{unquoted, words};
 use portolan_traefik_rule::RouterRule;
 
-use super::container_match::MatchReason;
+use super::container_match::ContainerMatchReason;
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
 use crate::labels::rules;
@@ -65,7 +65,7 @@ pub(super) fn near_miss_reason(
     name: &Name,
     observed: &ObservedContainer,
     config: &DockerConfig,
-) -> Option<MatchReason> {
+) -> Option<ContainerMatchReason> {
     let labels = &observed.labels;
     let is_name = |word: &str| Name::from_host(word).is_ok_and(|it| it == *name);
     for key in &config.settings.labels {
@@ -73,10 +73,10 @@ pub(super) fn near_miss_reason(
         let is_meant =
             |word: &&str| Name::from_host(word).is_err() && host_of(word).is_some_and(is_name);
         if let Some(word) = words(text).find(is_meant) {
-            return Some(MatchReason::BadName(escape_for_log(word)));
+            return Some(ContainerMatchReason::BadName(escape_for_log(word)));
         }
     }
-    let of_all = labels::LabelOptions {
+    let of_all = labels::LabelParseOptions {
         only: &[],
         ..config.label_options()
     };
@@ -91,7 +91,7 @@ pub(super) fn near_miss_reason(
         let mut keys: Vec<String> = keys.map(str::to_owned).collect();
         keys.sort_unstable();
         keys.dedup();
-        return Some(MatchReason::NotSelected(keys));
+        return Some(ContainerMatchReason::NotSelected(keys));
     }
     if !config.settings.traefik_labels {
         let mut rules = rules::rules(labels).into_iter();
@@ -100,7 +100,7 @@ pub(super) fn near_miss_reason(
             rule.is_ok_and(|rule| rule.names.contains(name))
         };
         if rules.any(is_in) {
-            return Some(MatchReason::RuleNotRead);
+            return Some(ContainerMatchReason::RuleNotRead);
         }
     }
     let mut others: Vec<&String> = labels
@@ -112,7 +112,7 @@ pub(super) fn near_miss_reason(
     others.sort_unstable();
     let label = others.first()?;
     let right = closest(label, &config.settings.labels)?;
-    Some(MatchReason::WrongLabel(
+    Some(ContainerMatchReason::WrongLabel(
         escape_for_log(label),
         right.clone(),
     ))
@@ -142,7 +142,7 @@ const MAX_SEARCHED_LEN: usize = 4_096;
 mod tests {
     use std::sync::Arc;
 
-    use portolan_table::LayerId;
+    use portolan_table::TableLayerId;
 
     use super::*;
     use crate::EngineEndpoint;
@@ -152,10 +152,11 @@ mod tests {
     fn near_misses_are_reported() {
         let endpoint = EngineEndpoint::Unix("/run/docker.sock".into());
         let address = vec!["192.0.2.1".parse().unwrap()];
-        let config = DockerConfig::new(LayerId(1), Arc::from("m"), endpoint, address);
+        let config = DockerConfig::new(TableLayerId(1), Arc::from("m"), endpoint, address);
         let name: Name = "app.example.org".parse().unwrap();
-        let wrong =
-            |label: &str, right: &str| Some(MatchReason::WrongLabel(label.into(), right.into()));
+        let wrong = |label: &str, right: &str| {
+            Some(ContainerMatchReason::WrongLabel(label.into(), right.into()))
+        };
         for (key, text, expected) in [
             (
                 "joyride.hostname",
@@ -170,12 +171,14 @@ mod tests {
             (
                 "joyride.host.name",
                 "http://app.example.org/x",
-                Some(MatchReason::BadName("http://app.example.org/x".into())),
+                Some(ContainerMatchReason::BadName(
+                    "http://app.example.org/x".into(),
+                )),
             ),
             (
                 "traefik.http.routers.app.rule",
                 "Host(`app.example.org`)",
-                Some(MatchReason::RuleNotRead),
+                Some(ContainerMatchReason::RuleNotRead),
             ),
             ("joyride.hostname", "other.example.org", None),
             ("description", "app.example.org.uk is another", None),

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use tokio::sync::watch;
 
 use super::container::container_owning_address;
-use super::follow::AddressReporter;
+use super::follow::HostAddressReporter;
 use super::problems;
 use crate::endpoint::EngineEndpoint;
 use crate::problems::PLUGIN;
@@ -17,7 +17,7 @@ pub async fn warn_of_container_address(
     mut found: watch::Receiver<Vec<IpAddr>>,
     engine: EngineEndpoint,
     mut sync: watch::Receiver<InitialSyncState>,
-    mut report: AddressReporter,
+    mut report: HostAddressReporter,
 ) {
     let is_synced = |state: &InitialSyncState| *state == InitialSyncState::Synced;
     if sync.wait_for(is_synced).await.is_err() {

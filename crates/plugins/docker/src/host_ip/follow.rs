@@ -16,7 +16,7 @@ use super::{container_bridge, problems};
 /// This host's current addresses, and the handles of the tasks that track them for one source of
 /// records.
 #[derive(Debug)]
-pub struct HostContext {
+pub struct HostAddressContext {
     /// The detected addresses at which other hosts reach this host.
     pub detected: watch::Receiver<Vec<IpAddr>>,
     /// The addresses that this host has had and lost.
@@ -29,7 +29,7 @@ pub struct HostContext {
     pub stop: CancellationToken,
 }
 
-impl HostContext {
+impl HostAddressContext {
     /// Spawns a task that is cancelled when the record source that owns this context stops.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks
@@ -39,7 +39,7 @@ impl HostContext {
 
 /// A directive that needs the host's addresses, as described in logs and problems.
 #[derive(Clone, Copy, Debug)]
-pub struct AddressRequester {
+pub struct HostAddressConsumer {
     /// The name of the directive.
     pub plugin: &'static str,
     /// A clause that describes the consequence of having no address.
@@ -49,13 +49,13 @@ pub struct AddressRequester {
 /// A reporter of errors in the host's detected addresses. They are raised as problems only while
 /// DNS names point to these addresses.
 #[derive(Debug)]
-pub struct AddressReporter {
+pub struct HostAddressReporter {
     reporter: ProblemReporter,
     errors: Vec<Problem>,
     users: watch::Receiver<usize>,
 }
 
-impl AddressReporter {
+impl HostAddressReporter {
     /// Creates a reporter for addresses that are in use while `users` is not zero.
     pub fn new(users: watch::Receiver<usize>) -> Self {
         Self {
@@ -105,24 +105,24 @@ impl AddressReporter {
     }
 }
 
-impl AddressRequester {
+impl HostAddressConsumer {
     /// Returns a receiver for the addresses that a directive's names point to: the configured ones,
     /// plus the detected and public ones if enabled.
     pub fn follow(
         self,
         host: &HostAddresses,
-        context: &HostContext,
+        context: &HostAddressContext,
     ) -> watch::Receiver<Vec<IpAddr>> {
         let always_used = watch::channel(1).1;
-        self.follow_with(host, AddressReporter::new(always_used), context)
+        self.follow_with(host, HostAddressReporter::new(always_used), context)
     }
 
     /// Tracks the addresses like [`follow`](Self::follow), sending errors to `report`.
     pub fn follow_with(
         self,
         host: &HostAddresses,
-        report: AddressReporter,
-        context: &HostContext,
+        report: HostAddressReporter,
+        context: &HostAddressContext,
     ) -> watch::Receiver<Vec<IpAddr>> {
         self.report_lost(&host.addresses, report.users.clone(), context);
         let mut own = self.follow_own(host, report, context);
@@ -153,7 +153,7 @@ impl AddressRequester {
         self,
         configured: &[IpAddr],
         mut users: watch::Receiver<usize>,
-        context: &HostContext,
+        context: &HostAddressContext,
     ) {
         if configured.is_empty() {
             return;
@@ -182,8 +182,8 @@ impl AddressRequester {
     fn follow_own(
         self,
         host: &HostAddresses,
-        mut report: AddressReporter,
-        context: &HostContext,
+        mut report: HostAddressReporter,
+        context: &HostAddressContext,
     ) -> watch::Receiver<Vec<IpAddr>> {
         if !host.detect {
             return watch::channel(host.addresses.clone()).1;
@@ -205,7 +205,7 @@ impl AddressRequester {
 
     /// Logs the addresses, and reports if there are none or a detected one belongs to a container
     /// bridge.
-    fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &mut AddressReporter) {
+    fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &mut HostAddressReporter) {
         let Self { plugin, lost } = self;
         if addresses.is_empty() {
             report.raise(problems::no_host_address(plugin, lost), |problem, hint| {

@@ -13,12 +13,12 @@ const MAX_MISSING: usize = 1024;
 
 /// The history of this host's addresses, which tells a lost address from a brief gap.
 #[derive(Debug, Default)]
-pub struct LostAddresses {
+pub struct LostAddressTracker {
     present: BTreeSet<IpAddr>,
     missing_since: BTreeMap<IpAddr, Instant>,
 }
 
-impl LostAddresses {
+impl LostAddressTracker {
     /// Records the host's current addresses, and returns those that it has lost.
     pub fn update(&mut self, present: BTreeSet<IpAddr>, now: Instant) -> BTreeSet<IpAddr> {
         let missing = &mut self.missing_since;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::ContainerInventory;
-use super::actions::InventoryActions;
-use super::emitter::{RowEmitter, default_addresses};
-use super::faults::AddressProblem;
+use super::actions::ContainerInventoryActions;
+use super::emitter::{ContainerRecordEmitter, default_addresses};
+use super::faults::ContainerAddressProblem;
 use crate::labels;
 use crate::model::{ContainerId, ObservedContainer};
 use crate::network::ContainerNetworks;
@@ -15,8 +15,8 @@ use crate::records::ContainerRecords;
 
 impl ContainerInventory {
     /// Applies new host addresses and re-emits the rows that point to this host.
-    pub(crate) fn handle_host_ips(&mut self, host_ips: Vec<IpAddr>) -> InventoryActions {
-        let mut actions = InventoryActions::default();
+    pub(crate) fn handle_host_ips(&mut self, host_ips: Vec<IpAddr>) -> ContainerInventoryActions {
+        let mut actions = ContainerInventoryActions::default();
         if self.host_ips != host_ips {
             actions.relist = self.invalidate_screening();
         }
@@ -28,7 +28,7 @@ impl ContainerInventory {
             {
                 let own = container.addresses.as_deref();
                 let addresses = default_addresses(records, own, &self.config, &self.host_ips);
-                let emitter = RowEmitter::for_container(id, &self.config, addresses);
+                let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses);
                 for former in &served.former {
                     emitter.emit_former(former, &mut actions);
                 }
@@ -59,7 +59,7 @@ impl ContainerInventory {
         &mut self,
         host: &ContainerId,
         now: Instant,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         let containers = self.containers.iter();
         let sharing = containers.filter(|(_, it)| it.network_host.as_ref() == Some(host));
@@ -98,13 +98,13 @@ impl ContainerInventory {
         let fault = match requested_network {
             _ if !addresses.is_empty() => None,
             // A container that moves between networks is briefly in none.
-            _ if networks.is_empty() => is_shared.then_some(AddressProblem::UnknownShared),
-            Some(network) if !networks.has(network) => Some(AddressProblem::NotInNetwork(
+            _ if networks.is_empty() => is_shared.then_some(ContainerAddressProblem::UnknownShared),
+            Some(network) if !networks.has(network) => Some(ContainerAddressProblem::NotInNetwork(
                 labels::missing_network_problem(network, networks),
             )),
             _ if !networks.expects_address(wanted) => None,
-            _ if is_shared => Some(AddressProblem::UnknownShared),
-            _ => Some(AddressProblem::Unknown),
+            _ if is_shared => Some(ContainerAddressProblem::UnknownShared),
+            _ => Some(ContainerAddressProblem::Unknown),
         };
         container.address_fault = fault.map(Box::new);
         if container.addresses.as_deref() == Some(&addresses[..]) {
@@ -122,7 +122,7 @@ impl ContainerInventory {
         &mut self,
         observed: &ObservedContainer,
         now: Instant,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         if let Some(container) = self.containers.get_mut(&observed.id) {
             container.may_reuse_address = false;

@@ -12,8 +12,8 @@ use portolan_problems::MAX_PER_KIND;
 use portolan_proto::Rdata;
 
 use super::container::TrackedContainer;
-use super::faults::InventoryProblem;
-use crate::pattern::DerivedNames;
+use super::faults::ContainerProblem;
+use crate::pattern::NamePatternConfig;
 
 /// The delay between a change and the next comparison of names, so that a burst of changes is
 /// compared once.
@@ -25,11 +25,11 @@ pub(super) struct NameClashDetector {
     /// The time of the next check for clashing names, or `None` if none is scheduled.
     due: Option<Instant>,
     /// The name clashes that the last check found.
-    faults: Vec<InventoryProblem>,
+    faults: Vec<ContainerProblem>,
 }
 
 /// A summary of the containers that share one pattern-derived DNS name.
-struct NameOwners<'a> {
+struct SharedNameContainers<'a> {
     /// The project of the first container.
     project: &'a Arc<str>,
     /// The record data of the first container.
@@ -46,7 +46,7 @@ impl NameClashDetector {
         self.due.get_or_insert(now + DEBOUNCE_DELAY);
     }
 
-    pub(super) fn faults(&self) -> &[InventoryProblem] {
+    pub(super) fn faults(&self) -> &[ContainerProblem] {
         &self.faults
     }
 
@@ -60,7 +60,7 @@ impl NameClashDetector {
     pub(super) fn find<'a>(
         &mut self,
         now: Instant,
-        derived: &DerivedNames,
+        derived: &NamePatternConfig,
         containers: impl Iterator<Item = (&'a TrackedContainer, &'a [IpAddr])>,
     ) {
         if self.due.is_none_or(|due| due > now) {
@@ -79,12 +79,14 @@ impl NameClashDetector {
             };
             let data = records.data(addresses);
             for name in records.derived() {
-                let holders = holders.entry(name.clone()).or_insert_with(|| NameOwners {
-                    project,
-                    data: data.clone(),
-                    other: None,
-                    has_different_data: false,
-                });
+                let holders = holders
+                    .entry(name.clone())
+                    .or_insert_with(|| SharedNameContainers {
+                        project,
+                        data: data.clone(),
+                        other: None,
+                        has_different_data: false,
+                    });
                 if holders.project != project {
                     holders.other.get_or_insert(project);
                 }
@@ -95,7 +97,7 @@ impl NameClashDetector {
                 if found.len() >= MAX_PER_KIND || !found.insert(name.clone()) {
                     continue;
                 }
-                self.faults.push(InventoryProblem::Clash {
+                self.faults.push(ContainerProblem::Clash {
                     projects: [holders.project.to_string(), other.to_string()],
                     instead: derived.suggest_pattern(&name),
                     name,

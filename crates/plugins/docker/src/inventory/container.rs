@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::actions::{InspectionRequest, InventoryActions};
-use super::faults::{AddressProblem, InventoryProblem};
-use super::pending_check::PendingCheck;
+use super::actions::{ContainerInspectRequest, ContainerInventoryActions};
+use super::faults::{ContainerAddressProblem, ContainerProblem};
+use super::pending_check::PendingHealthCheck;
 use crate::config::DockerConfig;
 use crate::details::ContainerDetails;
 use crate::model::{ContainerId, HealthStatus, ProcessState};
@@ -24,7 +24,7 @@ pub(super) struct TrackedContainer {
     /// Whether `health` may be out of date.
     pub(super) is_health_stale: bool,
     /// The health check whose result is awaited.
-    pub(super) pending_check: Option<Box<PendingCheck>>,
+    pub(super) pending_check: Option<Box<PendingHealthCheck>>,
     /// The records that the container requests, or `None` until its labels are known.
     pub(super) records: Option<ContainerRecords>,
     /// The Compose project, set only if derived names could clash with those of another project.
@@ -48,10 +48,10 @@ pub(super) struct TrackedContainer {
     /// The container whose network this one shares, if `addresses` come from there.
     pub(super) network_host: Option<ContainerId>,
     /// The reason why `addresses` are missing.
-    pub(super) address_fault: Option<Box<AddressProblem>>,
+    pub(super) address_fault: Option<Box<ContainerAddressProblem>>,
     /// The state of the container's rows, or `None` if it has none in the table.
     pub(super) served: Option<ServedContainer>,
-    pub(super) inspection: InspectionState,
+    pub(super) inspection: ContainerInspectState,
     /// A counter that changes with every event of the container, so that outdated inspection
     /// results can be recognized.
     pub(super) generation: u64,
@@ -73,12 +73,12 @@ pub(super) struct ServedContainer {
     pub(super) until: Option<Instant>,
     /// The container's previous names, whose derived DNS names are still served for a while after a
     /// rename.
-    pub(super) former: Vec<FormerName>,
+    pub(super) former: Vec<FormerContainerName>,
 }
 
 /// A previous name of a renamed container, whose derived DNS names are still served for a while.
 #[derive(Debug)]
-pub(super) struct FormerName {
+pub(super) struct FormerContainerName {
     pub(super) name: Arc<str>,
     /// The records that the container requested under this name.
     pub(super) records: ContainerRecords,
@@ -88,7 +88,7 @@ pub(super) struct FormerName {
 
 /// The progress of a container's inspection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum InspectionState {
+pub(super) enum ContainerInspectState {
     /// No inspection is needed.
     Idle,
     /// A request is in flight.
@@ -98,9 +98,9 @@ pub(super) enum InspectionState {
         /// result.
         generation: u64,
     },
-    /// The request was refused; [`RefusalBackoff`] schedules the retry.
+    /// The request was refused; [`RefusedInspectionBackoff`] schedules the retry.
     ///
-    /// [`RefusalBackoff`]: super::refusals::RefusalBackoff
+    /// [`RefusedInspectionBackoff`]: super::refusals::RefusalBackoff
     Refused,
     /// The inspection request failed and will be retried.
     Waiting {
@@ -135,7 +135,7 @@ impl TrackedContainer {
             network_host: None,
             address_fault: None,
             served: None,
-            inspection: InspectionState::Idle,
+            inspection: ContainerInspectState::Idle,
             generation: 0,
             last_event: 0,
         }
@@ -156,8 +156,8 @@ impl TrackedContainer {
     /// contain the addresses.
     pub(super) fn invalidate_address(&mut self) {
         self.is_address_stale = true;
-        if self.inspection == InspectionState::Refused {
-            self.inspection = InspectionState::Idle;
+        if self.inspection == ContainerInspectState::Refused {
+            self.inspection = ContainerInspectState::Idle;
         }
     }
 
@@ -203,18 +203,18 @@ impl TrackedContainer {
 
     /// Returns the problem that keeps a running container from having the right records, if any.
     /// Label errors are not included.
-    pub(super) fn fault(&self, id: &ContainerId) -> Option<InventoryProblem> {
+    pub(super) fn fault(&self, id: &ContainerId) -> Option<ContainerProblem> {
         if self.process != ProcessState::Running {
             return None;
         }
-        if let InspectionState::InFlight { failures, .. }
-        | InspectionState::Waiting { failures, .. } = self.inspection
+        if let ContainerInspectState::InFlight { failures, .. }
+        | ContainerInspectState::Waiting { failures, .. } = self.inspection
             && failures >= MAX_FAILURES
         {
             let name = Arc::clone(&self.name);
-            return Some(InventoryProblem::Inspection { name });
+            return Some(ContainerProblem::Inspection { name });
         }
-        Some(InventoryProblem::Address {
+        Some(ContainerProblem::Address {
             fault: self.address_fault.as_deref()?.clone(),
             zone: self
                 .records
@@ -276,7 +276,7 @@ impl TrackedContainer {
         id: &ContainerId,
         config: &DockerConfig,
         now: Instant,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         let lacks_health = self.health == HealthStatus::Unknown
             || self.is_health_stale
@@ -295,24 +295,24 @@ impl TrackedContainer {
             ProcessState::Restarting | ProcessState::Stopped | ProcessState::Removed => false,
         };
         if !is_wanted && !self.lacks_kept_names(config) {
-            self.inspection = InspectionState::Idle;
+            self.inspection = ContainerInspectState::Idle;
             return;
         }
         let failures = match self.inspection {
-            InspectionState::Idle => 0,
-            InspectionState::Waiting { failures, at } if at <= now => failures,
-            InspectionState::InFlight { .. }
-            | InspectionState::Waiting { .. }
-            | InspectionState::Refused => {
+            ContainerInspectState::Idle => 0,
+            ContainerInspectState::Waiting { failures, at } if at <= now => failures,
+            ContainerInspectState::InFlight { .. }
+            | ContainerInspectState::Waiting { .. }
+            | ContainerInspectState::Refused => {
                 return;
             }
         };
         let generation = self.generation;
-        self.inspection = InspectionState::InFlight {
+        self.inspection = ContainerInspectState::InFlight {
             failures,
             generation,
         };
-        actions.inspect.push(InspectionRequest {
+        actions.inspect.push(ContainerInspectRequest {
             id: Arc::clone(id),
             generation,
         });

@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_table::{LayerId, RecordRow, RecordSource, SourceChange};
+use portolan_table::{RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
 
-use super::actions::InventoryActions;
-use super::container::FormerName;
+use super::actions::ContainerInventoryActions;
+use super::container::FormerContainerName;
 use crate::config::DockerConfig;
 use crate::model::{ContainerId, WorkloadKind};
 use crate::records::ContainerRecords;
@@ -24,7 +24,7 @@ pub(super) fn default_addresses<'a>(
 }
 
 /// A builder of the table changes and desired records for one container or service.
-pub(super) struct RowEmitter<'a> {
+pub(super) struct ContainerRecordEmitter<'a> {
     pub(super) config: &'a DockerConfig,
     /// The addresses that names point to unless they have an explicit target.
     pub(super) host_ips: &'a [IpAddr],
@@ -32,7 +32,7 @@ pub(super) struct RowEmitter<'a> {
     pub(super) id: &'a ContainerId,
 }
 
-impl<'a> RowEmitter<'a> {
+impl<'a> ContainerRecordEmitter<'a> {
     pub(super) fn for_container(
         id: &'a ContainerId,
         config: &'a DockerConfig,
@@ -53,7 +53,7 @@ impl<'a> RowEmitter<'a> {
         name: &Arc<str>,
         records: &ContainerRecords,
         is_standby: bool,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         let public = records.public(self.config);
         let host_ips = public.as_deref().unwrap_or(self.host_ips);
@@ -84,7 +84,11 @@ impl<'a> RowEmitter<'a> {
     }
 
     /// Adds the records that patterns derive from a previous container name to `actions`.
-    pub(super) fn emit_former(&self, former: &FormerName, actions: &mut InventoryActions) {
+    pub(super) fn emit_former(
+        &self,
+        former: &FormerContainerName,
+        actions: &mut ContainerInventoryActions,
+    ) {
         if let Some(derived) = &self.config.derived {
             let public = former.records.public(self.config);
             let host_ips = public.as_deref().unwrap_or(self.host_ips);
@@ -99,7 +103,7 @@ impl<'a> RowEmitter<'a> {
         &self,
         name: &Arc<str>,
         with_derived: bool,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         if self.config.desired.is_some() {
             let source = self.source(name);
@@ -113,7 +117,11 @@ impl<'a> RowEmitter<'a> {
 
     /// Withdraws the pattern-derived records that were emitted under the container or service name
     /// `name`.
-    pub(super) fn withdraw_derived(&self, name: &Arc<str>, actions: &mut InventoryActions) {
+    pub(super) fn withdraw_derived(
+        &self,
+        name: &Arc<str>,
+        actions: &mut ContainerInventoryActions,
+    ) {
         if let Some(derived) = &self.config.derived {
             self.push(derived.layer, name, Vec::new(), actions);
         }
@@ -128,13 +136,13 @@ impl<'a> RowEmitter<'a> {
 
     fn push(
         &self,
-        layer: LayerId,
+        layer: TableLayerId,
         name: &Arc<str>,
         rows: Vec<RecordRow>,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         let source = self.source(name);
-        actions.changes.push(SourceChange {
+        actions.changes.push(SourceRecordsUpdate {
             layer,
             source,
             rows,

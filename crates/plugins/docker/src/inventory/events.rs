@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::ContainerInventory;
-use super::actions::InventoryActions;
-use super::pending_check::PendingCheck;
+use super::actions::ContainerInventoryActions;
+use super::pending_check::PendingHealthCheck;
 use crate::labels;
-use crate::model::{ContainerEvent, ContainerId, EventAction, HealthStatus, ProcessState};
+use crate::model::{ContainerEvent, ContainerEventAction, ContainerId, HealthStatus, ProcessState};
 
 /// The maximum time in nanoseconds between two events that arrive out of order. An even older event
 /// means that the engine's clock was set back.
@@ -15,8 +15,12 @@ const REORDER_WINDOW: i64 = 10_000_000_000;
 
 impl ContainerInventory {
     /// Applies an event and returns the resulting actions.
-    pub(crate) fn handle_event(&mut self, event: ContainerEvent, now: Instant) -> InventoryActions {
-        let mut actions = InventoryActions::default();
+    pub(crate) fn handle_event(
+        &mut self,
+        event: ContainerEvent,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let mut actions = ContainerInventoryActions::default();
         if self.is_outdated(&event) {
             return actions;
         }
@@ -30,8 +34,10 @@ impl ContainerInventory {
         let (id, action, time) = (Arc::clone(id), *action, *time);
         self.mislabeled.handle_event(&event);
         match action {
-            EventAction::Start | EventAction::Unpause => self.ended.forget(&id),
-            EventAction::Die | EventAction::Stop | EventAction::Destroy
+            ContainerEventAction::Start | ContainerEventAction::Unpause => self.ended.forget(&id),
+            ContainerEventAction::Die
+            | ContainerEventAction::Stop
+            | ContainerEventAction::Destroy
                 if self.containers.contains_key(&id) =>
             {
                 self.ended.note(&id, now);
@@ -39,8 +45,10 @@ impl ContainerInventory {
             _ => {}
         }
         match action {
-            EventAction::Start | EventAction::Unpause => self.on_running(&event, now),
-            EventAction::Restart => {
+            ContainerEventAction::Start | ContainerEventAction::Unpause => {
+                self.on_running(&event, now);
+            }
+            ContainerEventAction::Restart => {
                 // A `start` event came before this one, but a `die` may have come in between.
                 let known = self
                     .containers
@@ -49,20 +57,20 @@ impl ContainerInventory {
                 let has_names = labels::has_names(labels, self.config.label_options());
                 actions.relist = !known.unwrap_or(!has_names);
             }
-            EventAction::Pause => self.on_seen_running(&id, None),
-            EventAction::Health(health) => self.on_seen_running(&id, Some(health)),
-            EventAction::PodmanHealth(health) => {
+            ContainerEventAction::Pause => self.on_seen_running(&id, None),
+            ContainerEventAction::Health(health) => self.on_seen_running(&id, Some(health)),
+            ContainerEventAction::PodmanHealth(health) => {
                 self.on_seen_running(&id, Some(health));
                 if let Some(container) = self.containers.get_mut(&id)
                     && self.config.settings.healthy_only
                 {
-                    container.pending_check = Some(Box::new(PendingCheck::new(time, now)));
+                    container.pending_check = Some(Box::new(PendingHealthCheck::new(time, now)));
                 }
             }
-            EventAction::Die => self.on_gone(&id, ProcessState::Ended),
-            EventAction::Stop => self.on_gone(&id, ProcessState::Stopped),
-            EventAction::Destroy => self.on_gone(&id, ProcessState::Removed),
-            EventAction::Rename => {
+            ContainerEventAction::Die => self.on_gone(&id, ProcessState::Ended),
+            ContainerEventAction::Stop => self.on_gone(&id, ProcessState::Stopped),
+            ContainerEventAction::Destroy => self.on_gone(&id, ProcessState::Removed),
+            ContainerEventAction::Rename => {
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.rename(name.as_deref());
                     let is_served = container.process == ProcessState::Running
@@ -73,10 +81,10 @@ impl ContainerInventory {
                     }
                 }
             }
-            EventAction::Network | EventAction::PodmanNetwork => {
+            ContainerEventAction::Network | ContainerEventAction::PodmanNetwork => {
                 // Podman lists a container with its shared addresses, without naming the container
                 // that owns them.
-                actions.relist = action == EventAction::PodmanNetwork;
+                actions.relist = action == ContainerEventAction::PodmanNetwork;
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.invalidate_address();
                     container.are_details_stale = true;
@@ -84,7 +92,9 @@ impl ContainerInventory {
                 }
                 self.refresh_shared_addresses(&id, now, &mut actions);
             }
-            EventAction::Kill | EventAction::Swarm | EventAction::Other => return actions,
+            ContainerEventAction::Kill
+            | ContainerEventAction::Swarm
+            | ContainerEventAction::Other => return actions,
         }
         if let Some(container) = self.containers.get_mut(&id) {
             container.last_event = time;

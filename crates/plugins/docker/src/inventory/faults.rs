@@ -6,9 +6,9 @@ use std::sync::Arc;
 use portolan_proto::Name;
 
 use super::ContainerInventory;
-use crate::explain::container_match::{ContainerMatch, MatchReason};
-use crate::flagged::FlaggedName;
-use crate::labels::{IgnoredValues, LabelRequest, MisspelledTarget};
+use crate::explain::container_match::{ContainerMatchReason, ContainerNameMatch};
+use crate::flagged::FlaggedContainerName;
+use crate::labels::{IgnoredLabelValues, MisspelledTargetLabel, ParsedContainerLabels};
 use crate::model::{ContainerId, WorkloadKind};
 
 /// Maximum number of rejected or sensitive names per container or service that are reported as
@@ -18,7 +18,7 @@ const MAX_FLAGGED: usize = 5;
 /// A persistent problem of a container or service that an operator should know about. `name` is the
 /// container or service name, except in `Clash`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum InventoryProblem {
+pub(crate) enum ContainerProblem {
     Labels {
         kind: WorkloadKind,
         id: ContainerId,
@@ -30,14 +30,14 @@ pub(crate) enum InventoryProblem {
         kind: WorkloadKind,
         id: ContainerId,
         name: Arc<str>,
-        flagged: FlaggedName,
+        flagged: FlaggedContainerName,
     },
     /// Names point to this host although they should point to the container.
     Address {
         id: ContainerId,
         name: Arc<str>,
         zone: Option<Name>,
-        fault: AddressProblem,
+        fault: ContainerAddressProblem,
     },
     /// Inspections of a container keep failing.
     Inspection { name: Arc<str> },
@@ -71,18 +71,18 @@ pub(super) struct MislabeledWorkload {
 /// The problems with the labels of one container or service.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LabelDiagnostics {
-    pub(crate) ignored: IgnoredValues,
-    pub(crate) misspelt: Option<MisspelledTarget>,
-    pub(crate) flagged: Vec<FlaggedName>,
+    pub(crate) ignored: IgnoredLabelValues,
+    pub(crate) misspelt: Option<MisspelledTargetLabel>,
+    pub(crate) flagged: Vec<FlaggedContainerName>,
     /// The first valid DNS name that the container or service requests, if any.
     pub(crate) zone: Option<Name>,
 }
 
 /// The reason why a container's own address is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum AddressProblem {
+pub(crate) enum ContainerAddressProblem {
     /// The container is not in the network that its label names.
-    NotInNetwork(IgnoredValues),
+    NotInNetwork(IgnoredLabelValues),
     /// The engine reports no address.
     Unknown,
     /// The container whose network it shares is stopped or gone, or has no known address.
@@ -90,7 +90,7 @@ pub(crate) enum AddressProblem {
 }
 
 impl MislabeledWorkload {
-    fn into_faults(self) -> Vec<InventoryProblem> {
+    fn into_faults(self) -> Vec<ContainerProblem> {
         let Self {
             kind,
             id,
@@ -98,15 +98,15 @@ impl MislabeledWorkload {
             faults,
         } = self;
         let flagged = faults.flagged.iter().take(MAX_FLAGGED);
-        let names = flagged.map(|flagged| InventoryProblem::Name {
+        let names = flagged.map(|flagged| ContainerProblem::Name {
             kind,
             id: Arc::clone(&id),
             name: Arc::clone(&name),
             flagged: flagged.clone(),
         });
-        let mut all: Vec<InventoryProblem> = names.collect();
+        let mut all: Vec<ContainerProblem> = names.collect();
         if faults.ignored.count > 0 || faults.misspelt.is_some() {
-            all.push(InventoryProblem::Labels {
+            all.push(ContainerProblem::Labels {
                 kind,
                 id,
                 name,
@@ -118,14 +118,14 @@ impl MislabeledWorkload {
 
     /// Returns a match for `portolan explain` if this container or service requests `name` but is
     /// not allowed to have it.
-    fn rejection_match(&self, name: &Name) -> Option<ContainerMatch> {
+    fn rejection_match(&self, name: &Name) -> Option<ContainerNameMatch> {
         let mut covering = self.faults.flagged.iter().filter(|it| it.covers(name));
         let reason = covering.find_map(|flagged| {
             let (cause, remedy) = flagged.verdict.refusal()?;
             let why = format!("{} is rejected because {cause}", flagged.text());
-            Some(MatchReason::NotAllowed { why, remedy })
+            Some(ContainerMatchReason::NotAllowed { why, remedy })
         })?;
-        Some(ContainerMatch {
+        Some(ContainerNameMatch {
             kind: self.kind,
             id: Arc::clone(&self.id),
             container: self.name.to_string(),
@@ -138,7 +138,7 @@ impl MislabeledWorkload {
 impl LabelDiagnostics {
     /// Collects the problems that were found in parsing a container's labels. Returns `None` if
     /// there are none.
-    pub(super) fn from_request(request: LabelRequest) -> Option<Arc<Self>> {
+    pub(super) fn from_request(request: ParsedContainerLabels) -> Option<Arc<Self>> {
         let is_malformed = request.problems.count > 0 || request.misspelt.is_some();
         (is_malformed || !request.flagged.is_empty()).then(|| {
             Arc::new(Self {
@@ -154,13 +154,13 @@ impl LabelDiagnostics {
 impl ContainerInventory {
     /// Returns all current problems of containers and services. The cost depends on the number of
     /// problems, not on that of containers.
-    pub(crate) fn faults(&self) -> BTreeSet<InventoryProblem> {
+    pub(crate) fn faults(&self) -> BTreeSet<ContainerProblem> {
         let faulty = self.faulty.iter();
         let faulty = faulty.filter_map(|id| self.containers.get(id)?.fault(id));
         let too_many = self
             .first_ignored
             .clone()
-            .map(|name| InventoryProblem::TooMany {
+            .map(|name| ContainerProblem::TooMany {
                 kind: WorkloadKind::Container,
                 name,
             });
@@ -180,7 +180,7 @@ impl ContainerInventory {
     }
 
     /// Returns the running containers and services whose request for `name` was rejected.
-    pub(crate) fn rejected_matches(&self, name: &Name) -> impl Iterator<Item = ContainerMatch> {
+    pub(crate) fn rejected_matches(&self, name: &Name) -> impl Iterator<Item = ContainerNameMatch> {
         self.offenders().filter_map(|it| it.rejection_match(name))
     }
 

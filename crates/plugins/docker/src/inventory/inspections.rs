@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::ContainerInventory;
-use super::actions::{InspectionRequest, InventoryActions};
-use super::container::{InspectionState, TrackedContainer};
-use crate::model::{ContainerId, HealthStatus, InspectionResult, ProcessState};
+use super::actions::{ContainerInspectRequest, ContainerInventoryActions};
+use super::container::{ContainerInspectState, TrackedContainer};
+use crate::model::{ContainerId, ContainerInspectResult, HealthStatus, ProcessState};
 
 /// The delay before the first retry of a failed inspection. It doubles with each failure.
 const INITIAL_INSPECT_BACKOFF: Duration = Duration::from_millis(100);
@@ -18,16 +18,16 @@ impl ContainerInventory {
     /// Applies the result of an inspection and returns the resulting actions.
     pub(crate) fn handle_inspect(
         &mut self,
-        ticket: &InspectionRequest,
-        outcome: InspectionResult,
+        ticket: &ContainerInspectRequest,
+        outcome: ContainerInspectResult,
         now: Instant,
-    ) -> InventoryActions {
-        let mut actions = InventoryActions::default();
-        let InspectionRequest { id, generation } = ticket;
+    ) -> ContainerInventoryActions {
+        let mut actions = ContainerInventoryActions::default();
+        let ContainerInspectRequest { id, generation } = ticket;
         let Some(container) = self.containers.get_mut(id) else {
             return actions;
         };
-        let InspectionState::InFlight {
+        let ContainerInspectState::InFlight {
             failures,
             generation: requested_generation,
         } = container.inspection
@@ -37,10 +37,10 @@ impl ContainerInventory {
         if requested_generation != *generation {
             return actions;
         }
-        container.inspection = InspectionState::Idle;
+        container.inspection = ContainerInspectState::Idle;
         let is_current = requested_generation == container.generation;
         match outcome {
-            InspectionResult::Failed => {
+            ContainerInspectResult::Failed => {
                 // A proxy may still allow the list, which also contains addresses.
                 actions.relist =
                     container.lacks_address(&self.config) || container.may_reuse_address;
@@ -50,19 +50,19 @@ impl ContainerInventory {
                         .saturating_mul(factor)
                         .min(MAX_INSPECT_BACKOFF);
                 let failures = failures.saturating_add(1);
-                container.inspection = InspectionState::Waiting { failures, at };
+                container.inspection = ContainerInspectState::Waiting { failures, at };
                 self.deadlines.insert((at, Arc::clone(id)));
             }
-            InspectionResult::Refused => {
+            ContainerInspectResult::Refused => {
                 // A proxy may still allow the list, which also contains addresses.
                 actions.relist =
                     container.lacks_address(&self.config) || container.may_reuse_address;
-                container.inspection = InspectionState::Refused;
+                container.inspection = ContainerInspectState::Refused;
                 self.refusals.note(now);
             }
-            InspectionResult::Gone if is_current => container.process = ProcessState::Removed,
-            InspectionResult::Gone => {}
-            InspectionResult::Found(observed) => {
+            ContainerInspectResult::Gone if is_current => container.process = ProcessState::Removed,
+            ContainerInspectResult::Gone => {}
+            ContainerInspectResult::Found(observed) => {
                 let ends_refusals = self.refusals.on_success(id);
                 let runs = observed.process == ProcessState::Running;
                 if is_current {
@@ -107,16 +107,21 @@ impl ContainerInventory {
     }
 
     /// Retries one refused inspection if a retry is due.
-    pub(super) fn retry_refused(&mut self, now: Instant, actions: &mut InventoryActions) {
+    pub(super) fn retry_refused(&mut self, now: Instant, actions: &mut ContainerInventoryActions) {
         if let Some(id) = self.refusals.retry(now, refused(&self.containers)) {
             self.retry_inspection(&id, now, actions);
         }
     }
 
     /// Requests a refused inspection again.
-    fn retry_inspection(&mut self, id: &ContainerId, now: Instant, actions: &mut InventoryActions) {
+    fn retry_inspection(
+        &mut self,
+        id: &ContainerId,
+        now: Instant,
+        actions: &mut ContainerInventoryActions,
+    ) {
         if let Some(container) = self.containers.get_mut(id) {
-            container.inspection = InspectionState::Idle;
+            container.inspection = ContainerInspectState::Idle;
         }
         self.reconcile(id, now, actions);
     }
@@ -127,7 +132,7 @@ fn refused(
     containers: &BTreeMap<ContainerId, Box<TrackedContainer>>,
 ) -> impl Iterator<Item = &ContainerId> + Clone {
     let is_refused =
-        |container: &TrackedContainer| container.inspection == InspectionState::Refused;
+        |container: &TrackedContainer| container.inspection == ContainerInspectState::Refused;
     let refused = containers.iter();
     refused.filter_map(move |(id, container)| is_refused(container).then_some(id))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::ContainerInventory;
-use super::actions::InventoryActions;
+use super::actions::ContainerInventoryActions;
 use super::limits::MAX_CONTAINERS;
 use crate::labels;
 use crate::list::ContainerList;
@@ -19,8 +19,12 @@ impl ContainerInventory {
 
     /// Applies a list of all running and restarting containers, which includes stopped ones if
     /// `keeps_stopped` is set.
-    pub(crate) fn handle_list(&mut self, list: ContainerList, now: Instant) -> InventoryActions {
-        let mut actions = InventoryActions::default();
+    pub(crate) fn handle_list(
+        &mut self,
+        list: ContainerList,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let mut actions = ContainerInventoryActions::default();
         let touched = self.touched.take().unwrap_or_default();
         if touched.len() >= MAX_CONTAINERS {
             actions.relist = true;
@@ -64,7 +68,7 @@ impl ContainerInventory {
         &mut self,
         list: &[SwarmService],
         now: Instant,
-    ) -> InventoryActions {
+    ) -> ContainerInventoryActions {
         self.services.handle_list(list, &self.host_ips, now)
     }
 

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::faults::{LabelDiagnostics, MislabeledWorkload};
-use crate::model::{ContainerEvent, ContainerId, EventAction, WorkloadKind};
+use crate::model::{ContainerEvent, ContainerEventAction, ContainerId, WorkloadKind};
 
 /// The containers with invalid labels, by ID.
 #[derive(Debug, Default)]
-pub(super) struct MislabeledContainers(BTreeMap<ContainerId, MislabeledEntry>);
+pub(super) struct MislabeledContainers(BTreeMap<ContainerId, MislabeledContainerEntry>);
 
 #[derive(Debug)]
-struct MislabeledEntry {
+struct MislabeledContainerEntry {
     name: Arc<str>,
     is_running: bool,
     faults: Arc<LabelDiagnostics>,
@@ -23,7 +23,8 @@ const MAX_MISLABELED: usize = 4_096;
 impl MislabeledContainers {
     /// Counts the running containers that have ignored labels.
     pub(super) fn count(&self) -> usize {
-        let counts = |entry: &&MislabeledEntry| entry.is_running && entry.faults.ignored.count > 0;
+        let counts =
+            |entry: &&MislabeledContainerEntry| entry.is_running && entry.faults.ignored.count > 0;
         self.0.values().filter(counts).count()
     }
 
@@ -57,7 +58,7 @@ impl MislabeledContainers {
             let name = Arc::clone(name);
             self.0.insert(
                 Arc::clone(id),
-                MislabeledEntry {
+                MislabeledContainerEntry {
                     name,
                     is_running,
                     faults,
@@ -71,11 +72,16 @@ impl MislabeledContainers {
             return;
         };
         match (event.action, &event.name) {
-            (EventAction::Start, _) => entry.is_running = true,
-            (EventAction::Die | EventAction::Stop | EventAction::Destroy, _) => {
+            (ContainerEventAction::Start, _) => entry.is_running = true,
+            (
+                ContainerEventAction::Die
+                | ContainerEventAction::Stop
+                | ContainerEventAction::Destroy,
+                _,
+            ) => {
                 entry.is_running = false;
             }
-            (EventAction::Rename, Some(name)) => entry.name = name.as_str().into(),
+            (ContainerEventAction::Rename, Some(name)) => entry.name = name.as_str().into(),
             _ => {}
         }
     }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::ContainerInventory;
-use super::container::FormerName;
+use super::container::FormerContainerName;
 use super::faults::LabelDiagnostics;
 use super::limits::MAX_LINGER;
-use crate::model::{ContainerId, NamingInputs, ProcessState};
+use crate::model::{ContainerId, ContainerNamingInputs, ProcessState};
 use crate::records::ContainerRecords;
 use crate::screening;
 
@@ -17,7 +17,7 @@ impl ContainerInventory {
     pub(super) fn update_records(
         &mut self,
         id: &ContainerId,
-        facts: NamingInputs<'_>,
+        facts: ContainerNamingInputs<'_>,
         now: Instant,
     ) {
         let Some(container) = self.containers.get_mut(id) else {
@@ -35,7 +35,7 @@ impl ContainerInventory {
             container.details = Some(Arc::clone(details));
             container.are_details_stale = false;
         }
-        let facts = NamingInputs {
+        let facts = ContainerNamingInputs {
             details: container.details.as_ref(),
             ..facts
         };
@@ -52,7 +52,7 @@ impl ContainerInventory {
             if has_moved && before.has_derived() && !self.config.settings.linger.is_zero() {
                 let until = now + self.config.settings.linger.min(MAX_LINGER);
                 self.deadlines.insert((until, Arc::clone(id)));
-                served.former.push(FormerName {
+                served.former.push(FormerContainerName {
                     name: Arc::clone(&served.name),
                     records: before,
                     until,

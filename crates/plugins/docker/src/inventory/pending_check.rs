@@ -20,7 +20,7 @@ const EVENT_LAG: i64 = 500_000_000;
 
 /// A health check whose result has not been seen yet.
 #[derive(Debug)]
-pub(super) struct PendingCheck {
+pub(super) struct PendingHealthCheck {
     /// The time of the event that announced the health check, in Unix nanoseconds on the engine's
     /// clock.
     announced: i64,
@@ -29,7 +29,7 @@ pub(super) struct PendingCheck {
     pub(super) due: Instant,
 }
 
-impl PendingCheck {
+impl PendingHealthCheck {
     pub(super) fn new(announced: i64, now: Instant) -> Self {
         Self {
             announced,
@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn the_wait_ends_with_the_result_or_after_a_minute() {
         let start = now();
-        let mut check = PendingCheck::new(100 * SECOND, start);
+        let mut check = PendingHealthCheck::new(100 * SECOND, start);
         assert!(check.handle_inspection(Some(99 * SECOND), start).is_some());
         assert!(
             check

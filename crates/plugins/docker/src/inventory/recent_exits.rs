@@ -15,9 +15,9 @@ pub(super) const CLEANUP_WINDOW: Duration = Duration::from_secs(10);
 
 /// The containers that exited recently, with the time of each exit.
 #[derive(Debug, Default)]
-pub(super) struct RecentExits(BTreeMap<ContainerId, Instant>);
+pub(super) struct RecentContainerExits(BTreeMap<ContainerId, Instant>);
 
-impl RecentExits {
+impl RecentContainerExits {
     /// Records that a container has exited.
     pub(super) fn note(&mut self, id: &ContainerId, now: Instant) {
         if self.0.len() >= MAX_CONTAINERS {

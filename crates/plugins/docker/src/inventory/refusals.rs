@@ -16,14 +16,14 @@ const MAX_RETRY_DELAY: Duration = Duration::from_mins(5);
 
 /// The retry schedule for refused inspections, with exponential backoff.
 #[derive(Debug, Default)]
-pub(super) struct RefusalBackoff {
+pub(super) struct RefusedInspectionBackoff {
     /// The time of the next retry and the current delay, or `None` while nothing is refused.
     next: Option<(Instant, Duration)>,
     /// The container that was retried last.
     last: Option<ContainerId>,
 }
 
-impl RefusalBackoff {
+impl RefusedInspectionBackoff {
     /// Schedules a retry after a refused inspection, unless one is scheduled.
     pub(super) fn note(&mut self, now: Instant) {
         let first = (now + MIN_RETRY_DELAY, MIN_RETRY_DELAY);

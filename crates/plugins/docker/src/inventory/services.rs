@@ -10,12 +10,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::actions::{InventoryActions, ServingNotice};
-use super::emitter::RowEmitter;
-use super::faults::{InventoryProblem, LabelDiagnostics, MislabeledWorkload};
+use super::actions::{ContainerInventoryActions, NameChangeNotice};
+use super::emitter::ContainerRecordEmitter;
+use super::faults::{ContainerProblem, LabelDiagnostics, MislabeledWorkload};
 use super::limits::MAX_LINGER;
 use crate::config::DockerConfig;
-use crate::labels::{LabelTarget, MAX_TARGETS};
+use crate::labels::{ContainerDnsTarget, MAX_TARGETS};
 use crate::model::{ContainerId, WorkloadKind};
 use crate::records::ContainerRecords;
 use crate::screening;
@@ -31,7 +31,7 @@ pub(super) struct ServiceInventory {
     /// This is remembered because only tasks reveal a service's network.
     bound: BTreeSet<ContainerId>,
     /// The problems found in the last list of Swarm services.
-    faults: Vec<InventoryProblem>,
+    faults: Vec<ContainerProblem>,
     /// The running services of the last list whose labels have faults.
     offenders: Vec<MislabeledWorkload>,
     /// The number of running services with invalid labels.
@@ -74,8 +74,8 @@ impl ServiceInventory {
         list: &[SwarmService],
         host_ips: &[IpAddr],
         now: Instant,
-    ) -> InventoryActions {
-        let mut actions = InventoryActions::default();
+    ) -> ContainerInventoryActions {
+        let mut actions = ContainerInventoryActions::default();
         let mut before = std::mem::take(&mut self.served);
         self.faults.clear();
         self.offenders.clear();
@@ -96,13 +96,13 @@ impl ServiceInventory {
             let hostnames = served.records.names().clone();
             if hostnames.len() > 0 && old.is_none_or(|old| *old.records.names() != hostnames) {
                 let name = Arc::clone(&served.name);
-                push_service_notice(ServingNotice::Started { name, hostnames }, &mut actions);
+                push_service_notice(NameChangeNotice::Started { name, hostnames }, &mut actions);
             }
             self.served.insert(Arc::clone(id), served);
         }
         if let Some(SwarmService { observed, .. }) = list.get(MAX_SERVICES) {
             let name = observed.name.as_str().into();
-            self.faults.push(InventoryProblem::TooMany {
+            self.faults.push(ContainerProblem::TooMany {
                 kind: WorkloadKind::Service,
                 name,
             });
@@ -121,7 +121,7 @@ impl ServiceInventory {
     }
 
     /// Withdraws the records of stopped services whose grace period (`linger`) is over.
-    fn expire(&mut self, now: Instant, actions: &mut InventoryActions) {
+    fn expire(&mut self, now: Instant, actions: &mut ContainerInventoryActions) {
         self.served.retain(|id, served| {
             if served.until.is_none_or(|until| until > now) {
                 return true;
@@ -131,14 +131,14 @@ impl ServiceInventory {
                 .withdraw(&served.name, false, actions);
             let (name, hostnames) = (Arc::clone(&served.name), served.records.names().clone());
             if hostnames.len() > 0 {
-                push_service_notice(ServingNotice::Stopped { name, hostnames }, actions);
+                push_service_notice(NameChangeNotice::Stopped { name, hostnames }, actions);
             }
             false
         });
     }
 
     /// Emits all rows again with the current host addresses.
-    pub(super) fn emit_all(&self, host_ips: &[IpAddr], actions: &mut InventoryActions) {
+    pub(super) fn emit_all(&self, host_ips: &[IpAddr], actions: &mut ContainerInventoryActions) {
         for (id, served) in &self.served {
             served.emit(id, &self.config, host_ips, actions);
         }
@@ -178,7 +178,7 @@ impl ServiceInventory {
         &self.offenders
     }
 
-    pub(super) fn faults(&self) -> &[InventoryProblem] {
+    pub(super) fn faults(&self) -> &[ContainerProblem] {
         &self.faults
     }
 
@@ -196,7 +196,7 @@ impl ServiceInventory {
         let records = ContainerRecords::new(&request);
         let networks = records.own_networks(&self.config);
         let follows_nodes = self.bound.contains(&service.observed.id)
-            && matches!(request.target, None | Some(LabelTarget::Own(_)));
+            && matches!(request.target, None | Some(ContainerDnsTarget::Own(_)));
         let addresses = service_addresses(service, networks, follows_nodes);
         let is_kept = self.config.settings.keeps_stopped && networks.is_none() && !follows_nodes;
 
@@ -228,7 +228,7 @@ impl ServedService {
         id: &ContainerId,
         config: &DockerConfig,
         host_ips: &[IpAddr],
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         let emitter = self.emitter(id, config, host_ips);
         emitter.emit(&self.name, &self.records, self.is_standby, actions);
@@ -239,12 +239,12 @@ impl ServedService {
         id: &'a ContainerId,
         config: &'a DockerConfig,
         host_ips: &'a [IpAddr],
-    ) -> RowEmitter<'a> {
+    ) -> ContainerRecordEmitter<'a> {
         let host_ips = match self.addresses.is_empty() {
             true => host_ips,
             false => &self.addresses,
         };
-        RowEmitter {
+        ContainerRecordEmitter {
             config,
             host_ips,
             kind: WorkloadKind::Service,
@@ -272,15 +272,15 @@ fn service_addresses(
 }
 
 /// Adds a notice about a service to `actions`.
-fn push_service_notice(notice: ServingNotice, actions: &mut InventoryActions) {
+fn push_service_notice(notice: NameChangeNotice, actions: &mut ContainerInventoryActions) {
     actions
         .notices
-        .push(ServingNotice::Service(Box::new(notice)));
+        .push(NameChangeNotice::Service(Box::new(notice)));
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_table::LayerId;
+    use portolan_table::TableLayerId;
 
     use super::*;
     use crate::inventory::ContainerInventory;
@@ -295,7 +295,7 @@ mod tests {
         let list = |tasks: &[u8]| swarm::parse_services(service, tasks, node).unwrap();
         let endpoint = EngineEndpoint::Unix("unused".into());
         let mut config = DockerConfig::new(
-            LayerId(1),
+            TableLayerId(1),
             "m".into(),
             endpoint,
             vec![[192, 0, 2, 1].into()],

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::ContainerInventory;
-use super::actions::{InventoryActions, ServingNotice};
+use super::actions::{ContainerInventoryActions, NameChangeNotice};
 use super::container::ServedContainer;
-use super::emitter::{RowEmitter, default_addresses};
+use super::emitter::{ContainerRecordEmitter, default_addresses};
 use super::limits::MAX_LINGER;
 use crate::model::{ContainerId, ProcessState};
 
@@ -20,7 +20,7 @@ impl ContainerInventory {
         &mut self,
         id: &ContainerId,
         now: Instant,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         // Use the stored `Arc` of the ID, because it goes into the table.
         let Some((id, _)) = self.containers.get_key_value(id) else {
@@ -76,7 +76,7 @@ impl ContainerInventory {
     }
 
     /// Emits a container's DNS records under its current container name.
-    fn serve(&mut self, id: &ContainerId, actions: &mut InventoryActions) {
+    fn serve(&mut self, id: &ContainerId, actions: &mut ContainerInventoryActions) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
@@ -89,7 +89,7 @@ impl ContainerInventory {
             &self.config,
             &self.host_ips,
         );
-        let emitter = RowEmitter::for_container(id, &self.config, addresses);
+        let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses);
         let name = Arc::clone(&container.name);
         let was_standby = container.served.as_ref().is_some_and(|it| it.is_standby);
         let is_standby = container.process != ProcessState::Running
@@ -126,11 +126,11 @@ impl ContainerInventory {
                 if hostnames.len() > 0 {
                     actions
                         .notices
-                        .push(ServingNotice::Started { name, hostnames });
+                        .push(NameChangeNotice::Started { name, hostnames });
                 }
             }
         }
-        let mut emitted = InventoryActions::default();
+        let mut emitted = ContainerInventoryActions::default();
         emitter.emit(&container.name, records, is_standby, &mut emitted);
         // A host without an address may get one yet.
         emitted
@@ -142,7 +142,7 @@ impl ContainerInventory {
 
     /// Puts rows that point to a container's own address on standby as soon as it exits. The engine
     /// may reassign the address, and a replacement container must take over the names.
-    fn put_on_standby(&mut self, id: &ContainerId, actions: &mut InventoryActions) {
+    fn put_on_standby(&mut self, id: &ContainerId, actions: &mut ContainerInventoryActions) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
@@ -154,7 +154,7 @@ impl ContainerInventory {
         {
             let own = container.addresses.as_deref();
             let addresses = default_addresses(records, own, &self.config, &self.host_ips);
-            let emitter = RowEmitter::for_container(id, &self.config, addresses);
+            let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses);
             emitter.emit(&served.name, records, true, actions);
         }
     }
@@ -165,13 +165,13 @@ impl ContainerInventory {
         &mut self,
         id: &ContainerId,
         now: Instant,
-        actions: &mut InventoryActions,
+        actions: &mut ContainerInventoryActions,
     ) {
         let container = self.containers.get_mut(id);
         let Some(served) = container.and_then(|container| container.served.as_mut()) else {
             return;
         };
-        let emitter = RowEmitter::for_container(id, &self.config, &self.host_ips);
+        let emitter = ContainerRecordEmitter::for_container(id, &self.config, &self.host_ips);
         let excess = served.former.len().saturating_sub(MAX_FORMER_NAMES);
         let mut at = 0;
         served.former.retain(|former| {
@@ -204,7 +204,7 @@ impl ContainerInventory {
 
     /// Keeps a stopped container's records on standby during the grace period (`linger`), and
     /// withdraws them when it is over.
-    fn retire(&mut self, id: &ContainerId, now: Instant, actions: &mut InventoryActions) {
+    fn retire(&mut self, id: &ContainerId, now: Instant, actions: &mut ContainerInventoryActions) {
         if self.lingers(id, now) {
             self.put_on_standby(id, actions);
             return;
@@ -215,7 +215,7 @@ impl ContainerInventory {
         let Some(served) = container.served.take() else {
             return;
         };
-        let emitter = RowEmitter::for_container(id, &self.config, &self.host_ips);
+        let emitter = ContainerRecordEmitter::for_container(id, &self.config, &self.host_ips);
         for former in &served.former {
             emitter.withdraw_derived(&former.name, actions);
         }
@@ -228,7 +228,7 @@ impl ContainerInventory {
             if hostnames.len() > 0 {
                 actions
                     .notices
-                    .push(ServingNotice::Stopped { name, hostnames });
+                    .push(NameChangeNotice::Stopped { name, hostnames });
             }
         }
     }

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_table::{LayerId, RecordRow, RecordSource};
+use portolan_table::{RecordRow, RecordSource, TableLayerId};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -12,8 +12,8 @@ use crate::details::ContainerDetails;
 use crate::endpoint::EngineEndpoint;
 use crate::list::ContainerList;
 use crate::model::{
-    ContainerEvent, EventAction, HealthStatus, InspectionResult, Labels, ObservedContainer,
-    ProcessState, WorkloadKind,
+    ContainerEvent, ContainerEventAction, ContainerInspectResult, HealthStatus, Labels,
+    ObservedContainer, ProcessState, WorkloadKind,
 };
 
 mod networks;
@@ -28,7 +28,7 @@ fn a_start_event_with_labels_is_served_at_once() {
     assert_eq!(actions.inspect, []);
     assert!(matches!(
         &actions.notices[..],
-        [ServingNotice::Started { .. }]
+        [NameChangeNotice::Started { .. }]
     ));
     assert_eq!(
         (
@@ -50,7 +50,7 @@ fn a_container_beyond_the_limit_is_left_out_and_reported() {
     assert!(
         faults
             .iter()
-            .any(|it| matches!(it, InventoryProblem::TooMany { .. }))
+            .any(|it| matches!(it, ContainerProblem::TooMany { .. }))
     );
 }
 
@@ -80,7 +80,11 @@ fn names_follow_the_addresses_of_the_host_unless_they_have_a_target() {
 
 #[test]
 fn rows_outlive_their_container_by_the_linger_time() {
-    for end in [EventAction::Die, EventAction::Stop, EventAction::Destroy] {
+    for end in [
+        ContainerEventAction::Die,
+        ContainerEventAction::Stop,
+        ContainerEventAction::Destroy,
+    ] {
         let mut world = InventoryFixture::new(|_| {});
         world.event(started("c1", "web.example"));
         assert!(world.event(event("c1", end)).changes.is_empty());
@@ -103,12 +107,16 @@ fn rows_outlive_their_container_by_the_linger_time() {
 fn a_restart_within_the_linger_time_changes_nothing() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    for action in [EventAction::Kill, EventAction::Die, EventAction::Stop] {
+    for action in [
+        ContainerEventAction::Kill,
+        ContainerEventAction::Die,
+        ContainerEventAction::Stop,
+    ] {
         world.event(event("c1", action));
         world.advance(1_000);
     }
     let start = world.event(started("c1", "web.example"));
-    let restart = world.event(event("c1", EventAction::Restart));
+    let restart = world.event(event("c1", ContainerEventAction::Restart));
     assert!(start.changes.is_empty() && start.notices.is_empty() && !restart.relist);
     world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
@@ -118,9 +126,9 @@ fn a_restart_within_the_linger_time_changes_nothing() {
 fn second_exit_event_does_not_extend_the_linger_time() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     world.advance(4_000);
-    world.event(event("c1", EventAction::Destroy));
+    world.event(event("c1", ContainerEventAction::Destroy));
     world.advance(1_000);
     assert!(world.served().is_empty());
 }
@@ -129,7 +137,7 @@ fn second_exit_event_does_not_extend_the_linger_time() {
 fn rows_are_removed_immediately_without_linger_time() {
     let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     world.event(started("c1", "web.example"));
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     assert!(world.served().is_empty());
 }
 
@@ -138,7 +146,7 @@ fn containers_that_share_a_name_are_independent() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
     world.event(started("c2", "web.example"));
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     world.advance(5_000);
     assert_eq!(world.served(), ["c2 web.example."]);
 }
@@ -146,10 +154,10 @@ fn containers_that_share_a_name_are_independent() {
 #[test]
 fn a_name_is_gone_once_its_last_container_is() {
     let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
-    let stop_notices = |world: &InventoryFixture, actions: InventoryActions| {
+    let stop_notices = |world: &InventoryFixture, actions: ContainerInventoryActions| {
         let news = world.inventory.filter_notices(actions.notices).into_iter();
         let stopped = news.filter_map(|notice| match notice {
-            ServingNotice::Stopped { hostnames, .. } => Some(format!("{hostnames:?}")),
+            NameChangeNotice::Stopped { hostnames, .. } => Some(format!("{hostnames:?}")),
             _ => None,
         });
         stopped.collect::<Vec<_>>()
@@ -162,7 +170,7 @@ fn a_name_is_gone_once_its_last_container_is() {
         ("c2", &["[old.example.]"]),
         ("c3", &["[web.example.]"]),
     ] {
-        let actions = world.event(event(id, EventAction::Die));
+        let actions = world.event(event(id, ContainerEventAction::Die));
         assert_eq!(stop_notices(&world, actions), expected, "{id}");
     }
 }
@@ -171,9 +179,9 @@ fn a_name_is_gone_once_its_last_container_is() {
 fn paused_containers_stay() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", EventAction::Pause));
+    world.event(event("c1", ContainerEventAction::Pause));
     world.list(&["c1"]);
-    world.event(event("c1", EventAction::Unpause));
+    world.event(event("c1", ContainerEventAction::Unpause));
     world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
@@ -182,7 +190,7 @@ fn paused_containers_stay() {
 fn a_container_that_is_unpaused_but_unknown_is_served() {
     let mut world = InventoryFixture::new(|_| {});
     let mut unpaused = started("c1", "web.example");
-    unpaused.action = EventAction::Unpause;
+    unpaused.action = ContainerEventAction::Unpause;
     world.event(unpaused);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
@@ -191,12 +199,12 @@ fn a_container_that_is_unpaused_but_unknown_is_served() {
 fn a_renamed_container_keeps_its_rows_in_every_batch() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    let mut renamed = event("c1", EventAction::Rename);
+    let mut renamed = event("c1", ContainerEventAction::Rename);
     renamed.name = Some("other".to_owned());
     let actions = world.event(renamed);
     assert_eq!(actions.changes.len(), 2);
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     world.advance(5_000);
     assert!(world.table.is_empty());
 }
@@ -205,16 +213,16 @@ fn a_renamed_container_keeps_its_rows_in_every_batch() {
 fn an_event_without_labels_leads_to_an_inspection() {
     let mut world = InventoryFixture::new(|_| {});
     let ticket = world
-        .event(event("c1", EventAction::Start))
+        .event(event("c1", ContainerEventAction::Start))
         .inspect
         .remove(0);
     assert!(world.served().is_empty());
     world.inspected(
         &ticket,
-        InspectionResult::Found(observed("c1", "web.example")),
+        ContainerInspectResult::Found(observed("c1", "web.example")),
     );
     assert_eq!(world.served(), ["c1 web.example."]);
-    let again = world.event(event("c1", EventAction::Start));
+    let again = world.event(event("c1", ContainerEventAction::Start));
     assert_eq!(again.inspect, []);
 }
 
@@ -222,26 +230,28 @@ fn an_event_without_labels_leads_to_an_inspection() {
 fn a_container_without_names_is_forgotten_after_its_inspection() {
     let mut world = InventoryFixture::new(|_| {});
     let ticket = world
-        .event(event("c1", EventAction::Start))
+        .event(event("c1", ContainerEventAction::Start))
         .inspect
         .remove(0);
-    world.inspected(&ticket, InspectionResult::Found(observed("c1", "")));
+    world.inspected(&ticket, ContainerInspectResult::Found(observed("c1", "")));
     assert!(world.inventory.containers.is_empty());
 }
 
 #[test]
 fn a_failed_inspection_is_tried_again_until_the_container_is_gone() {
     let mut world = InventoryFixture::new(|_| {});
-    let mut tickets = world.event(event("c1", EventAction::Start)).inspect;
+    let mut tickets = world
+        .event(event("c1", ContainerEventAction::Start))
+        .inspect;
     for _ in 0..40 {
-        world.inspected(&tickets[0], InspectionResult::Failed);
+        world.inspected(&tickets[0], ContainerInspectResult::Failed);
         assert!(world.advance(1).inspect.is_empty());
         let due = world.inventory.poll_timeout().unwrap();
         assert!(due - world.now <= MAX_INSPECT_BACKOFF);
         tickets = world.advance(10_000).inspect;
         assert_eq!(tickets.len(), 1);
     }
-    world.inspected(&tickets[0], InspectionResult::Gone);
+    world.inspected(&tickets[0], ContainerInspectResult::Gone);
     assert!(world.inventory.containers.is_empty());
 }
 
@@ -249,18 +259,18 @@ fn a_failed_inspection_is_tried_again_until_the_container_is_gone() {
 fn inspection_from_before_a_restart_is_ignored() {
     let mut world = InventoryFixture::new(|_| {});
     let first = world
-        .event(event("c1", EventAction::Start))
+        .event(event("c1", ContainerEventAction::Start))
         .inspect
         .remove(0);
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     let second = world
-        .event(event("c1", EventAction::Start))
+        .event(event("c1", ContainerEventAction::Start))
         .inspect
         .remove(0);
-    world.inspected(&first, InspectionResult::Gone);
+    world.inspected(&first, ContainerInspectResult::Gone);
     world.inspected(
         &second,
-        InspectionResult::Found(observed("c1", "web.example")),
+        ContainerInspectResult::Found(observed("c1", "web.example")),
     );
     assert_eq!(world.served(), ["c1 web.example."]);
 }
@@ -272,16 +282,25 @@ fn healthy_only_waits_for_the_health_check() {
     assert!(world.served().is_empty());
     let mut starting = observed("c1", "web.example");
     starting.health = HealthStatus::Starting;
-    world.inspected(&ticket, InspectionResult::Found(starting));
+    world.inspected(&ticket, ContainerInspectResult::Found(starting));
     assert!(world.served().is_empty());
-    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
+    world.event(event(
+        "c1",
+        ContainerEventAction::Health(HealthStatus::Healthy),
+    ));
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", EventAction::Health(HealthStatus::Unhealthy)));
+    world.event(event(
+        "c1",
+        ContainerEventAction::Health(HealthStatus::Unhealthy),
+    ));
     world.advance(4_999);
     assert_eq!(world.served(), ["c1 web.example."]);
     world.advance(1);
     assert!(world.served().is_empty());
-    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
+    world.event(event(
+        "c1",
+        ContainerEventAction::Health(HealthStatus::Healthy),
+    ));
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
@@ -291,9 +310,9 @@ fn healthy_only_serves_a_container_without_a_check_when_it_runs() {
     let ticket = world.event(started("c1", "web.example")).inspect.remove(0);
     let mut unchecked = observed("c1", "web.example");
     unchecked.health = HealthStatus::Unchecked;
-    world.inspected(&ticket, InspectionResult::Found(unchecked));
+    world.inspected(&ticket, ContainerInspectResult::Found(unchecked));
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     assert!(world.event(started("c1", "web.example")).inspect.is_empty());
     assert_eq!(world.list(&["c1"]).inspect, []);
 }
@@ -302,12 +321,15 @@ fn healthy_only_serves_a_container_without_a_check_when_it_runs() {
 fn a_late_health_event_does_not_bring_a_container_back() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", EventAction::Die));
-    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
-    world.event(event("c1", EventAction::Pause));
+    world.event(event("c1", ContainerEventAction::Die));
+    world.event(event(
+        "c1",
+        ContainerEventAction::Health(HealthStatus::Healthy),
+    ));
+    world.event(event("c1", ContainerEventAction::Pause));
     world.advance(5_000);
     let mut late = started("c1", "web.example");
-    late.action = EventAction::Health(HealthStatus::Healthy);
+    late.action = ContainerEventAction::Health(HealthStatus::Healthy);
     world.event(late);
     assert!(world.served().is_empty());
 }
@@ -321,7 +343,7 @@ fn out_of_order_event_is_ignored() {
     });
     world.event(ContainerEvent {
         time: 1_000_000_000,
-        ..event("c1", EventAction::Die)
+        ..event("c1", ContainerEventAction::Die)
     });
     world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
@@ -336,7 +358,7 @@ fn events_apply_after_the_engine_clock_is_set_back() {
     });
     world.event(ContainerEvent {
         time: 1_000_000_000,
-        ..event("c1", EventAction::Die)
+        ..event("c1", ContainerEventAction::Die)
     });
     world.advance(5_000);
     assert!(world.served().is_empty());
@@ -346,9 +368,17 @@ fn events_apply_after_the_engine_clock_is_set_back() {
 fn restart_event_for_a_stopped_container_requests_a_list() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", EventAction::Die));
-    assert!(world.event(event("c1", EventAction::Restart)).relist);
-    assert!(!world.event(event("c9", EventAction::Restart)).relist);
+    world.event(event("c1", ContainerEventAction::Die));
+    assert!(
+        world
+            .event(event("c1", ContainerEventAction::Restart))
+            .relist
+    );
+    assert!(
+        !world
+            .event(event("c9", ContainerEventAction::Restart))
+            .relist
+    );
 }
 
 #[test]
@@ -370,8 +400,8 @@ fn list_does_not_undo_concurrent_events() {
     let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     world.list(&["c1"]);
     world.inventory.begin_list(world.now);
-    world.event(event("c1", EventAction::Die));
-    world.event(event("c2", EventAction::Stop));
+    world.event(event("c1", ContainerEventAction::Die));
+    world.event(event("c2", ContainerEventAction::Stop));
     world.event(started("c3", "c3.example"));
     let list = ["c1", "c2"].map(|id| observed(id, &format!("{id}.example")));
     let actions = world.inventory.handle_list(listing(&list), world.now);
@@ -387,7 +417,7 @@ fn list_before_engine_cleanup_does_not_revive_a_container() {
         let mut world =
             InventoryFixture::new(|config| config.settings.linger = Duration::from_secs(linger));
         world.list(&["c1", "c2"]);
-        world.event(event("c1", EventAction::Die));
+        world.event(event("c1", ContainerEventAction::Die));
         // This list was requested after the event, but still contains the container.
         world.list(&["c1", "c2"]);
         world.advance(linger * 1_000);
@@ -396,7 +426,7 @@ fn list_before_engine_cleanup_does_not_revive_a_container() {
         world.advance(10_000);
         world.list(&["c1", "c2"]);
         assert_eq!(world.served().len(), 2, "{linger}");
-        world.event(event("c1", EventAction::Die));
+        world.event(event("c1", ContainerEventAction::Die));
         world.event(started("c1", "c1.example"));
         world.list(&["c2"]);
         world.advance(linger * 1_000);
@@ -409,12 +439,15 @@ fn a_container_that_is_being_restarted_stays_on_standby() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
     for _ in 0..3 {
-        let ticket = world.event(event("c1", EventAction::Die)).inspect.remove(0);
+        let ticket = world
+            .event(event("c1", ContainerEventAction::Die))
+            .inspect
+            .remove(0);
         world.advance(100);
         assert_eq!(world.served(), ["c1 web.example."]);
         world.inspected(
             &ticket,
-            InspectionResult::Found(restarting("c1", "web.example")),
+            ContainerInspectResult::Found(restarting("c1", "web.example")),
         );
         world.advance(60_000);
         assert_eq!(world.served(), ["c1 web.example. (standby)"]);
@@ -422,10 +455,13 @@ fn a_container_that_is_being_restarted_stays_on_standby() {
         assert_eq!(world.served(), ["c1 web.example."]);
     }
     // The engine stops restarting the container.
-    let ticket = world.event(event("c1", EventAction::Die)).inspect.remove(0);
+    let ticket = world
+        .event(event("c1", ContainerEventAction::Die))
+        .inspect
+        .remove(0);
     let mut exited = observed("c1", "web.example");
     exited.process = ProcessState::Stopped;
-    world.inspected(&ticket, InspectionResult::Found(exited));
+    world.inspected(&ticket, ContainerInspectResult::Found(exited));
     world.advance(5_000);
     assert!(world.served().is_empty());
 }
@@ -434,8 +470,11 @@ fn a_container_that_is_being_restarted_stays_on_standby() {
 fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
     let mut world = InventoryFixture::new(|config| config.settings.keeps_stopped = true);
     world.event(started("c1", "web.example"));
-    assert_eq!(world.event(event("c1", EventAction::Die)).inspect, []);
-    world.event(event("c1", EventAction::Stop));
+    assert_eq!(
+        world.event(event("c1", ContainerEventAction::Die)).inspect,
+        []
+    );
+    world.event(event("c1", ContainerEventAction::Stop));
     world.advance(4_999);
     assert_eq!(world.served(), ["c1 web.example."]);
     world.advance(1);
@@ -454,7 +493,7 @@ fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
         assert_eq!(world.served(), standby);
     }
     world.event(started("c1", "web.example"));
-    world.event(event("c2", EventAction::Destroy));
+    world.event(event("c2", ContainerEventAction::Destroy));
     world.advance(5_000);
     assert_eq!(world.served(), ["c1 web.example."]);
     world.list(&[]);
@@ -474,10 +513,10 @@ fn stopped_container_with_own_address_loses_its_names_despite_keeps_stopped() {
         networks: Some(serde_json::from_value(networks).unwrap()),
         ..observed("c1", "web.example")
     };
-    world.inspected(&requested.inspect[0], InspectionResult::Found(found));
+    world.inspected(&requested.inspect[0], ContainerInspectResult::Found(found));
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", EventAction::Die));
-    world.event(event("c1", EventAction::Stop));
+    world.event(event("c1", ContainerEventAction::Die));
+    world.event(event("c1", ContainerEventAction::Stop));
     world.advance(5_000);
     assert!(world.served().is_empty());
 }
@@ -486,9 +525,9 @@ fn stopped_container_with_own_address_loses_its_names_despite_keeps_stopped() {
 fn an_engine_that_restarts_a_container_at_once_changes_nothing() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    let mut ended = world.event(event("c1", EventAction::Die));
+    let mut ended = world.event(event("c1", ContainerEventAction::Die));
     let ticket = ended.inspect.remove(0);
-    let found = InspectionResult::Found(restarting("c1", "web.example"));
+    let found = ContainerInspectResult::Found(restarting("c1", "web.example"));
     let inspected = world.inventory.handle_inspect(&ticket, found, world.now);
     world.advance(1_000);
     let begun = world.event(started("c1", "web.example"));
@@ -521,9 +560,15 @@ fn healthy_only_and_zero_linger_do_not_wait_for_a_restart() {
     ] {
         let mut world = InventoryFixture::new(adjust);
         world.event(started("c1", "web.example"));
-        world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
+        world.event(event(
+            "c1",
+            ContainerEventAction::Health(HealthStatus::Healthy),
+        ));
         assert_eq!(world.served(), ["c1 web.example."]);
-        assert_eq!(world.event(event("c1", EventAction::Die)).inspect, []);
+        assert_eq!(
+            world.event(event("c1", ContainerEventAction::Die)).inspect,
+            []
+        );
         let list = listing(&[restarting("c1", "web.example")]);
         world.inventory.begin_list(world.now);
         let actions = world.inventory.handle_list(list, world.now);
@@ -540,20 +585,23 @@ fn a_health_check_without_a_result_leads_to_an_inspection_and_changes_nothing() 
         config.settings.linger = Duration::ZERO;
     });
     world.event(started("c1", "web.example"));
-    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
-    let checked = event("c1", EventAction::Health(HealthStatus::Unknown));
+    world.event(event(
+        "c1",
+        ContainerEventAction::Health(HealthStatus::Healthy),
+    ));
+    let checked = event("c1", ContainerEventAction::Health(HealthStatus::Unknown));
     let ticket = world.event(checked.clone()).inspect.remove(0);
     assert_eq!(world.served(), ["c1 web.example."]);
     // Podman after unpause.
     world.inspected(
         &ticket,
-        InspectionResult::Found(observed("c1", "web.example")),
+        ContainerInspectResult::Found(observed("c1", "web.example")),
     );
     assert_eq!(world.served(), ["c1 web.example."]);
     let ticket = world.event(checked).inspect.remove(0);
     let mut unhealthy = observed("c1", "web.example");
     unhealthy.health = HealthStatus::Unhealthy;
-    world.inspected(&ticket, InspectionResult::Found(unhealthy));
+    world.inspected(&ticket, ContainerInspectResult::Found(unhealthy));
     assert!(world.served().is_empty());
 }
 
@@ -561,12 +609,18 @@ fn a_health_check_without_a_result_leads_to_an_inspection_and_changes_nothing() 
 fn requests_of_a_lost_connection_are_repeated() {
     let mut world = InventoryFixture::new(|_| {});
     assert_eq!(
-        world.event(event("c1", EventAction::Start)).inspect.len(),
+        world
+            .event(event("c1", ContainerEventAction::Start))
+            .inspect
+            .len(),
         1
     );
     world.inventory.forget_requests();
     assert_eq!(
-        world.event(event("c1", EventAction::Start)).inspect.len(),
+        world
+            .event(event("c1", ContainerEventAction::Start))
+            .inspect
+            .len(),
         1
     );
 }
@@ -594,7 +648,7 @@ fn table_converges_to_the_list_after_any_events() {
             let (id, name) = (&ticket.id, format!("{}.example", ticket.id));
             let mut found = observed(id, &name);
             found.health = HealthStatus::Unchecked;
-            world.inspected(ticket, InspectionResult::Found(found));
+            world.inspected(ticket, ContainerInspectResult::Found(found));
         }
         world.check();
         let expected: BTreeSet<String> = ids.iter().map(|id| format!("{id} {id}.example.")).collect();
@@ -620,8 +674,8 @@ struct InventoryFixture {
 /// One random input in the property test.
 #[derive(Clone, Debug)]
 enum RandomInput {
-    Event(u8, EventAction, bool),
-    List(BTreeSet<u8>, Option<(u8, EventAction)>),
+    Event(u8, ContainerEventAction, bool),
+    List(BTreeSet<u8>, Option<(u8, ContainerEventAction)>),
     Inspect(u8, bool),
     Pass(u64),
     Reconnect,
@@ -631,7 +685,7 @@ impl InventoryFixture {
     fn new(adjust: impl FnOnce(&mut DockerConfig)) -> Self {
         let endpoint = EngineEndpoint::Unix("/run/docker.sock".into());
         let addresses = vec!["192.0.2.1".parse().unwrap()];
-        let mut config = DockerConfig::new(LayerId(1), Arc::from("m"), endpoint, addresses);
+        let mut config = DockerConfig::new(TableLayerId(1), Arc::from("m"), endpoint, addresses);
         adjust(&mut config);
         let now = tokio::time::Instant::now().into_std();
         Self {
@@ -641,7 +695,7 @@ impl InventoryFixture {
         }
     }
 
-    fn event(&mut self, event: ContainerEvent) -> InventoryActions {
+    fn event(&mut self, event: ContainerEvent) -> ContainerInventoryActions {
         let actions = self.inventory.handle_event(event, self.now);
         self.apply(&actions);
         actions
@@ -649,15 +703,15 @@ impl InventoryFixture {
 
     fn inspected(
         &mut self,
-        ticket: &InspectionRequest,
-        outcome: InspectionResult,
-    ) -> InventoryActions {
+        ticket: &ContainerInspectRequest,
+        outcome: ContainerInspectResult,
+    ) -> ContainerInventoryActions {
         let actions = self.inventory.handle_inspect(ticket, outcome, self.now);
         self.apply(&actions);
         actions
     }
 
-    fn list(&mut self, ids: &[&str]) -> InventoryActions {
+    fn list(&mut self, ids: &[&str]) -> ContainerInventoryActions {
         self.inventory.begin_list(self.now);
         let list: Vec<ObservedContainer> = ids
             .iter()
@@ -668,7 +722,7 @@ impl InventoryFixture {
         actions
     }
 
-    fn advance(&mut self, millis: u64) -> InventoryActions {
+    fn advance(&mut self, millis: u64) -> ContainerInventoryActions {
         self.now += Duration::from_millis(millis);
         let actions = self.inventory.handle_timeout(self.now);
         self.apply(&actions);
@@ -700,16 +754,16 @@ impl InventoryFixture {
             RandomInput::Inspect(n, fails) => {
                 let id: ContainerId = Arc::from(format!("c{n}"));
                 let inspection = self.inventory.containers.get(&id).map(|c| c.inspection);
-                let Some(InspectionState::InFlight { generation, .. }) = inspection else {
+                let Some(ContainerInspectState::InFlight { generation, .. }) = inspection else {
                     return;
                 };
-                let found = InspectionResult::Found(observed(&id, &format!("{id}.example")));
+                let found = ContainerInspectResult::Found(observed(&id, &format!("{id}.example")));
                 let outcome = if fails {
-                    InspectionResult::Failed
+                    ContainerInspectResult::Failed
                 } else {
                     found
                 };
-                self.inspected(&InspectionRequest { id, generation }, outcome);
+                self.inspected(&ContainerInspectRequest { id, generation }, outcome);
             }
             RandomInput::Pass(millis) => {
                 self.advance(millis);
@@ -718,7 +772,7 @@ impl InventoryFixture {
         }
     }
 
-    fn apply(&mut self, actions: &InventoryActions) {
+    fn apply(&mut self, actions: &ContainerInventoryActions) {
         for change in &actions.changes {
             if change.rows.is_empty() {
                 assert!(
@@ -782,7 +836,7 @@ impl InventoryFixture {
     }
 }
 
-fn event(id: &str, action: EventAction) -> ContainerEvent {
+fn event(id: &str, action: ContainerEventAction) -> ContainerEvent {
     ContainerEvent {
         id: Arc::from(id),
         action,
@@ -795,7 +849,7 @@ fn event(id: &str, action: EventAction) -> ContainerEvent {
 fn started(id: &str, names: &str) -> ContainerEvent {
     ContainerEvent {
         labels: labels(names),
-        ..event(id, EventAction::Start)
+        ..event(id, ContainerEventAction::Start)
     }
 }
 
@@ -844,19 +898,19 @@ fn labels(names: &str) -> Labels {
     Labels::from([("coredns.host.name".to_owned(), names.to_owned())])
 }
 
-fn action() -> impl Strategy<Value = EventAction> {
+fn action() -> impl Strategy<Value = ContainerEventAction> {
     prop::sample::select(vec![
-        EventAction::Start,
-        EventAction::Restart,
-        EventAction::Die,
-        EventAction::Stop,
-        EventAction::Destroy,
-        EventAction::Pause,
-        EventAction::Unpause,
-        EventAction::Rename,
-        EventAction::Kill,
-        EventAction::Health(HealthStatus::Healthy),
-        EventAction::Health(HealthStatus::Unhealthy),
+        ContainerEventAction::Start,
+        ContainerEventAction::Restart,
+        ContainerEventAction::Die,
+        ContainerEventAction::Stop,
+        ContainerEventAction::Destroy,
+        ContainerEventAction::Pause,
+        ContainerEventAction::Unpause,
+        ContainerEventAction::Rename,
+        ContainerEventAction::Kill,
+        ContainerEventAction::Health(HealthStatus::Healthy),
+        ContainerEventAction::Health(HealthStatus::Unhealthy),
     ])
 }
 
@@ -879,7 +933,7 @@ fn variables_are_fetched_once_and_do_not_delay_other_names() {
     let [ticket] = &requested.inspect[..] else {
         panic!("{requested:?}");
     };
-    let refused = world.inspected(ticket, InspectionResult::Failed);
+    let refused = world.inspected(ticket, ContainerInspectResult::Failed);
     assert!(refused.inspect.is_empty() && refused.changes.is_empty());
     let again = world.advance(100).inspect;
     let details = ContainerDetails {
@@ -890,7 +944,7 @@ fn variables_are_fetched_once_and_do_not_delay_other_names() {
         details: Some(Arc::new(details)),
         ..observed("c1", "web.example")
     };
-    world.inspected(&again[0], InspectionResult::Found(found));
+    world.inspected(&again[0], ContainerInspectResult::Found(found));
     assert_eq!(world.served(), ["c1 app.example. web.example."]);
     world.check();
     assert!(world.list(&["c1"]).inspect.is_empty());
@@ -906,9 +960,9 @@ fn misspelled_target_is_a_fault_while_its_container_runs() {
     world.event(start.clone());
     let faults = world.inventory.faults();
     assert!(
-        matches!(faults.first(), Some(InventoryProblem::Labels { faults, .. }) if faults.misspelt.is_some())
+        matches!(faults.first(), Some(ContainerProblem::Labels { faults, .. }) if faults.misspelt.is_some())
     );
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     assert!(world.inventory.faults().is_empty());
     world.advance(5_000);
     world.event(start);
@@ -923,12 +977,12 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     let in_lan = |address: Option<&str>| {
         let networks = address.map(|it| json!({"lan": {"IPAddress": it}}));
         let networks = json!({"Networks": networks});
-        InspectionResult::Found(ObservedContainer {
+        ContainerInspectResult::Found(ObservedContainer {
             networks: Some(serde_json::from_value(networks).unwrap()),
             ..observed("c1", "web.example")
         })
     };
-    let data = |actions: &InventoryActions| -> Vec<String> {
+    let data = |actions: &ContainerInventoryActions| -> Vec<String> {
         let rows = actions.changes.iter().flat_map(|change| &change.rows);
         rows.map(|row| format!("{:?}", row.rdata)).collect()
     };
@@ -938,7 +992,7 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     assert_eq!(data(&found), ["A(192.0.2.7)"]);
     // After a restart the address differs. Until it is known, other containers with the same names
     // take precedence. The inspection requested at the exit is ignored.
-    let died = world.event(event("c1", EventAction::Die));
+    let died = world.event(event("c1", ContainerEventAction::Die));
     assert_eq!(world.served(), ["c1 web.example. (standby)"]);
     assert!(world.event(started("c1", "web.example")).changes.is_empty());
     let requested = world.inspected(&died.inspect[0], in_lan(None));
@@ -948,13 +1002,13 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     assert_eq!(found.changes.len(), 1);
     assert_eq!(world.served(), ["c1 web.example."]);
     // It leaves the network, and its names point to the host.
-    let requested = world.event(event("c1", EventAction::Network));
+    let requested = world.event(event("c1", ContainerEventAction::Network));
     let found = world.inspected(&requested.inspect[0], in_lan(None));
     assert_eq!(data(&found), ["A(192.0.2.1)"]);
     assert!(world.inventory.faults().is_empty());
     // A stopped container has no address, which is not a fault.
-    let died = world.event(event("c1", EventAction::Die));
-    let exited = InspectionResult::Found(ObservedContainer {
+    let died = world.event(event("c1", ContainerEventAction::Die));
+    let exited = ContainerInspectResult::Found(ObservedContainer {
         process: ProcessState::Stopped,
         networks: serde_json::from_str(r#"{"Networks": {"lan": {"IPAddress": ""}}}"#).unwrap(),
         ..observed("c1", "web.example")
@@ -965,7 +1019,7 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     world.inspected(&requested.inspect[0], in_lan(None));
     // An address that the engine does not know is a fault while that lasts.
     for (address, faults) in [(Some(""), 1), (Some(""), 1), (Some("192.0.2.8"), 0)] {
-        let requested = world.event(event("c1", EventAction::Network));
+        let requested = world.event(event("c1", ContainerEventAction::Network));
         world.inspected(&requested.inspect[0], in_lan(address));
         assert_eq!(world.inventory.faults().len(), faults, "{address:?}");
     }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::ContainerInventory;
-use super::actions::InventoryActions;
+use super::actions::ContainerInventoryActions;
 use super::emitter::default_addresses;
 
 impl ContainerInventory {
@@ -21,8 +21,8 @@ impl ContainerInventory {
     }
 
     /// Handles all expired timers and returns the resulting actions.
-    pub(crate) fn handle_timeout(&mut self, now: Instant) -> InventoryActions {
-        let mut actions = InventoryActions::default();
+    pub(crate) fn handle_timeout(&mut self, now: Instant) -> ContainerInventoryActions {
+        let mut actions = ContainerInventoryActions::default();
         while let Some((at, _)) = self.deadlines.first() {
             if *at > now {
                 break;

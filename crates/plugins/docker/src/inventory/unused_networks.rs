@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::faults::InventoryProblem;
+use super::faults::ContainerProblem;
 use crate::escape::escape_list_for_log;
 use crate::model::ContainerId;
 use crate::network::ContainerNetworks;
@@ -19,7 +19,7 @@ pub(super) struct UnusedNetworks {
     /// networks.
     example: Option<(ContainerId, Arc<str>, String)>,
     /// The problem that the last call of `review` found, if any.
-    fault: Option<InventoryProblem>,
+    fault: Option<ContainerProblem>,
 }
 
 impl UnusedNetworks {
@@ -68,14 +68,14 @@ impl UnusedNetworks {
     /// seen.
     pub(super) fn review(&mut self) {
         let example = self.example.clone().filter(|_| !self.networks.is_empty());
-        self.fault = example.map(|(_, name, networks)| InventoryProblem::UnknownNetwork {
+        self.fault = example.map(|(_, name, networks)| ContainerProblem::UnknownNetwork {
             wanted: escape_list_for_log(self.networks.iter().map(String::as_str)),
             name,
             networks,
         });
     }
 
-    pub(super) fn fault(&self) -> Option<&InventoryProblem> {
+    pub(super) fn fault(&self) -> Option<&ContainerProblem> {
         self.fault.as_ref()
     }
 }

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use portolan_text::words;
 
 use super::problems::MAX_LABEL_TEXT;
-use crate::model::{Labels, NamingInputs};
+use crate::model::{ContainerNamingInputs, Labels};
 
 /// The hosts found in one Caddy label.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,7 +38,10 @@ pub(super) fn has_site(labels: &Labels, prefix: &str) -> bool {
 }
 
 /// Returns the hosts of all sites whose labels begin with `prefix`, sorted by label key.
-pub(super) fn hosts<'a>(facts: NamingInputs<'a>, prefix: &str) -> Vec<CaddyLabelHosts<'a>> {
+pub(super) fn hosts<'a>(
+    facts: ContainerNamingInputs<'a>,
+    prefix: &str,
+) -> Vec<CaddyLabelHosts<'a>> {
     let of_caddy = facts
         .labels
         .iter()
@@ -125,7 +128,11 @@ fn host(address: &str) -> Option<&str> {
 /// Fills in the templates that refer to the container itself: `{{index .Labels "KEY"}}`
 /// and `{{index .Names 0}}`. Others stay as they are, without the spaces in them.
 /// So do those whose value is longer than the bytes that are left in `budget`.
-fn fill_in<'a>(text: &'a str, facts: NamingInputs<'_>, budget: &mut usize) -> Cow<'a, str> {
+fn fill_in<'a>(
+    text: &'a str,
+    facts: ContainerNamingInputs<'_>,
+    budget: &mut usize,
+) -> Cow<'a, str> {
     if !text.contains("{{") {
         return Cow::Borrowed(text);
     }
@@ -253,7 +260,7 @@ mod tests {
         let labels: Labels = labels
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect();
-        let facts = NamingInputs {
+        let facts = ContainerNamingInputs {
             labels: &labels,
             name: "app",
             image: "",

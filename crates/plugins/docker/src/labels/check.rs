@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::{CheckTiming, HealthCheck};
+use portolan_target::{HealthCheck, HealthCheckTiming};
 use portolan_text::unquoted;
 
 /// Label with a health check, such as `http:8080/healthz interval=5s`.
@@ -12,23 +12,24 @@ pub(super) const CHECK_LABEL: &str = "portolan.check";
 
 /// The health check that a container requests in its label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LabelCheck {
+pub(crate) struct HealthCheckLabel {
     pub(crate) check: Arc<HealthCheck>,
-    pub(crate) timing: CheckTiming,
+    pub(crate) timing: HealthCheckTiming,
 }
 
 /// Maximum length of the label in octets.
 const MAX_LABEL_LEN: usize = 2_048;
 
 /// Parses the check label of a container whose first name is `name`.
-pub(super) fn read(text: &str, name: &Name) -> Result<LabelCheck, &'static str> {
+pub(super) fn read(text: &str, name: &Name) -> Result<HealthCheckLabel, &'static str> {
     if text.len() > MAX_LABEL_LEN {
         return Err("the label is longer than 2 KiB");
     }
     let mut options = unquoted(text).split_whitespace();
     let first = options.next().and_then(|it| it.split_once(':'));
     let (kind, port) = first.ok_or("expected a check such as tcp:5432 or http:8080/healthz")?;
-    let (mut words, mut timing, mut timeout) = (vec![kind, port], CheckTiming::default(), None);
+    let (mut words, mut timing, mut timeout) =
+        (vec![kind, port], HealthCheckTiming::default(), None);
     let time = |text, least, most| {
         let range = Duration::from_millis(least)..=Duration::from_secs(most);
         humantime::parse_duration(text)
@@ -63,7 +64,7 @@ pub(super) fn read(text: &str, name: &Name) -> Result<LabelCheck, &'static str> 
         }
     }
     let check = HealthCheck::parse(&words, name).map_err(|error| error.remedy)?;
-    Ok(LabelCheck {
+    Ok(HealthCheckLabel {
         check: Arc::new(check),
         timing: timing.with_timeout(timeout)?,
     })

@@ -5,16 +5,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::LayerId;
-use portolan_text::{NamePattern, PatternSegment, Placeholder};
+use portolan_table::TableLayerId;
+use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 
 use crate::details::ContainerDetails;
 use crate::labels::problems::MAX_PROBLEMS;
 use crate::labels::{
-    LabelOptions, LabelRequest, LabelTarget, MAX_TARGETS, MAX_TTL, has_names, read,
+    ContainerDnsTarget, LabelParseOptions, MAX_TARGETS, MAX_TTL, ParsedContainerLabels, has_names,
+    read,
 };
-use crate::model::{Labels, NamingInputs};
-use crate::pattern::DerivedNames;
+use crate::model::{ContainerNamingInputs, Labels};
+use crate::pattern::NamePatternConfig;
 
 /// The limit on names per container, small enough for a short fuzz input to exceed it.
 const MAX_NAMES: usize = 8;
@@ -57,12 +58,12 @@ pub fn check(input: &[u8]) -> bool {
     !request.names.is_empty() || request.published.is_some()
 }
 
-fn read_lines(lines: &[String]) -> LabelRequest {
+fn read_lines(lines: &[String]) -> ParsedContainerLabels {
     let pairs = lines.iter().filter_map(|line| line.split_once('='));
     let labels: Labels = pairs.map(|(key, text)| (key.into(), text.into())).collect();
     let variables = serde_json::from_value(lines.into()).expect("a list of strings");
     let details = Arc::new(ContainerDetails::new("id", variables, String::new(), []));
-    let facts = NamingInputs {
+    let facts = ContainerNamingInputs {
         labels: &labels,
         name: "app",
         image: "",
@@ -70,31 +71,31 @@ fn read_lines(lines: &[String]) -> LabelRequest {
     };
     let pattern = |placeholder| {
         NamePattern(vec![
-            PatternSegment::Value(placeholder),
-            PatternSegment::Text(".lan".into()),
+            NamePatternSegment::Value(placeholder),
+            NamePatternSegment::Text(".lan".into()),
         ])
     };
     let placeholders = [
-        Placeholder::Service,
-        Placeholder::Project,
-        Placeholder::Number,
-        Placeholder::Label("aliases".into()),
+        NamePatternPlaceholder::Service,
+        NamePatternPlaceholder::Project,
+        NamePatternPlaceholder::Number,
+        NamePatternPlaceholder::Label("aliases".into()),
     ];
-    let derived = DerivedNames {
-        layer: LayerId(1),
+    let derived = NamePatternConfig {
+        layer: TableLayerId(1),
         patterns: placeholders.map(pattern).into(),
         node: "node".into(),
     };
-    let labels_only = LabelOptions {
+    let labels_only = LabelParseOptions {
         keys: &["coredns.host.name".to_owned()],
         rules: true,
         caddy: &["caddy".to_owned()],
         max_names: MAX_NAMES,
         publishes: true,
-        ..LabelOptions::default()
+        ..LabelParseOptions::default()
     };
     if has_names(&labels, labels_only) {
-        let everything = LabelOptions {
+        let everything = LabelParseOptions {
             nginx_proxy: true,
             derived: Some(&derived),
             ..labels_only
@@ -110,19 +111,21 @@ fn check_name(name: &Name) {
     assert_eq!(Name::from_host(&name.to_string()).ok().as_ref(), Some(name));
 }
 
-fn check_record(target: Option<&LabelTarget>, ttl: Option<u32>) {
+fn check_record(target: Option<&ContainerDnsTarget>, ttl: Option<u32>) {
     assert!(ttl.is_none_or(|ttl| ttl <= MAX_TTL));
     match target {
-        Some(LabelTarget::Addresses(addresses)) => {
+        Some(ContainerDnsTarget::Addresses(addresses)) => {
             assert!((1..=MAX_TARGETS).contains(&addresses.len()));
             assert!(!addresses.iter().any(IpAddr::is_unspecified));
         }
-        Some(LabelTarget::Public(targets)) => assert!((1..=MAX_TARGETS).contains(&targets.len())),
-        Some(LabelTarget::Alias(name)) => {
+        Some(ContainerDnsTarget::Public(targets)) => {
+            assert!((1..=MAX_TARGETS).contains(&targets.len()));
+        }
+        Some(ContainerDnsTarget::Alias(name)) => {
             check_name(name);
             assert!(!name.is_wildcard());
         }
-        Some(LabelTarget::Host | LabelTarget::Own(_)) | None => {}
+        Some(ContainerDnsTarget::Host | ContainerDnsTarget::Own(_)) | None => {}
     }
 }
 

@@ -16,7 +16,7 @@ const MAX_WORD_LEN: usize = 16;
 
 /// A value of the `portolan.target` label that is probably a typo of a keyword.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MisspelledTarget {
+pub(crate) struct MisspelledTargetLabel {
     /// The target as written.
     pub(crate) word: String,
     /// The keyword that was probably meant.
@@ -24,9 +24,9 @@ pub(crate) struct MisspelledTarget {
 }
 
 /// Checks whether a target label that was parsed as an alias is a misspelled keyword.
-pub(super) fn find(text: &str) -> Option<MisspelledTarget> {
+pub(super) fn find(text: &str) -> Option<MisspelledTargetLabel> {
     let word = words(text).next()?;
-    Some(MisspelledTarget {
+    Some(MisspelledTargetLabel {
         word: word.to_owned(),
         meant: closest_keyword(word)?,
     })

@@ -6,7 +6,7 @@ use crate::escape::escape_for_log;
 
 /// The invalid values that were ignored in a container's labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct IgnoredValues {
+pub(crate) struct IgnoredLabelValues {
     /// The total number of ignored values.
     pub(crate) count: u64,
     /// Descriptions of the first few ignored label values, escaped for logging.
@@ -19,7 +19,7 @@ pub(super) const MAX_LABEL_TEXT: usize = 64 * 1024;
 /// Maximum number of problems that are described. Further ones are only counted.
 pub(super) const MAX_PROBLEMS: usize = 3;
 
-impl IgnoredValues {
+impl IgnoredLabelValues {
     /// Returns whether all descriptions are about environment variables rather than labels.
     pub(crate) fn are_all_variables(&self) -> bool {
         self.descriptions
@@ -51,7 +51,7 @@ impl IgnoredValues {
 
 /// Truncates an overlong label at the last separator within `MAX_LABEL_TEXT`, and records that as a
 /// problem.
-pub(super) fn bounded<'a>(key: &str, text: &'a str, problems: &mut IgnoredValues) -> &'a str {
+pub(super) fn bounded<'a>(key: &str, text: &'a str, problems: &mut IgnoredLabelValues) -> &'a str {
     if text.len() <= MAX_LABEL_TEXT {
         return text;
     }

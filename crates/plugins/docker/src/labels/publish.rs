@@ -7,8 +7,8 @@ use std::sync::Arc;
 use portolan_proto::{Name, Rtype};
 use portolan_text::{unquoted, words};
 
-use super::problems::{IgnoredValues, bounded};
-use super::target::{LabelTarget, read_target};
+use super::problems::{IgnoredLabelValues, bounded};
+use super::target::{ContainerDnsTarget, read_target};
 use crate::model::Labels;
 
 /// Label that says whether the names of a container are published, and by which publishers.
@@ -22,7 +22,7 @@ const PREFIX: &str = "external-dns.io/";
 
 /// The records that a container requests to publish to external DNS servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PublishRequest {
+pub(crate) struct ContainerPublishRequest {
     /// The names from external-dns labels.
     pub(crate) records: Vec<ExternalDnsName>,
     /// Whether the container's other names are published as well.
@@ -39,7 +39,7 @@ pub(crate) struct PublishRequest {
 pub(crate) struct ExternalDnsName {
     pub(crate) name: Name,
     /// The target, or `None` for the target of the container's other names.
-    pub(crate) target: Option<LabelTarget>,
+    pub(crate) target: Option<ContainerDnsTarget>,
     /// The TTL in seconds, if a label sets one.
     pub(crate) ttl: Option<u32>,
     /// The only record type to publish, if a label sets one.
@@ -62,9 +62,9 @@ pub(super) fn is_disabled(labels: &Labels) -> bool {
 pub(super) fn read(
     labels: &Labels,
     max_names: usize,
-    problems: &mut IgnoredValues,
-) -> Option<PublishRequest> {
-    let mut published = PublishRequest::default();
+    problems: &mut IgnoredLabelValues,
+) -> Option<ContainerPublishRequest> {
+    let mut published = ContainerPublishRequest::default();
     if let Some(text) = labels.get(PUBLISH_LABEL) {
         match unquoted(text).to_ascii_lowercase().as_str() {
             "false" => return None,
@@ -105,8 +105,10 @@ pub(super) fn read(
         let target = match target {
             None => None,
             Some((key, text)) => match read_target(key, text, problems) {
-                Some(target @ (LabelTarget::Addresses(_) | LabelTarget::Alias(_))) => Some(target),
-                Some(LabelTarget::Public(_)) => {
+                Some(
+                    target @ (ContainerDnsTarget::Addresses(_) | ContainerDnsTarget::Alias(_)),
+                ) => Some(target),
+                Some(ContainerDnsTarget::Public(_)) => {
                     problems.add(
                         key,
                         text,
@@ -115,7 +117,7 @@ pub(super) fn read(
                     continue;
                 }
                 // Skip the name: the default target is unlikely to be what was meant.
-                Some(LabelTarget::Host | LabelTarget::Own(_)) | None => continue,
+                Some(ContainerDnsTarget::Host | ContainerDnsTarget::Own(_)) | None => continue,
             },
         };
         if !matches_type(rtype, target.as_ref()) {
@@ -172,7 +174,7 @@ fn parse_hostname_key(key: &str) -> Option<(Option<u64>, &str)> {
 /// not supported.
 fn read_type(
     label: Option<(&String, &String)>,
-    problems: &mut IgnoredValues,
+    problems: &mut IgnoredLabelValues,
 ) -> Option<Option<Rtype>> {
     let Some((key, text)) = label.filter(|(_, text)| !unquoted(text).is_empty()) else {
         return Some(None);
@@ -186,17 +188,19 @@ fn read_type(
 }
 
 /// Returns whether `target` can produce a record of type `rtype`.
-fn matches_type(rtype: Option<Rtype>, target: Option<&LabelTarget>) -> bool {
+fn matches_type(rtype: Option<Rtype>, target: Option<&ContainerDnsTarget>) -> bool {
     match (rtype, target) {
         (None, _) | (_, None) => true,
-        (Some(rtype), Some(LabelTarget::Addresses(addresses))) => addresses.iter().any(|address| {
-            let own = if address.is_ipv4() {
-                Rtype::A
-            } else {
-                Rtype::AAAA
-            };
-            own == rtype
-        }),
+        (Some(rtype), Some(ContainerDnsTarget::Addresses(addresses))) => {
+            addresses.iter().any(|address| {
+                let own = if address.is_ipv4() {
+                    Rtype::A
+                } else {
+                    Rtype::AAAA
+                };
+                own == rtype
+            })
+        }
         (Some(rtype), Some(_)) => rtype == Rtype::CNAME,
     }
 }
@@ -229,24 +233,24 @@ mod tests {
     use super::*;
 
     /// Parses labels given one per line, with `e/` short for `external-dns.io/`.
-    fn published(lines: &str) -> (Option<PublishRequest>, IgnoredValues) {
+    fn published(lines: &str) -> (Option<ContainerPublishRequest>, IgnoredLabelValues) {
         let lines = lines.lines().map(str::trim).filter(|line| !line.is_empty());
         let label = |line: &str| {
             let (key, text) = line.split_once('=').unwrap();
             let key = key.replace("e/", "external-dns.io/");
             (key, text.to_owned())
         };
-        let mut problems = IgnoredValues::default();
+        let mut problems = IgnoredLabelValues::default();
         let read = read(&lines.map(label).collect(), 100, &mut problems);
         (read, problems)
     }
 
-    fn format_records(published: &PublishRequest) -> Vec<String> {
+    fn format_records(published: &ContainerPublishRequest) -> Vec<String> {
         let records = published.records.iter().map(|record| {
             let target = match &record.target {
                 None => "host".to_owned(),
-                Some(LabelTarget::Addresses(addresses)) => format!("{addresses:?}"),
-                Some(LabelTarget::Alias(name)) => name.to_string(),
+                Some(ContainerDnsTarget::Addresses(addresses)) => format!("{addresses:?}"),
+                Some(ContainerDnsTarget::Alias(name)) => name.to_string(),
                 Some(other) => panic!("{other:?}"),
             };
             let ttl = record.ttl.map_or_else(String::new, |ttl| format!(" {ttl}"));
@@ -280,7 +284,7 @@ mod tests {
                 "ten.example. backend.internal.",
             ]
         );
-        assert_eq!(problems, IgnoredValues::default());
+        assert_eq!(problems, IgnoredLabelValues::default());
     }
 
     #[test]

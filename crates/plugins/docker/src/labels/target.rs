@@ -6,12 +6,12 @@ use portolan_proto::Name;
 use portolan_text::words;
 
 use super::misspelled;
-use super::problems::{IgnoredValues, bounded};
+use super::problems::{IgnoredLabelValues, bounded};
 use crate::network::ContainerNetworks;
 
 /// The destination of a container's names, as set by its target label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum LabelTarget {
+pub(crate) enum ContainerDnsTarget {
     /// Addresses of either family.
     Addresses(Vec<IpAddr>),
     /// This host's public (WAN) address, possibly together with fixed addresses.
@@ -36,8 +36,8 @@ pub(crate) const MAX_TARGETS: usize = 64;
 pub(super) fn read_target(
     key: &str,
     text: &str,
-    problems: &mut IgnoredValues,
-) -> Option<LabelTarget> {
+    problems: &mut IgnoredLabelValues,
+) -> Option<ContainerDnsTarget> {
     let text = bounded(key, text, problems);
     let mut addresses: Vec<IpAddr> = Vec::new();
     let mut names = Vec::new();
@@ -60,7 +60,7 @@ pub(super) fn read_target(
         (some, _) if some.iter().any(IpAddr::is_unspecified) => {
             "0.0.0.0 and :: are not valid targets"
         }
-        (_, []) => return Some(LabelTarget::Addresses(addresses)),
+        (_, []) => return Some(ContainerDnsTarget::Addresses(addresses)),
         _ if let Ok(mut targets) = names
             .iter()
             .map(|it| it.parse())
@@ -71,16 +71,16 @@ pub(super) fn read_target(
                     .into_iter()
                     .map(portolan_target::AddressTarget::Fixed),
             );
-            return Some(LabelTarget::Public(targets));
+            return Some(ContainerDnsTarget::Public(targets));
         }
-        ([], ["host"]) => return Some(LabelTarget::Host),
-        ([], ["container"]) => return Some(LabelTarget::Own(Vec::new())),
+        ([], ["host"]) => return Some(ContainerDnsTarget::Host),
+        ([], ["container"]) => return Some(ContainerDnsTarget::Own(Vec::new())),
         ([], [name]) if name.starts_with("container:") => {
             let network = name.trim_start_matches("container:");
-            return Some(LabelTarget::Own(vec![network.to_owned()]));
+            return Some(ContainerDnsTarget::Own(vec![network.to_owned()]));
         }
         ([], [name]) => match read_alias(name) {
-            Ok(alias) => return Some(LabelTarget::Alias(alias)),
+            Ok(alias) => return Some(ContainerDnsTarget::Alias(alias)),
             Err(mut reason) => {
                 let word = name.split_once(':').map(|(word, _)| word);
                 if word.and_then(misspelled::closest_keyword) == Some("container") {
@@ -114,8 +114,8 @@ fn read_alias(word: &str) -> Result<Name, String> {
 pub(crate) fn missing_network_problem(
     network: &str,
     networks: &ContainerNetworks,
-) -> IgnoredValues {
-    let mut problems = IgnoredValues::default();
+) -> IgnoredLabelValues {
+    let mut problems = IgnoredLabelValues::default();
     let text = format!("container:{network}");
     let reason = format!("its networks are {}", networks.names_for_log());
     problems.add(TARGET_LABEL, &text, reason);

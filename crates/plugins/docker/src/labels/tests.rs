@@ -40,7 +40,7 @@ fn names_are_split_normalized_and_kept_in_order() {
     ] {
         let request = read_one(text);
         assert_eq!(texts(&request.names), expected, "{text:?}");
-        assert_eq!(request.problems, IgnoredValues::default(), "{text:?}");
+        assert_eq!(request.problems, IgnoredLabelValues::default(), "{text:?}");
     }
 }
 
@@ -108,7 +108,7 @@ fn rules_add_names_when_enabled() {
     let keys = keys();
     let without = read(&labels, options(&keys));
     assert_eq!(texts(&without.names), ["a.example.", "b.example."]);
-    let with = LabelOptions {
+    let with = LabelParseOptions {
         rules: true,
         ..options(&keys)
     };
@@ -117,8 +117,8 @@ fn rules_add_names_when_enabled() {
         texts(&request.names),
         ["a.example.", "b.example.", "c.example.", "z.example."]
     );
-    assert_eq!(request.problems, IgnoredValues::default());
-    assert!(has_names(&labels, LabelOptions { keys: &[], ..with }));
+    assert_eq!(request.problems, IgnoredLabelValues::default());
+    assert!(has_names(&labels, LabelParseOptions { keys: &[], ..with }));
     assert!(!has_names(&labels, options(&[])));
 }
 
@@ -132,11 +132,11 @@ fn invalid_rules_are_counted_and_do_not_affect_others() {
         ),
         ("traefik.http.routers.c.rule", "HostRegexp(`.*`)"),
     ]);
-    let options = LabelOptions {
+    let options = LabelParseOptions {
         keys: &[],
         rules: true,
         max_names: 9,
-        ..LabelOptions::default()
+        ..LabelParseOptions::default()
     };
     let request = read(&labels, options);
     assert_eq!(texts(&request.names), ["good.example."]);
@@ -152,11 +152,11 @@ fn name_limit_covers_lists_and_rules_together() {
             "Host(`b.example`, `c.example`, `d.example`)",
         ),
     ]);
-    let options = LabelOptions {
+    let options = LabelParseOptions {
         keys: &keys(),
         rules: true,
         max_names: 2,
-        ..LabelOptions::default()
+        ..LabelParseOptions::default()
     };
     let request = read(&labels, options);
     assert_eq!(texts(&request.names), ["a.example.", "b.example."]);
@@ -229,7 +229,7 @@ fn targets_beyond_the_limit_are_counted() {
     let text: Vec<String> = (0..70).map(|n| format!("192.0.2.{n}")).collect();
     let request = read_with(TARGET_LABEL, &text.join(" "));
     assert!(
-        matches!(request.target, Some(LabelTarget::Addresses(some)) if some.len() == MAX_TARGETS)
+        matches!(request.target, Some(ContainerDnsTarget::Addresses(some)) if some.len() == MAX_TARGETS)
     );
     assert_eq!(request.problems.count, 6);
     assert_eq!(
@@ -262,7 +262,7 @@ fn ttl_is_limited_to_one_day() {
 fn ten_thousand_names_are_cut_to_the_first() {
     let text: Vec<String> = (0..10_000).map(|n| format!("n{n}.x")).collect();
     let keys = keys();
-    let options = LabelOptions {
+    let options = LabelParseOptions {
         max_names: 100,
         ..options(&keys)
     };
@@ -286,14 +286,14 @@ fn a_huge_label_is_read_up_to_a_separator() {
 fn derived_names_come_after_label_names() {
     let derived = derived(&["x", "y"]);
     let keys = keys();
-    let with = LabelOptions {
+    let with = LabelParseOptions {
         derived: Some(&derived),
         ..options(&keys)
     };
     let request = read(&labels([("names", "a.example,app.x")]), with);
     assert_eq!(texts(&request.names), ["a.example.", "app.x.", "app.y."]);
     assert_eq!(request.explicit_count, 2);
-    let few = LabelOptions {
+    let few = LabelParseOptions {
         max_names: 2,
         ..with
     };
@@ -307,12 +307,12 @@ fn container_can_opt_out_of_patterns_and_rules() {
     let derived = derived(&["x"]);
     let keys = keys();
     let only = ["traefik.enable=true", "dns"].map(|text| text.parse().unwrap());
-    let with = LabelOptions {
+    let with = LabelParseOptions {
         rules: true,
         derived: Some(&derived),
         ..options(&keys)
     };
-    let chosen = LabelOptions {
+    let chosen = LabelParseOptions {
         only: &only,
         ..with
     };
@@ -340,7 +340,7 @@ fn container_can_opt_out_of_patterns_and_rules() {
 fn one_off_containers_get_no_derived_names() {
     let derived = derived(&["x"]);
     let keys = keys();
-    let with = LabelOptions {
+    let with = LabelParseOptions {
         derived: Some(&derived),
         ..options(&keys)
     };
@@ -351,7 +351,7 @@ fn one_off_containers_get_no_derived_names() {
 
 #[test]
 fn variables_of_nginx_proxy_name_a_container() {
-    let with = LabelOptions {
+    let with = LabelParseOptions {
         nginx_proxy: true,
         ..options(&[])
     };
@@ -380,7 +380,7 @@ fn variables_of_nginx_proxy_name_a_container() {
             variables,
             ..ContainerDetails::default()
         });
-        let facts = NamingInputs {
+        let facts = ContainerNamingInputs {
             labels: &Labels::new(),
             name: "app",
             image: "",
@@ -400,7 +400,7 @@ fn variables_of_nginx_proxy_name_a_container() {
 #[test]
 fn sites_of_caddy_name_a_container() {
     let prefixes = ["caddy".to_owned()];
-    let with = LabelOptions {
+    let with = LabelParseOptions {
         caddy: &prefixes,
         ..options(&[])
     };
@@ -415,15 +415,18 @@ fn sites_of_caddy_name_a_container() {
 }
 
 /// Returns patterns that put the container's name into each of `zones`.
-fn derived(zones: &[&str]) -> DerivedNames {
-    use portolan_text::{NamePattern, PatternSegment, Placeholder};
+fn derived(zones: &[&str]) -> NamePatternConfig {
+    use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 
     let pattern = |zone: &&str| {
-        let zone = PatternSegment::Text(format!(".{zone}"));
-        NamePattern(vec![PatternSegment::Value(Placeholder::Container), zone])
+        let zone = NamePatternSegment::Text(format!(".{zone}"));
+        NamePattern(vec![
+            NamePatternSegment::Value(NamePatternPlaceholder::Container),
+            zone,
+        ])
     };
-    DerivedNames {
-        layer: portolan_table::LayerId(1),
+    NamePatternConfig {
+        layer: portolan_table::TableLayerId(1),
         patterns: zones.iter().map(pattern).collect(),
         node: "host-a".into(),
     }
@@ -439,17 +442,17 @@ fn keys() -> [String; 1] {
     ["names".to_owned()]
 }
 
-fn options(keys: &[String]) -> LabelOptions<'_> {
-    LabelOptions {
+fn options(keys: &[String]) -> LabelParseOptions<'_> {
+    LabelParseOptions {
         keys,
         max_names: 1_000,
-        ..LabelOptions::default()
+        ..LabelParseOptions::default()
     }
 }
 
 /// Parses labels without any inspection details.
-fn read(labels: &Labels, options: LabelOptions<'_>) -> LabelRequest {
-    let facts = NamingInputs {
+fn read(labels: &Labels, options: LabelParseOptions<'_>) -> ParsedContainerLabels {
+    let facts = ContainerNamingInputs {
         labels,
         name: "app",
         image: "",
@@ -458,11 +461,11 @@ fn read(labels: &Labels, options: LabelOptions<'_>) -> LabelRequest {
     super::read(facts, options)
 }
 
-fn read_one(text: &str) -> LabelRequest {
+fn read_one(text: &str) -> ParsedContainerLabels {
     read(&labels([("names", text)]), options(&keys()))
 }
 
-fn read_with(key: &str, text: &str) -> LabelRequest {
+fn read_with(key: &str, text: &str) -> ParsedContainerLabels {
     read(
         &labels([("names", "app.example"), (key, text)]),
         options(&keys()),
@@ -473,13 +476,13 @@ fn texts(names: &[Name]) -> Vec<String> {
     names.iter().map(Name::to_string).collect()
 }
 
-fn target_text(request: &LabelRequest) -> Option<String> {
+fn target_text(request: &ParsedContainerLabels) -> Option<String> {
     request.target.as_ref().map(|target| match target {
-        LabelTarget::Public(targets) => format!("{targets:?}"),
-        LabelTarget::Host => "this host".to_owned(),
-        LabelTarget::Own(networks) => format!("own {networks:?}"),
-        LabelTarget::Alias(name) => name.to_string(),
-        LabelTarget::Addresses(addresses) => {
+        ContainerDnsTarget::Public(targets) => format!("{targets:?}"),
+        ContainerDnsTarget::Host => "this host".to_owned(),
+        ContainerDnsTarget::Own(networks) => format!("own {networks:?}"),
+        ContainerDnsTarget::Alias(name) => name.to_string(),
+        ContainerDnsTarget::Addresses(addresses) => {
             let texts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
             texts.join(" ")
         }

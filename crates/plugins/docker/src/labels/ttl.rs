@@ -2,7 +2,7 @@
 
 use portolan_text::unquoted;
 
-use super::problems::IgnoredValues;
+use super::problems::IgnoredLabelValues;
 
 /// Label with the TTL of a container's records, in seconds.
 pub const TTL_LABEL: &str = "portolan.ttl";
@@ -11,7 +11,7 @@ pub const TTL_LABEL: &str = "portolan.ttl";
 pub const MAX_TTL: u32 = 86_400;
 
 /// Parses a TTL label. Returns `None`, meaning the configured TTL, if it is invalid.
-pub(super) fn read_ttl(text: &str, problems: &mut IgnoredValues) -> Option<u32> {
+pub(super) fn read_ttl(text: &str, problems: &mut IgnoredLabelValues) -> Option<u32> {
     match unquoted(text).parse() {
         Ok(ttl) if ttl <= MAX_TTL => Some(ttl),
         _ => {

@@ -2,7 +2,7 @@
 
 /// The diagnosed reason why an engine cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OutageCause {
+pub(crate) enum EngineOutageCause {
     NoSocket,
     /// The path is not a socket. Docker creates a directory for a mount whose source does not
     /// exist.
@@ -32,7 +32,7 @@ pub(crate) enum OutageCause {
     ClientRejected,
 }
 
-impl OutageCause {
+impl EngineOutageCause {
     /// Returns whether this cause also occurs briefly during a normal restart of the engine.
     pub(crate) fn is_part_of_restart(self) -> bool {
         matches!(

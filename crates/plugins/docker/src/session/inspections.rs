@@ -8,25 +8,29 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::client::EngineClient;
 use crate::error::EngineError;
-use crate::inventory::InspectionRequest;
-use crate::model::{ContainerId, InspectionResult};
+use crate::inventory::ContainerInspectRequest;
+use crate::model::{ContainerId, ContainerInspectResult};
 
 /// A queue that runs one connection's inspections with limited concurrency.
-pub(super) struct InspectionQueue {
+pub(super) struct ContainerInspectQueue {
     client: EngineClient,
     /// The requests in flight.
     pending: FuturesUnordered<BoxFuture<'static, CompletedInspection>>,
     /// The queued requests, at most one per container.
-    waiting: BTreeMap<ContainerId, InspectionRequest>,
+    waiting: BTreeMap<ContainerId, ContainerInspectRequest>,
 }
 
 /// A finished inspection: its request, result and error.
-pub(super) type CompletedInspection = (InspectionRequest, InspectionResult, Option<EngineError>);
+pub(super) type CompletedInspection = (
+    ContainerInspectRequest,
+    ContainerInspectResult,
+    Option<EngineError>,
+);
 
 /// Maximum number of concurrent inspections.
 const MAX_INSPECTIONS: usize = 8;
 
-impl InspectionQueue {
+impl ContainerInspectQueue {
     pub(super) fn new(client: EngineClient) -> Self {
         Self {
             client,
@@ -36,7 +40,7 @@ impl InspectionQueue {
     }
 
     /// Queues inspections and starts as many as the limit allows.
-    pub(super) fn add(&mut self, tickets: Vec<InspectionRequest>) {
+    pub(super) fn add(&mut self, tickets: Vec<ContainerInspectRequest>) {
         for ticket in tickets {
             self.waiting.insert(ContainerId::clone(&ticket.id), ticket);
         }

@@ -11,7 +11,7 @@ use crate::list::ContainerList;
 
 /// The scheduler of container list requests on one engine connection. Only one request is in flight
 /// at a time.
-pub(super) struct ListScheduler {
+pub(super) struct ContainerListScheduler {
     /// Whether lists include stopped containers.
     with_stopped: bool,
     /// The request in flight.
@@ -27,7 +27,7 @@ pub(super) struct ListScheduler {
 /// The delay between an event that requires a new container list and the request for it.
 pub(super) const RELIST_DELAY: Duration = Duration::from_millis(100);
 
-impl ListScheduler {
+impl ContainerListScheduler {
     pub(super) fn new(with_stopped: bool) -> Self {
         Self {
             with_stopped,

@@ -11,7 +11,7 @@ use super::lists::RELIST_DELAY;
 use crate::client::EngineClient;
 use crate::clock::sleep_until;
 use crate::error::EngineError;
-use crate::model::{ContainerEvent, EventAction};
+use crate::model::{ContainerEvent, ContainerEventAction};
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
 
@@ -66,9 +66,11 @@ impl ServiceListScheduler {
     pub(super) fn handle_event(&mut self, event: &ContainerEvent, now: Instant) {
         let is_of_task = matches!(
             event.action,
-            EventAction::Start | EventAction::Die | EventAction::Health(_)
+            ContainerEventAction::Start
+                | ContainerEventAction::Die
+                | ContainerEventAction::Health(_)
         ) && is_task(&event.labels);
-        if event.action == EventAction::Swarm
+        if event.action == ContainerEventAction::Swarm
             || is_of_task && self.outcome == Some(ServiceListOutcome::Listed)
         {
             self.changed_at = now;

@@ -3,12 +3,12 @@
 use super::service_lists::{ServiceListOutcome, ServiceListScheduler};
 use crate::clock::now;
 use crate::error::EngineError;
-use crate::inventory::InventoryActions;
+use crate::inventory::ContainerInventoryActions;
 use crate::problems::{
     PLUGIN, SWARM_FAILS, {self},
 };
 use crate::swarm::SwarmService;
-use crate::watcher::{EngineWatcher, SessionEnd};
+use crate::watcher::{EngineDisconnectReason, EngineWatcher};
 
 impl EngineWatcher {
     /// Applies a list of services and returns the remaining actions. An engine that is not a
@@ -17,13 +17,13 @@ impl EngineWatcher {
         &mut self,
         list: Result<Vec<SwarmService>, EngineError>,
         lists: &mut ServiceListScheduler,
-    ) -> Result<InventoryActions, SessionEnd> {
+    ) -> Result<ContainerInventoryActions, EngineDisconnectReason> {
         let (services, error) = match list {
             Ok(services) => (services, None),
             Err(error) => (Vec::new(), Some(error)),
         };
         let outcome = ServiceListOutcome::from_error(error.as_ref());
-        let mut actions = InventoryActions::default();
+        let mut actions = ContainerInventoryActions::default();
         let is_known = matches!(
             outcome,
             ServiceListOutcome::Listed | ServiceListOutcome::NotManager

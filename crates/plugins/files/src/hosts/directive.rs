@@ -5,36 +5,38 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
 use portolan_corefile::duration::SignedDuration;
 use portolan_corefile::fallthrough;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, PropertySyntax, TomlArgumentFallback,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::{RawDirective, Token};
-use portolan_corefile::unknown_action::{UnknownAction, VALID_ACTIONS};
+use portolan_corefile::unknown_action::{UnknownNameAction, VALID_ACTIONS};
 use portolan_corefile::values::networks;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
 /// The syntax of the directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("hosts [FILE... [ZONES...]]")
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("hosts [FILE... [ZONES...]]")
     .arguments(&[
-        ArgumentForm::words("files").or(ArgumentFallback::Default(DEFAULT_FILE)),
-        ArgumentForm::words("zones"),
+        ArgumentSyntax::words("files").or(TomlArgumentFallback::Default(DEFAULT_FILE)),
+        ArgumentSyntax::words("zones"),
     ])
     .properties(&[
-        PropertyForm::lines("[INLINE]", "inline"),
-        PropertyForm::word("ttl SECONDS"),
-        PropertyForm::flag("no_reverse"),
-        PropertyForm::word("reload DURATION"),
-        PropertyForm::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
-        PropertyForm::word("negative_ttl SECONDS"),
-        PropertyForm::zones("localise_queries [NETWORK...]"),
-        PropertyForm::zones("fallthrough [ZONES...]"),
-        PropertyForm::flag("fallthrough_unsupported"),
+        PropertySyntax::lines("[INLINE]", "inline"),
+        PropertySyntax::word("ttl SECONDS"),
+        PropertySyntax::flag("no_reverse"),
+        PropertySyntax::word("reload DURATION"),
+        PropertySyntax::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
+        PropertySyntax::word("negative_ttl SECONDS"),
+        PropertySyntax::zones("localise_queries [NETWORK...]"),
+        PropertySyntax::zones("fallthrough [ZONES...]"),
+        PropertySyntax::flag("fallthrough_unsupported"),
     ]);
 
 /// The settings of the `hosts` directive, which serves names from hosts files.
@@ -45,7 +47,7 @@ pub const FORM: DirectiveForm = DirectiveForm::new("hosts [FILE... [ZONES...]]")
 /// files are all read, or a pattern such as `/etc/hosts.d/*.hosts`. The variable `HOSTS_DIRECTORY`
 /// adds a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hosts {
+pub struct HostsFileConfig {
     /// Files, directories and patterns. Default `/etc/hosts`.
     pub files: Vec<PathBuf>,
     /// The zones to serve; names outside them are ignored. Defaults to the server block's zones.
@@ -67,7 +69,7 @@ pub struct Hosts {
     /// next directive.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name. Default SERVFAIL, as in CoreDNS.
-    pub unknown_action: UnknownAction,
+    pub unknown_action: UnknownNameAction,
     /// TTL of a negative answer in seconds. Default 30.
     pub negative_ttl: u32,
     /// If set, a client gets only the addresses in its own network when a name has several. The
@@ -75,7 +77,7 @@ pub struct Hosts {
     pub localise_queries: Option<Vec<IpNet>>,
 }
 
-impl Default for Hosts {
+impl Default for HostsFileConfig {
     fn default() -> Self {
         Self {
             files: Vec::new(),
@@ -87,7 +89,7 @@ impl Default for Hosts {
             notify: true,
             fallthrough: None,
             fallthrough_unsupported: false,
-            unknown_action: UnknownAction::ServFail,
+            unknown_action: UnknownNameAction::ServFail,
             negative_ttl: 30,
             localise_queries: None,
         }
@@ -95,9 +97,12 @@ impl Default for Hosts {
 }
 
 /// Parses the `hosts` directive of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<Hosts>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<HostsFileConfig>> {
     let directive = scope.once(written)?;
-    let mut hosts = Hosts::default();
+    let mut hosts = HostsFileConfig::default();
     let arguments = read_arguments(
         &mut ArgumentCursor::arguments(scope.plugin, directive),
         scope,
@@ -123,8 +128,8 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Optio
 /// Parses `[FILE… [ZONES…]]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
-    hosts: &mut Hosts,
+    scope: &mut DirectiveParseContext<'_>,
+    hosts: &mut HostsFileConfig,
 ) -> Result<(), ConfigError> {
     let tokens = words.rest();
     let (first, others) = match tokens.split_first() {
@@ -164,7 +169,7 @@ fn read_arguments(
             "'{word}' is read as a zone, although a file has this name; write './{word}' for the \
              file, or '{word}.' for the zone"
         );
-        scope.warn_ignored(token, IgnoredExtent::Part, message);
+        scope.warn_ignored(token, IgnoredDirectiveExtent::Part, message);
     }
     let zones: Vec<Token> = zones.into_iter().cloned().collect();
     hosts.zones = scope.zones_or_own(words, &zones)?;
@@ -173,7 +178,7 @@ fn read_arguments(
 
 /// Adds the directory in `HOSTS_DIRECTORY` to `files`. This supports setups from Joyride 1, which
 /// read all of /etc/hosts.d; Joyride 2 reads one file.
-fn add_directory(scope: &DirectiveScope<'_>, files: &mut Vec<PathBuf>) {
+fn add_directory(scope: &DirectiveParseContext<'_>, files: &mut Vec<PathBuf>) {
     if let Some(directory) = scope.variable("HOSTS_DIRECTORY").map(PathBuf::from) {
         // Drop explicitly named files in that directory, so that each is read only once.
         files.retain(|file| file.parent() != Some(&directory) && *file != directory);
@@ -190,8 +195,8 @@ pub fn is_further_file(text: &str) -> bool {
 /// Parses one property or inline hosts entry.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
-    hosts: &mut Hosts,
+    scope: &mut DirectiveParseContext<'_>,
+    hosts: &mut HostsFileConfig,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "fallthrough" => hosts.fallthrough = Some(Fallthrough::read(words)?),
@@ -203,7 +208,7 @@ fn read_property(
         "reload" => hosts.reload = read_reload(words)?,
         "unknown_action" => {
             let token = words.expect()?;
-            hosts.unknown_action = UnknownAction::parse(&token.text).ok_or_else(|| {
+            hosts.unknown_action = UnknownNameAction::parse(&token.text).ok_or_else(|| {
                 words.error(format!(
                     "invalid unknown_action: {} ({VALID_ACTIONS})",
                     token.text
@@ -234,14 +239,18 @@ fn is_address(text: &str) -> bool {
 }
 
 /// Adds an inline hosts entry, or warns that the line is ignored.
-fn read_line(words: &mut ArgumentCursor<'_>, scope: &mut DirectiveScope<'_>, hosts: &mut Hosts) {
+fn read_line(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveParseContext<'_>,
+    hosts: &mut HostsFileConfig,
+) {
     let first = words.current();
     let rest = words.rest();
     if !is_address(&first.text) {
         let suggestion = suggestion(&first.text, FORM.property_names());
         scope.warn_ignored(
             first,
-            IgnoredExtent::Part,
+            IgnoredDirectiveExtent::Part,
             format!(
                 "'{}' is neither an address nor a property of hosts{suggestion}: the line is \
                  ignored",
@@ -252,7 +261,7 @@ fn read_line(words: &mut ArgumentCursor<'_>, scope: &mut DirectiveScope<'_>, hos
     }
     if rest.is_empty() {
         let message = format!("'{}' has no host name: the line is ignored", first.text);
-        scope.warn_ignored(first, IgnoredExtent::Part, message);
+        scope.warn_ignored(first, IgnoredDirectiveExtent::Part, message);
         return;
     }
     let line: Vec<&str> = std::iter::once(first)

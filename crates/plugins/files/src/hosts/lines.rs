@@ -5,7 +5,7 @@ use portolan_proto::Name;
 
 use super::parse::{HostsParseOptions, parse_lines};
 use super::task::target;
-use super::{Hosts, MAX_FILE_SIZE};
+use super::{HostsFileConfig, MAX_FILE_SIZE};
 use crate::paths;
 use crate::paths::PathListing;
 
@@ -22,7 +22,7 @@ pub struct HostsLineMatch {
 }
 
 /// Returns the lines of a directive that define `name`, or would if they were valid. Blocks.
-pub fn lines_with(config: &Hosts, name: &Name) -> Vec<HostsLineMatch> {
+pub fn lines_with(config: &HostsFileConfig, name: &Name) -> Vec<HostsLineMatch> {
     let target = target(config);
     let mut lines = Vec::new();
     for path in &target.paths {
@@ -45,7 +45,7 @@ pub fn lines_with(config: &Hosts, name: &Name) -> Vec<HostsLineMatch> {
 }
 
 /// Returns the matching lines of one file, or none if it cannot be read.
-fn lines_of(path: &str, config: &Hosts, name: &Name) -> Vec<HostsLineMatch> {
+fn lines_of(path: &str, config: &HostsFileConfig, name: &Name) -> Vec<HostsLineMatch> {
     let Ok(text) = portolan_text::file::read(path, MAX_FILE_SIZE) else {
         return Vec::new();
     };
@@ -62,10 +62,10 @@ fn lines_of(path: &str, config: &Hosts, name: &Name) -> Vec<HostsLineMatch> {
 /// invalid.
 fn search<'l>(
     lines: impl Iterator<Item = &'l [u8]>,
-    config: &Hosts,
+    config: &HostsFileConfig,
     name: &Name,
 ) -> impl Iterator<Item = (usize, Option<String>)> {
-    let options = HostsParseOptions::new(&Hosts {
+    let options = HostsParseOptions::new(&HostsFileConfig {
         reverse: false,
         ..config.clone()
     });
@@ -106,13 +106,13 @@ mod tests {
         let text = "# app.x\n192.0.2.1 App.X b.x\n192.0.2 app.x\n192.0.2.1 myapp.x\n192.0.2 b.x";
         std::fs::write(&path, text).unwrap();
         let path = path.to_str().unwrap().to_owned();
-        let config = Hosts {
+        let config = HostsFileConfig {
             files: vec![path.clone().into(), "/no/such/file".into()],
             inline: vec![Located::new(
                 "192.0.2.2 app.x".to_owned(),
                 &SourcePosition::start_of("Corefile"),
             )],
-            ..Hosts::default()
+            ..HostsFileConfig::default()
         };
         let found = lines_with(&config, &"app.x".parse().unwrap());
         let line = |file: Option<&String>, number, error: Option<&str>| HostsLineMatch {

@@ -22,16 +22,16 @@ pub struct HostsMetrics {
 /// One directive's contribution to the gauges of one file. Several directives may serve the same
 /// file, and the gauges hold the sum. Dropping this removes the contribution.
 #[derive(Debug)]
-pub(crate) struct FileGauges {
+pub(crate) struct HostsFileGauges {
     families: HostsMetrics,
     path: Arc<str>,
-    entries: GaugeShare,
-    bad_lines: GaugeShare,
+    entries: HostsGaugeContribution,
+    bad_lines: HostsGaugeContribution,
 }
 
 /// One contribution to a gauge whose value is the sum of several.
 #[derive(Debug)]
-struct GaugeShare {
+struct HostsGaugeContribution {
     gauge: IntGauge,
     value: i64,
 }
@@ -73,13 +73,13 @@ impl HostsMetrics {
     }
 
     /// Returns a new contribution to the gauges of a file, initially zero.
-    pub(crate) fn file(&self, path: Arc<str>) -> FileGauges {
+    pub(crate) fn file(&self, path: Arc<str>) -> HostsFileGauges {
         let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
         *holders.entry(Arc::clone(&path)).or_default() += 1;
-        FileGauges {
+        HostsFileGauges {
             families: self.clone(),
-            entries: GaugeShare::new(&self.entries, &path),
-            bad_lines: GaugeShare::new(&self.bad_lines, &path),
+            entries: HostsGaugeContribution::new(&self.entries, &path),
+            bad_lines: HostsGaugeContribution::new(&self.bad_lines, &path),
             path,
         }
     }
@@ -92,7 +92,7 @@ impl HostsMetrics {
     }
 }
 
-impl FileGauges {
+impl HostsFileGauges {
     /// Sets the counts from the latest read of the file.
     pub(crate) fn set(&mut self, entries: usize, bad_lines: usize) {
         self.entries.set(entries);
@@ -100,7 +100,7 @@ impl FileGauges {
     }
 }
 
-impl Drop for FileGauges {
+impl Drop for HostsFileGauges {
     fn drop(&mut self) {
         self.set(0, 0);
         let holders = &self.families.holders;
@@ -119,7 +119,7 @@ impl Drop for FileGauges {
     }
 }
 
-impl GaugeShare {
+impl HostsGaugeContribution {
     fn new(family: &IntGaugeVec, path: &str) -> Self {
         Self {
             gauge: family.with_label_values(&[path]),

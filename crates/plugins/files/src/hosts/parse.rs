@@ -12,7 +12,7 @@ use std::sync::Arc;
 use portolan_proto::{HostNameError, Name, Rdata};
 use portolan_table::RecordRow;
 
-use crate::hosts::Hosts;
+use crate::hosts::HostsFileConfig;
 
 /// The settings of a `hosts` directive that affect parsing.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub(crate) struct ParsedHosts {
     /// The number of lines that were skipped, wholly or in part.
     pub(crate) bad_count: usize,
     /// The first [`MAX_REPORTED`] invalid lines.
-    pub(crate) bad_lines: Vec<BadLine>,
+    pub(crate) bad_lines: Vec<InvalidHostsLine>,
     /// The number of the first line that maps a name to a loopback address such as 127.0.1.1, as
     /// Debian does for the host's own name. Clients that query such a name would connect to
     /// themselves.
@@ -41,20 +41,20 @@ pub(crate) struct ParsedHosts {
 
 /// A line of a hosts file that was skipped, wholly or in part.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct BadLine {
+pub(crate) struct InvalidHostsLine {
     /// The line number, starting at 1.
     pub(crate) number: usize,
-    pub(crate) error: LineError,
+    pub(crate) error: HostsLineError,
     /// The offending word, possibly truncated.
     pub(crate) word: String,
 }
 
 /// The error of a line, and the word that caused it.
-type LineErrorAndWord<'l> = (LineError, &'l [u8]);
+type HostsErrorAndWord<'l> = (HostsLineError, &'l [u8]);
 
 /// The reason why a line of a hosts file is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum LineError {
+pub(crate) enum HostsLineError {
     /// The part before any comment is not valid UTF-8.
     #[error("not valid UTF-8")]
     NotUtf8,
@@ -115,7 +115,7 @@ pub(crate) fn parse_lines<'a>(
 }
 
 impl HostsParseOptions {
-    pub(crate) fn new(config: &Hosts) -> Self {
+    pub(crate) fn new(config: &HostsFileConfig) -> Self {
         Self {
             zones: config.zones.clone().into(),
             ttl: config.ttl,
@@ -131,11 +131,11 @@ impl HostsParseOptions {
 
 impl ParsedHosts {
     /// Counts a bad line, and keeps its details if it is among the first `MAX_REPORTED`.
-    fn report(&mut self, number: usize, (error, word): LineErrorAndWord<'_>) {
+    fn report(&mut self, number: usize, (error, word): HostsErrorAndWord<'_>) {
         self.bad_count += 1;
         if self.bad_lines.len() < MAX_REPORTED {
             let word = String::from_utf8_lossy(word);
-            self.bad_lines.push(BadLine {
+            self.bad_lines.push(InvalidHostsLine {
                 number,
                 error,
                 word: word.chars().take(MAX_EXCERPT_CHARS + 1).collect(),
@@ -144,21 +144,21 @@ impl ParsedHosts {
     }
 }
 
-impl BadLine {
+impl InvalidHostsLine {
     /// Returns a suggested correction, if there is an obvious one.
     fn remedy(&self) -> Option<String> {
         match self.error {
-            LineError::BadAddress => suggest_address(&self.word),
-            LineError::BadName(_) => suggest_name(&self.word),
-            LineError::NotUtf8
-            | LineError::NoName
-            | LineError::TooManyNames
-            | LineError::BadComment => None,
+            HostsLineError::BadAddress => suggest_address(&self.word),
+            HostsLineError::BadName(_) => suggest_name(&self.word),
+            HostsLineError::NotUtf8
+            | HostsLineError::NoName
+            | HostsLineError::TooManyNames
+            | HostsLineError::BadComment => None,
         }
     }
 }
 
-impl fmt::Display for BadLine {
+impl fmt::Display for InvalidHostsLine {
     /// Quotes and escapes the word, because it may contain anything.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (error, word) = (&self.error, &self.word);
@@ -181,26 +181,26 @@ impl HostsParser<'_> {
         &mut self,
         number: usize,
         line: &'l [u8],
-    ) -> Result<(), LineErrorAndWord<'l>> {
+    ) -> Result<(), HostsErrorAndWord<'l>> {
         let end = line.iter().position(|&octet| octet == b'#');
         let line = line.get(..end.unwrap_or(line.len())).unwrap_or(line);
-        let line =
-            str::from_utf8(line).map_err(|_| (LineError::NotUtf8, first_non_utf8_word(line)))?;
+        let line = str::from_utf8(line)
+            .map_err(|_| (HostsLineError::NotUtf8, first_non_utf8_word(line)))?;
         let mut fields = portolan_text::words(line);
         let Some(first) = fields.next() else {
             return Ok(());
         };
-        let address = parse_address(first).ok_or((LineError::BadAddress, first.as_bytes()))?;
+        let address = parse_address(first).ok_or((HostsLineError::BadAddress, first.as_bytes()))?;
         let mut names = 0;
         let mut outcome = Ok(());
         for field in fields {
             let fail = |error| Err((error, field.as_bytes()));
             if begins_comment(field) {
-                return outcome.and_then(|()| fail(LineError::BadComment));
+                return outcome.and_then(|()| fail(HostsLineError::BadComment));
             }
             names += 1;
             if names > MAX_NAMES_PER_LINE {
-                return fail(LineError::TooManyNames);
+                return fail(HostsLineError::TooManyNames);
             }
             match Name::from_host(field) {
                 Ok(name) if !self.options.covers(&name) => {}
@@ -210,11 +210,11 @@ impl HostsParser<'_> {
                     }
                     self.add_host(address, name);
                 }
-                Err(error) => outcome = outcome.and_then(|()| fail(LineError::BadName(error))),
+                Err(error) => outcome = outcome.and_then(|()| fail(HostsLineError::BadName(error))),
             }
         }
         if names == 0 {
-            return Err((LineError::NoName, first.as_bytes()));
+            return Err((HostsLineError::NoName, first.as_bytes()));
         }
         outcome
     }

@@ -5,13 +5,13 @@ use tracing::warn;
 
 use super::parse::ParsedHosts;
 use crate::problems::{BAD_HOSTS_LINES, DOUBTFUL_FILE, with_restart};
-use crate::target::MonitorConfig;
+use crate::target::FileMonitorConfig;
 
 /// Raises or clears the problems about the lines of one hosts file. `position` converts a line
 /// number to `FILE:LINE`.
 pub(super) fn lines(
     reporter: &ProblemReporter,
-    target: &MonitorConfig,
+    target: &FileMonitorConfig,
     file: &str,
     parsed: &ParsedHosts,
     position: impl Fn(usize) -> String,
@@ -54,7 +54,12 @@ pub(super) fn lines(
     }
 }
 
-fn raise_loopback(reporter: &ProblemReporter, target: &MonitorConfig, file: &str, position: &str) {
+fn raise_loopback(
+    reporter: &ProblemReporter,
+    target: &FileMonitorConfig,
+    file: &str,
+    position: &str,
+) {
     let plugin = target.plugin;
     let problem = Problem::new(
         DOUBTFUL_FILE,

@@ -4,33 +4,33 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_problems::ProblemReporter;
-use portolan_table::{ChangeBatch, LayerId, RecordSource, SourceChange};
+use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info};
 
-use crate::follow::{FileMonitor, ScanResult, spawn};
-use crate::hosts::metrics::FileGauges;
+use crate::follow::{FileMonitor, FileScanResult, spawn};
+use crate::hosts::metrics::HostsFileGauges;
 use crate::hosts::parse::{HostsParseOptions, ParsedHosts, parse_file, parse_lines};
-use crate::hosts::{Hosts, HostsMetrics, MAX_FILE_SIZE, MAX_FILES, report};
-use crate::paths::{DirectoryMode, FileSelection, NULL_DEVICE};
+use crate::hosts::{HostsFileConfig, HostsMetrics, MAX_FILE_SIZE, MAX_FILES, report};
+use crate::paths::{DirectoryScanMode, FileSelectionRules, NULL_DEVICE};
 use crate::problems;
-use crate::sink::{BatchSink, FileTaskHandle};
+use crate::sink::{FileRecordSink, FileTaskHandle};
 use crate::stopped::FileTaskError;
-use crate::target::{MonitorConfig, path_texts};
+use crate::target::{FileMonitorConfig, path_texts};
 
 /// A task that keeps the rows of one `hosts` directive in sync with its files.
 #[derive(Debug)]
 pub struct HostsTask {
-    config: Arc<Hosts>,
-    layer: LayerId,
+    config: Arc<HostsFileConfig>,
+    layer: TableLayerId,
     options: HostsParseOptions,
     monitor: FileMonitor,
     /// The gauges of each loaded file.
-    gauges: BTreeMap<Arc<str>, FileGauges>,
+    gauges: BTreeMap<Arc<str>, HostsFileGauges>,
     metrics: HostsMetrics,
-    sink: BatchSink,
+    sink: FileRecordSink,
     reporter: ProblemReporter,
 }
 
@@ -45,14 +45,14 @@ impl HostsTask {
     ///
     /// Outside of a tokio runtime.
     pub fn spawn(
-        config: Arc<Hosts>,
-        layer: LayerId,
-        changes: mpsc::Sender<ChangeBatch>,
+        config: Arc<HostsFileConfig>,
+        layer: TableLayerId,
+        changes: mpsc::Sender<RecordChangeBatch>,
         metrics: HostsMetrics,
         tracker: &TaskTracker,
         cancel: CancellationToken,
     ) -> FileTaskHandle {
-        let (sink, handle) = BatchSink::new(changes);
+        let (sink, handle) = FileRecordSink::new(changes);
         let task = Self {
             options: HostsParseOptions::new(&config),
             monitor: FileMonitor::new(target(&config)),
@@ -100,7 +100,7 @@ impl HostsTask {
     }
 
     /// Converts the result of a scan to table changes, and updates metrics and problems.
-    fn process_scan(&mut self, scan: ScanResult<ParsedHosts>) -> Vec<SourceChange> {
+    fn process_scan(&mut self, scan: FileScanResult<ParsedHosts>) -> Vec<SourceRecordsUpdate> {
         let mut changes = Vec::new();
         for load in scan.loads {
             self.metrics.record_reload(load.seen.stamp.modified);
@@ -122,7 +122,10 @@ impl HostsTask {
 
     /// Sends `changes` to the record table if there are any. The first batch is always sent, and
     /// includes the hosts entries that are written in the configuration.
-    async fn publish(&mut self, mut changes: Vec<SourceChange>) -> Result<(), FileTaskError> {
+    async fn publish(
+        &mut self,
+        mut changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), FileTaskError> {
         if self.sink.is_fresh() {
             changes.extend(self.inline());
             info!(
@@ -141,7 +144,7 @@ impl HostsTask {
     }
 
     /// Parses the inline lines of the configuration, or returns `None` if there are none.
-    fn inline(&mut self) -> Option<SourceChange> {
+    fn inline(&mut self) -> Option<SourceRecordsUpdate> {
         let config = Arc::clone(&self.config);
         if config.inline.is_empty() {
             return None;
@@ -155,8 +158,8 @@ impl HostsTask {
         Some(self.change(RecordSource::Inline, parsed))
     }
 
-    fn change(&self, source: RecordSource, parsed: ParsedHosts) -> SourceChange {
-        SourceChange {
+    fn change(&self, source: RecordSource, parsed: ParsedHosts) -> SourceRecordsUpdate {
+        SourceRecordsUpdate {
             layer: self.layer,
             source,
             rows: parsed.rows,
@@ -193,8 +196,8 @@ impl HostsTask {
 }
 
 /// Describes the files to monitor for a `hosts` directive.
-pub(crate) fn target(config: &Hosts) -> MonitorConfig {
-    MonitorConfig {
+pub(crate) fn target(config: &HostsFileConfig) -> FileMonitorConfig {
+    FileMonitorConfig {
         plugin: PLUGIN,
         kind: "hosts file",
         missing: "File does not exist",
@@ -205,11 +208,11 @@ pub(crate) fn target(config: &Hosts) -> MonitorConfig {
             "/etc/hosts.d/hosts",
             NULL_DEVICE,
         ],
-        selection: FileSelection {
+        selection: FileSelectionRules {
             extensions: &[],
             excluded: &[],
             max_files: MAX_FILES,
-            directories: DirectoryMode::Files,
+            directories: DirectoryScanMode::Files,
         },
         max_size: MAX_FILE_SIZE,
         size_remedy: "Split it into smaller files, and name them or their directory in 'hosts'.",

@@ -12,7 +12,7 @@ use crate::watch_paths::ANY_NAME;
 
 /// A watch descriptor with the name of a directory entry, or with `None` for the watched path
 /// itself.
-pub(super) type WatchKey = (i32, Option<OsString>);
+pub(super) type InotifyWatchKey = (i32, Option<OsString>);
 
 /// The maximum number of files whose unfinished writes are tracked at a time.
 const MAX_WRITTEN: usize = 16_384;
@@ -20,12 +20,12 @@ const MAX_WRITTEN: usize = 16_384;
 /// The subscribers of an inotify instance, and the watched files that have been written to but not
 /// yet closed.
 #[derive(Debug, Default)]
-pub(super) struct SubscriberTable {
+pub(super) struct InotifySubscriberTable {
     /// The subscribers of each watch and directory entry, by ID. Every subscriber of a watch is
     /// also listed under that watch's key without an entry name.
-    subscribers: BTreeMap<WatchKey, BTreeMap<u64, Arc<Notify>>>,
+    subscribers: BTreeMap<InotifyWatchKey, BTreeMap<u64, Arc<Notify>>>,
     /// The time of the first write to each file that has not been closed since.
-    written: BTreeMap<WatchKey, Instant>,
+    written: BTreeMap<InotifyWatchKey, Instant>,
     /// Watches that have lost their last subscriber.
     unused: BTreeSet<i32>,
     /// The number of subscriptions that are adding watches.
@@ -33,7 +33,7 @@ pub(super) struct SubscriberTable {
     last_id: u64,
 }
 
-impl SubscriberTable {
+impl InotifySubscriberTable {
     /// Returns the ID of a subscriber that is about to add watches.
     pub(super) fn begin_subscription(&mut self) -> u64 {
         self.in_progress += 1;
@@ -42,7 +42,12 @@ impl SubscriberTable {
     }
 
     /// Registers a subscriber that has added its watches.
-    pub(super) fn end_subscription(&mut self, id: u64, keys: &[WatchKey], wake: &Arc<Notify>) {
+    pub(super) fn end_subscription(
+        &mut self,
+        id: u64,
+        keys: &[InotifyWatchKey],
+        wake: &Arc<Notify>,
+    ) {
         self.in_progress -= 1;
         for key in keys {
             let subscribers = self.subscribers.entry(key.clone()).or_default();
@@ -52,7 +57,7 @@ impl SubscriberTable {
     }
 
     /// Removes a subscriber.
-    pub(super) fn unsubscribe(&mut self, id: u64, keys: &[WatchKey]) {
+    pub(super) fn unsubscribe(&mut self, id: u64, keys: &[InotifyWatchKey]) {
         for key in keys {
             let Some(subscribers) = self.subscribers.get_mut(key) else {
                 continue;
@@ -75,12 +80,12 @@ impl SubscriberTable {
     }
 
     /// Returns the time of the first write to a file that has not been closed since.
-    pub(super) fn written_since(&self, key: &WatchKey) -> Option<Instant> {
+    pub(super) fn written_since(&self, key: &InotifyWatchKey) -> Option<Instant> {
         self.written.get(key).copied()
     }
 
     /// Wakes the subscribers of an event and updates the unfinished writes.
-    pub(super) fn handle(&mut self, key: WatchKey, event: ReadFlags, now: Instant) {
+    pub(super) fn handle(&mut self, key: InotifyWatchKey, event: ReadFlags, now: Instant) {
         if event.contains(ReadFlags::QUEUE_OVERFLOW) {
             self.written.clear();
             let all = self.subscribers.values().flat_map(BTreeMap::values);
@@ -103,7 +108,7 @@ impl SubscriberTable {
         }
     }
 
-    fn wake(&self, key: &WatchKey) {
+    fn wake(&self, key: &InotifyWatchKey) {
         let subscribers = self.subscribers.get(key).into_iter();
         for wake in subscribers.flat_map(BTreeMap::values) {
             wake.notify_one();
@@ -120,7 +125,11 @@ mod tests {
 
     #[test]
     fn a_watch_is_removed_with_its_last_subscriber_once_no_subscription_is_in_progress() {
-        let (mut table, wake, keys) = (SubscriberTable::default(), Arc::default(), [(7, None)]);
+        let (mut table, wake, keys) = (
+            InotifySubscriberTable::default(),
+            Arc::default(),
+            [(7, None)],
+        );
         let [first, second] = [(); 2].map(|()| table.begin_subscription());
         table.end_subscription(first, &keys, &wake);
         table.unsubscribe(first, &keys);
@@ -134,7 +143,7 @@ mod tests {
 
     #[test]
     fn a_write_is_unfinished_until_the_file_is_closed_or_replaced() {
-        let (key, start): (WatchKey, _) = ((7, Some("hosts".into())), Instant::now());
+        let (key, start): (InotifyWatchKey, _) = ((7, Some("hosts".into())), Instant::now());
         for end in [
             ReadFlags::CLOSE_WRITE,
             ReadFlags::MOVED_TO,
@@ -142,7 +151,7 @@ mod tests {
             ReadFlags::IGNORED,
             ReadFlags::QUEUE_OVERFLOW,
         ] {
-            let mut table = SubscriberTable::default();
+            let mut table = InotifySubscriberTable::default();
             table.handle(key.clone(), ReadFlags::MODIFY, start);
             let later = start + Duration::from_secs(1);
             table.handle(key.clone(), ReadFlags::MODIFY, later);

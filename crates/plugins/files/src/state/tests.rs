@@ -204,9 +204,11 @@ fn an_unreadable_file_is_kept_and_is_an_error_until_it_is_read() {
     // The stamp equals that of the loaded content.
     let request = files.scan(10_000, &[("hosts", 10)]).reads.remove(0);
     let now = files.at(10_000);
-    files
-        .state
-        .complete(&request, ReadOutcome::Failed(PathErrorKind::TooLarge), now);
+    files.state.complete(
+        &request,
+        FileReadStatus::Failed(PathErrorKind::TooLarge),
+        now,
+    );
     assert_eq!(files.errors(), [PathErrorKind::TooLarge]);
     files.load(10_000, "hosts", 10);
     assert_eq!(files.errors(), []);
@@ -217,9 +219,11 @@ fn the_error_of_a_file_is_cleared_when_the_file_is_removed() {
     let mut files = TrackerFixture::loaded("hosts", 10);
     let request = files.scan(1000, &[("hosts", 11)]).reads.remove(0);
     let now = files.at(1000);
-    files
-        .state
-        .complete(&request, ReadOutcome::Failed(PathErrorKind::TooLarge), now);
+    files.state.complete(
+        &request,
+        FileReadStatus::Failed(PathErrorKind::TooLarge),
+        now,
+    );
     files.scan(2000, &[]);
     assert_eq!(files.errors(), [PathErrorKind::Empty]);
     assert!(!files.state.is_incomplete());
@@ -232,7 +236,9 @@ fn a_file_modified_just_now_is_read_once_more() {
     let mut seen = seen(10);
     seen.recent = true;
     let now = files.at(0);
-    files.state.complete(&request, ReadOutcome::Read(seen), now);
+    files
+        .state
+        .complete(&request, FileReadStatus::Read(seen), now);
     assert_eq!(files.state.deadline(), Some(files.at(100)));
     assert_eq!(files.scan(100, &[("hosts", 10)]).reads.len(), 1);
     files.load(100, "hosts", 10);
@@ -306,7 +312,7 @@ impl TrackerFixture {
     }
 
     /// Observes a complete listing of files with their sizes.
-    fn scan(&mut self, at: u64, files: &[(&str, u64)]) -> ScanPlan {
+    fn scan(&mut self, at: u64, files: &[(&str, u64)]) -> FileReloadPlan {
         let found = files.iter().map(|&(path, size)| found(path, size));
         self.observe(
             at,
@@ -319,30 +325,30 @@ impl TrackerFixture {
         )
     }
 
-    fn observe(&mut self, at: u64, listing: PathListing) -> ScanPlan {
+    fn observe(&mut self, at: u64, listing: PathListing) -> FileReloadPlan {
         let now = self.at(at);
         self.state.observe(vec![listing], now)
     }
 
     fn load(&mut self, at: u64, path: &str, size: u64) {
         let now = self.at(at);
-        let request = ReadRequest {
+        let request = FileReadRequest {
             path: path.into(),
             digest: None,
             settled: true,
             may_be_empty: true,
         };
         self.state
-            .complete(&request, ReadOutcome::Read(seen(size)), now);
+            .complete(&request, FileReadStatus::Read(seen(size)), now);
     }
 
     fn errors(&self) -> Vec<PathErrorKind> {
         self.state.errors().into_iter().map(|it| it.kind).collect()
     }
 
-    fn unsettled(&mut self, at: u64, request: &ReadRequest) {
+    fn unsettled(&mut self, at: u64, request: &FileReadRequest) {
         let now = self.at(at);
-        self.state.complete(request, ReadOutcome::Unsettled, now);
+        self.state.complete(request, FileReadStatus::Unsettled, now);
     }
 }
 

@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::host_ip::{HostAddresses, host_of_environment, read_host};
 use portolan_corefile::position::{Located, SourcePosition};
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::{parse_ttl, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 
 /// The syntax of the directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("traefik-externals").properties(&[
-    PropertyForm::word("directory PATH"),
-    PropertyForm::words("env_file PATH..."),
-    PropertyForm::words("host_ip ADDRESS..."),
-    PropertyForm::word("ttl SECONDS"),
-    PropertyForm::zones("fallthrough [ZONES...]"),
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("traefik-externals").properties(&[
+    PropertySyntax::word("directory PATH"),
+    PropertySyntax::words("env_file PATH..."),
+    PropertySyntax::words("host_ip ADDRESS..."),
+    PropertySyntax::word("ttl SECONDS"),
+    PropertySyntax::zones("fallthrough [ZONES...]"),
 ]);
 
 /// The settings of the `traefik-externals` directive, which serves host names from Traefik's
@@ -63,7 +63,7 @@ impl Default for TraefikExternals {
 
 /// Parses and merges the `traefik-externals` directives of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<TraefikExternals>> {
     let position = &written.first()?.name.position;
@@ -122,7 +122,7 @@ fn paths(text: &str) -> impl Iterator<Item = PathBuf> {
 
 /// Applies environment variables, which override the configuration file.
 fn apply_environment(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     position: &SourcePosition,
     traefik: &mut TraefikExternals,
     has_host: &mut bool,

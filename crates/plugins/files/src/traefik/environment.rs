@@ -13,7 +13,7 @@ use super::{PLUGIN, env_file};
 use crate::follow::FileMonitor;
 use crate::problems::BAD_ENV_LINES;
 use crate::stopped::FileTaskError;
-use crate::target::MonitorConfig;
+use crate::target::FileMonitorConfig;
 
 /// The variables for Traefik templates, kept in sync with the env files.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub(crate) struct TemplateEnvironment {
 }
 
 impl TemplateEnvironment {
-    pub(crate) fn new(target: MonitorConfig, own: &Arc<EnvVariables>) -> Self {
+    pub(crate) fn new(target: FileMonitorConfig, own: &Arc<EnvVariables>) -> Self {
         Self {
             monitor: (!target.paths.is_empty()).then(|| FileMonitor::new(target)),
             files: BTreeMap::new(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_table::LayerId;
+use portolan_table::TableLayerId;
 use tokio::sync::watch;
 
 /// Environment variables by name.
@@ -12,9 +12,9 @@ pub type EnvVariables = BTreeMap<String, String>;
 
 /// The inputs of a `traefik-externals` task that do not come from the configuration.
 #[derive(Clone, Debug)]
-pub struct TraefikInputs {
+pub struct TraefikTaskInputs {
     /// The layer of the record table that receives the rows.
-    pub layer: LayerId,
+    pub layer: TableLayerId,
     /// The environment variables of the process, which override those of the files.
     pub variables: Arc<EnvVariables>,
     /// The addresses of Traefik's host, to which all names resolve. They may change at run time.

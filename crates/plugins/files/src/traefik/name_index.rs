@@ -11,9 +11,9 @@ use super::MAX_NAMES;
 
 /// The names of each Traefik file, with a reference count per name.
 #[derive(Debug, Default)]
-pub(crate) struct NameIndex {
+pub(crate) struct TraefikNameIndex {
     /// The names of each loaded file.
-    files: BTreeMap<Arc<str>, IndexedFile>,
+    files: BTreeMap<Arc<str>, IndexedTraefikFile>,
     /// The number of files that contain each name.
     counts: HashMap<Name, usize>,
     /// The total number of routers that are skipped, wholly or in part.
@@ -22,7 +22,7 @@ pub(crate) struct NameIndex {
 
 /// The names and the number of bad routers of one Traefik file.
 #[derive(Debug, Default)]
-struct IndexedFile {
+struct IndexedTraefikFile {
     /// The file's host names, except those beyond the directive's limit on names.
     names: Vec<Name>,
     /// The number of routers that were skipped, wholly or in part.
@@ -31,33 +31,34 @@ struct IndexedFile {
 
 /// The effect of reloading one file on the name index.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct NameIndexUpdate {
+pub(crate) struct TraefikIndexUpdate {
     /// The file's names, or `None` if they are unchanged.
     pub(crate) names: Option<Vec<Name>>,
     /// The number of the file's names that were dropped because of the directive's limit on names.
     pub(crate) left_out: usize,
 }
 
-impl NameIndex {
+impl TraefikNameIndex {
     /// Replaces the names and the number of bad routers of a file.
     pub(crate) fn set(
         &mut self,
         path: Arc<str>,
         mut names: Vec<Name>,
         bad_count: usize,
-    ) -> NameIndexUpdate {
+    ) -> TraefikIndexUpdate {
         let before = self.take(&path);
         let all = names.len();
         let is_new = before.is_none();
         names.retain(|name| self.add_name(name));
-        let update = NameIndexUpdate {
+        let update = TraefikIndexUpdate {
             names: (before.is_none_or(|entry| entry.names != names)
                 && !(is_new && names.is_empty()))
             .then(|| names.clone()),
             left_out: all - names.len(),
         };
         self.bad_count += bad_count;
-        self.files.insert(path, IndexedFile { names, bad_count });
+        self.files
+            .insert(path, IndexedTraefikFile { names, bad_count });
         update
     }
 
@@ -83,7 +84,7 @@ impl NameIndex {
     }
 
     /// Removes a file and releases its names.
-    fn take(&mut self, path: &str) -> Option<IndexedFile> {
+    fn take(&mut self, path: &str) -> Option<IndexedTraefikFile> {
         let entry = self.files.remove(path)?;
         self.bad_count -= entry.bad_count;
         for name in &entry.names {
@@ -118,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_name_in_two_files_is_kept_until_both_drop_it() {
-        let mut index = NameIndex::default();
+        let mut index = TraefikNameIndex::default();
         index.set("a".into(), names(0..2), 0);
         index.set("b".into(), names(1..3), 0);
         assert_eq!(index.name_count(), 3);
@@ -130,7 +131,7 @@ mod tests {
 
     #[test]
     fn only_changed_names_are_an_update() {
-        let mut index = NameIndex::default();
+        let mut index = TraefikNameIndex::default();
         for (file, expected) in [
             (0..1, true),
             (0..1, false),
@@ -147,7 +148,7 @@ mod tests {
 
     #[test]
     fn names_beyond_the_limit_are_skipped() {
-        let mut index = NameIndex::default();
+        let mut index = TraefikNameIndex::default();
         let limit = u32::try_from(MAX_NAMES).unwrap() - 1;
         index.set("a".into(), names(0..limit), 0);
         let update = index.set("b".into(), names(limit - 1..limit + 2), 0);
@@ -158,7 +159,7 @@ mod tests {
 
     #[test]
     fn bad_routers_are_removed_with_their_file() {
-        let mut index = NameIndex::default();
+        let mut index = TraefikNameIndex::default();
         index.set("a".into(), names(0..1), 2);
         index.set("b".into(), names(0..1), 3);
         assert_eq!(index.bad_count(), 5);

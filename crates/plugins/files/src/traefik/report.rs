@@ -6,21 +6,21 @@ use std::sync::Arc;
 use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
-use super::routers::{ParsedRouters, RouterError, TraefikFileError};
+use super::routers::{ParsedTraefikRouters, TraefikFileError, TraefikRouterError};
 use super::{MAX_NAMES, PLUGIN};
 use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
 
 /// The reporter of problems in the content of Traefik files.
 #[derive(Debug, Default)]
-pub(super) struct TraefikReporter {
+pub(super) struct TraefikProblemReporter {
     reporter: ProblemReporter,
-    logged: BTreeMap<Arc<str>, LoggedWarnings>,
+    logged: BTreeMap<Arc<str>, LoggedTraefikWarnings>,
 }
 
 /// The warnings that have been logged for one file, to avoid repeating them. One problem covers all
 /// its routers, but the log has a line for each cause.
 #[derive(Debug, Default)]
-struct LoggedWarnings {
+struct LoggedTraefikWarnings {
     /// The unset template variables that have been logged.
     missing: BTreeSet<String>,
     /// The routers that are ignored, by the unset variable or unknown template function that causes
@@ -31,7 +31,7 @@ struct LoggedWarnings {
     has_pattern: bool,
 }
 
-impl TraefikReporter {
+impl TraefikProblemReporter {
     /// Reports a file that cannot be parsed.
     pub(super) fn broken(&self, path: &str, error: &TraefikFileError, has_old_names: bool) {
         self.reporter.clear(BAD_TRAEFIK_ROUTERS, path);
@@ -55,7 +55,7 @@ impl TraefikReporter {
     }
 
     /// Reports the routers of a parsed file whose names are not served.
-    pub(super) fn parsed(&mut self, path: &Arc<str>, parsed: &ParsedRouters) {
+    pub(super) fn parsed(&mut self, path: &Arc<str>, parsed: &ParsedTraefikRouters) {
         self.reporter.clear(BAD_TRAEFIK_FILE, path);
         self.logged
             .entry(Arc::clone(path))
@@ -105,8 +105,8 @@ impl TraefikReporter {
     }
 }
 
-impl LoggedWarnings {
-    fn log(&mut self, path: &str, parsed: &ParsedRouters) {
+impl LoggedTraefikWarnings {
+    fn log(&mut self, path: &str, parsed: &ParsedTraefikRouters) {
         if parsed.has_pattern && !std::mem::replace(&mut self.has_pattern, true) {
             warn!(
                 plugin = PLUGIN,
@@ -170,14 +170,14 @@ impl LoggedWarnings {
 }
 
 /// Describes the first router of a file that is ignored, if there is one.
-fn bad_routers(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
+fn bad_routers(path: &str, parsed: &ParsedTraefikRouters) -> Option<Problem> {
     let (router, cause, remedy) = match parsed.bad_routers.first() {
         Some(bad) => (
             &bad.router,
             bad.error.to_string(),
             match bad.error {
-                RouterError::TopLevel(_) => "Put the router below http.routers or tcp.routers. In YAML, indent 'routers:' below 'http:', and the router below that.",
-                RouterError::Rule(_) | RouterError::Name(_) => "Correct the rule of the router.",
+                TraefikRouterError::TopLevel(_) => "Put the router below http.routers or tcp.routers. In YAML, indent 'routers:' below 'http:', and the router below that.",
+                TraefikRouterError::Rule(_) | TraefikRouterError::Name(_) => "Correct the rule of the router.",
             }.to_owned(),
         ),
         None => {
@@ -212,7 +212,7 @@ fn bad_routers(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
 
 /// Returns the problem that Traefik may route host names that cannot be determined from this valid
 /// file, if that is the case.
-fn unknown_names(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
+fn unknown_names(path: &str, parsed: &ParsedTraefikRouters) -> Option<Problem> {
     let function = parsed
         .unknown_functions
         .iter()

@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, HashSet};
 use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
 use portolan_proto::Name;
 use portolan_traefik_rule::{InvalidHostName, RouterRule, RuleError};
-use portolan_yaml::{TooComplexError, YamlDocument, YamlError};
+use portolan_yaml::{YamlDocument, YamlError, YamlTooComplexError};
 
 use super::inputs::EnvVariables;
 
 /// The host names and diagnostics from the routers of one Traefik file.
 #[derive(Debug, Default)]
-pub(crate) struct ParsedRouters {
+pub(crate) struct ParsedTraefikRouters {
     /// The host names in file order, without duplicates.
     pub(crate) names: Vec<Name>,
     /// The unset variables, with the number of routers skipped because of each.
@@ -24,7 +24,7 @@ pub(crate) struct ParsedRouters {
     /// The number of routers that were skipped or contain an invalid name.
     pub(crate) bad_count: usize,
     /// The first [`MAX_REPORTED`] bad routers, except those in `skipped_routers`.
-    pub(crate) bad_routers: Vec<BadRouter>,
+    pub(crate) bad_routers: Vec<SkippedTraefikRouter>,
     /// Whether a router matches host names by a regular expression.
     pub(crate) has_pattern: bool,
     /// The first router whose rule contains the searched name, truncated for logging.
@@ -33,15 +33,15 @@ pub(crate) struct ParsedRouters {
 
 /// A Traefik router that was skipped, wholly or in part.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct BadRouter {
+pub(crate) struct SkippedTraefikRouter {
     /// The router's name, truncated for logging.
     pub(crate) router: String,
-    pub(crate) error: RouterError,
+    pub(crate) error: TraefikRouterError,
 }
 
 /// The reason why a Traefik router is skipped, wholly or in part.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RouterError {
+pub(crate) enum TraefikRouterError {
     /// The router's rule cannot be parsed.
     #[error("{0}")]
     Rule(#[from] RuleError),
@@ -83,7 +83,7 @@ pub(crate) fn parse(
     path: &str,
     text: &[u8],
     variables: &EnvVariables,
-) -> Result<ParsedRouters, TraefikFileError> {
+) -> Result<ParsedTraefikRouters, TraefikFileError> {
     parse_for(path, text, variables, None)
 }
 
@@ -93,7 +93,7 @@ pub(crate) fn parse_for(
     text: &[u8],
     variables: &EnvVariables,
     sought: Option<&Name>,
-) -> Result<ParsedRouters, TraefikFileError> {
+) -> Result<ParsedTraefikRouters, TraefikFileError> {
     let text = str::from_utf8(text).map_err(|error| TraefikFileError::NotUtf8 {
         line: line_at(text, error.valid_up_to()),
     })?;
@@ -102,8 +102,8 @@ pub(crate) fn parse_for(
     let env = |name: &str| variables.get(name).cloned();
     let rendered = Template::parse(text)?.render(&data, &env)?;
     let text = without_lone_gaps(&rendered.text);
-    let mut reader = RouterCollector {
-        parsed: ParsedRouters::default(),
+    let mut reader = TraefikRouterCollector {
+        parsed: ParsedTraefikRouters::default(),
         gaps: &rendered.gaps,
         seen: HashSet::new(),
         rules: HashSet::new(),
@@ -124,8 +124,8 @@ pub(crate) fn parse_for(
 }
 
 /// A collector of the names and errors from the routers of one file.
-struct RouterCollector<'g> {
-    parsed: ParsedRouters,
+struct TraefikRouterCollector<'g> {
+    parsed: ParsedTraefikRouters,
     /// The parts of the template that could not be rendered.
     gaps: &'g UnresolvedValues,
     seen: HashSet<Name>,
@@ -134,7 +134,7 @@ struct RouterCollector<'g> {
     sought: Option<&'g Name>,
 }
 
-impl RouterCollector<'_> {
+impl TraefikRouterCollector<'_> {
     /// Parses the rule of a router, and collects its names or its error.
     fn router(&mut self, router: &str, rule: &str) {
         self.rules.insert(rule.to_owned());
@@ -171,7 +171,7 @@ impl RouterCollector<'_> {
                     }
                 }
                 for bad in rule.bad_names {
-                    self.report(router, RouterError::Name(bad));
+                    self.report(router, TraefikRouterError::Name(bad));
                 }
             }
             Err(error) => self.report(router, error.into()),
@@ -182,16 +182,18 @@ impl RouterCollector<'_> {
     /// read it, unless it serves as a YAML anchor.
     fn misplaced(&mut self, key: &str, router: &str, rule: &str) {
         if !key.starts_with("x-") && !key.starts_with('.') && !self.rules.contains(rule) {
-            self.report(router, RouterError::TopLevel(excerpt(key)));
+            self.report(router, TraefikRouterError::TopLevel(excerpt(key)));
         }
     }
 
     /// Counts a bad router, and keeps its details if it is among the first `MAX_REPORTED`.
-    fn report(&mut self, router: &str, error: RouterError) {
+    fn report(&mut self, router: &str, error: TraefikRouterError) {
         self.parsed.bad_count += 1;
         if self.parsed.bad_routers.len() < MAX_REPORTED {
             let router = excerpt(router);
-            self.parsed.bad_routers.push(BadRouter { router, error });
+            self.parsed
+                .bad_routers
+                .push(SkippedTraefikRouter { router, error });
         }
     }
 }
@@ -199,8 +201,8 @@ impl RouterCollector<'_> {
 /// Collects the routers of a YAML document.
 fn read_yaml(
     document: &YamlDocument<'_>,
-    reader: &mut RouterCollector<'_>,
-) -> Result<(), TooComplexError> {
+    reader: &mut TraefikRouterCollector<'_>,
+) -> Result<(), YamlTooComplexError> {
     let Some(root) = document.root() else {
         return Ok(());
     };
@@ -235,7 +237,7 @@ fn read_yaml(
 }
 
 /// Parses a TOML text and collects its routers.
-fn read_toml(text: &str, reader: &mut RouterCollector<'_>) -> Result<(), TraefikFileError> {
+fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), TraefikFileError> {
     let root: toml::Table = text.parse().map_err(|error: toml::de::Error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = line_at(text.as_bytes(), start);

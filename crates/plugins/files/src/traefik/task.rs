@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::{ChangeBatch, RecordRow, RecordSource, SourceChange};
+use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -16,35 +16,35 @@ use tracing::info;
 
 use super::environment::TemplateEnvironment;
 use super::metrics::TraefikGauges;
-use super::name_index::NameIndex;
-use super::report::TraefikReporter;
-use super::routers::{ParsedRouters, TraefikFileError};
+use super::name_index::TraefikNameIndex;
+use super::report::TraefikProblemReporter;
+use super::routers::{ParsedTraefikRouters, TraefikFileError};
 use super::{
-    EXCLUDED, EXTENSIONS, MAX_FILE_SIZE, MAX_FILES, PLUGIN, TraefikExternals, TraefikInputs,
-    TraefikMetrics, routers,
+    EXCLUDED, EXTENSIONS, MAX_FILE_SIZE, MAX_FILES, PLUGIN, TraefikExternals, TraefikMetrics,
+    TraefikTaskInputs, routers,
 };
-use crate::follow::{FileMonitor, ScanResult, spawn};
-use crate::paths::{DirectoryMode, FileSelection};
+use crate::follow::{FileMonitor, FileScanResult, spawn};
+use crate::paths::{DirectoryScanMode, FileSelectionRules};
 use crate::problems;
-use crate::sink::{BatchSink, FileTaskHandle};
+use crate::sink::{FileRecordSink, FileTaskHandle};
 use crate::stopped::FileTaskError;
-use crate::target::{MonitorConfig, path_texts};
+use crate::target::{FileMonitorConfig, path_texts};
 
 /// A task that keeps the rows of one `traefik-externals` directive in sync with its files.
 #[derive(Debug)]
 pub struct TraefikTask {
     config: Arc<TraefikExternals>,
-    inputs: TraefikInputs,
+    inputs: TraefikTaskInputs,
     /// The monitor of the directory.
     monitor: FileMonitor,
     environment: TemplateEnvironment,
     /// The addresses in the rows that were last sent.
     host_ips: Vec<IpAddr>,
-    names: NameIndex,
-    report: TraefikReporter,
+    names: TraefikNameIndex,
+    report: TraefikProblemReporter,
     gauges: TraefikGauges,
     metrics: TraefikMetrics,
-    sink: BatchSink,
+    sink: FileRecordSink,
 }
 
 impl TraefikTask {
@@ -59,20 +59,20 @@ impl TraefikTask {
     /// Outside of a tokio runtime.
     pub fn spawn(
         config: Arc<TraefikExternals>,
-        inputs: TraefikInputs,
-        changes: mpsc::Sender<ChangeBatch>,
+        inputs: TraefikTaskInputs,
+        changes: mpsc::Sender<RecordChangeBatch>,
         metrics: TraefikMetrics,
         tracker: &TaskTracker,
         cancel: CancellationToken,
     ) -> FileTaskHandle {
-        let (sink, handle) = BatchSink::new(changes);
+        let (sink, handle) = FileRecordSink::new(changes);
         let host_ips = inputs.host_ips.borrow().clone();
         let task = Self {
             host_ips,
             monitor: FileMonitor::new(directory(&config)),
             environment: TemplateEnvironment::new(env_files(&config), &inputs.variables),
-            names: NameIndex::default(),
-            report: TraefikReporter::default(),
+            names: TraefikNameIndex::default(),
+            report: TraefikProblemReporter::default(),
             gauges: metrics.share(),
             config,
             inputs,
@@ -154,8 +154,8 @@ impl TraefikTask {
     /// Converts the result of a scan to table changes, and updates metrics and problems.
     fn process_scan(
         &mut self,
-        scan: ScanResult<Result<ParsedRouters, TraefikFileError>>,
-    ) -> Vec<SourceChange> {
+        scan: FileScanResult<Result<ParsedTraefikRouters, TraefikFileError>>,
+    ) -> Vec<SourceRecordsUpdate> {
         self.metrics.parse_errors.inc_by(scan.failures);
         let mut changes = Vec::new();
         let mut is_reload = self.sink.is_fresh();
@@ -193,7 +193,11 @@ impl TraefikTask {
     }
 
     /// Updates the index from a parsed file. Returns a change if its names differ.
-    fn update_file(&mut self, path: Arc<str>, parsed: ParsedRouters) -> Option<SourceChange> {
+    fn update_file(
+        &mut self,
+        path: Arc<str>,
+        parsed: ParsedTraefikRouters,
+    ) -> Option<SourceRecordsUpdate> {
         self.report.parsed(&path, &parsed);
         let update = self
             .names
@@ -205,7 +209,7 @@ impl TraefikTask {
     }
 
     /// Builds the change that sets the rows of a file to `names` with the current addresses.
-    fn change(&self, path: Arc<str>, names: &[Name]) -> SourceChange {
+    fn change(&self, path: Arc<str>, names: &[Name]) -> SourceRecordsUpdate {
         let host_ips = &self.host_ips;
         let mut rows = Vec::with_capacity(names.len() * host_ips.len());
         if host_ips.is_empty() && !self.config.host.public.is_empty() {
@@ -218,7 +222,7 @@ impl TraefikTask {
                 ttl: self.config.ttl,
             }));
         }
-        SourceChange {
+        SourceRecordsUpdate {
             layer: self.inputs.layer,
             source: RecordSource::TraefikFile(path),
             rows,
@@ -234,18 +238,18 @@ async fn wait_for_address_change(host_ips: &mut watch::Receiver<Vec<IpAddr>>) {
 }
 
 /// Describes the directory to monitor for a directive.
-fn directory(config: &TraefikExternals) -> MonitorConfig {
-    MonitorConfig {
+fn directory(config: &TraefikExternals) -> FileMonitorConfig {
+    FileMonitorConfig {
         plugin: PLUGIN,
         kind: "Traefik file",
         missing: "directory does not exist yet",
         paths: vec![config.directory.to_string_lossy().into_owned()],
         optional: &["/etc/traefik/external-enabled"],
-        selection: FileSelection {
+        selection: FileSelectionRules {
             extensions: &EXTENSIONS,
             excluded: &EXCLUDED,
             max_files: MAX_FILES,
-            directories: DirectoryMode::Tree,
+            directories: DirectoryScanMode::Tree,
         },
         max_size: MAX_FILE_SIZE,
         size_remedy: "Split it into smaller files.",
@@ -256,16 +260,16 @@ fn directory(config: &TraefikExternals) -> MonitorConfig {
 }
 
 /// Describes the env files to monitor for a directive.
-fn env_files(config: &TraefikExternals) -> MonitorConfig {
-    MonitorConfig {
+fn env_files(config: &TraefikExternals) -> FileMonitorConfig {
+    FileMonitorConfig {
         kind: "environment file",
         missing: "environment file does not exist yet",
         paths: path_texts(&config.env_files),
-        selection: FileSelection {
+        selection: FileSelectionRules {
             extensions: &[],
             excluded: &[],
             max_files: MAX_FILES,
-            directories: DirectoryMode::Refused,
+            directories: DirectoryScanMode::Refused,
         },
         ..directory(config)
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_zone::MAX_OCTETS;
 
-use crate::paths::{DirectoryMode, FileSelection};
-use crate::target::MonitorConfig;
+use crate::paths::{DirectoryScanMode, FileSelectionRules};
+use crate::target::FileMonitorConfig;
 use crate::zones::MAX_FILES;
 
 /// The configuration of the zone files of one `file` or `auto` directive.
@@ -20,7 +20,7 @@ pub struct ZoneFileConfig {
     /// The path of the zone file or of the directory.
     pub path: String,
     /// The rule that maps files to zones.
-    pub naming: ZoneNaming,
+    pub naming: ZoneFileMapping,
     /// The polling interval, which applies even without change notifications. With `None`, the
     /// files are read only once.
     pub reload: Option<Duration>,
@@ -28,7 +28,7 @@ pub struct ZoneFileConfig {
 
 /// The rule that determines which zones a zone file is loaded as.
 #[derive(Clone)]
-pub enum ZoneNaming {
+pub enum ZoneFileMapping {
     /// The path is a single file, which is loaded as each of these zones.
     Fixed(Vec<Name>),
     /// The path is a directory, and the zone of each file is derived from its name.
@@ -40,20 +40,20 @@ pub type ZoneForFileName = dyn Fn(&str) -> Option<Name> + Send + Sync;
 
 impl ZoneFileConfig {
     /// Returns the settings for the monitor of the zone files.
-    pub(super) fn target(&self) -> MonitorConfig {
-        MonitorConfig {
+    pub(super) fn target(&self) -> FileMonitorConfig {
+        FileMonitorConfig {
             plugin: self.plugin,
             kind: "zone file",
             missing: "Zone file does not exist",
             paths: vec![self.path.clone()],
             optional: &[],
-            selection: FileSelection {
+            selection: FileSelectionRules {
                 extensions: &[],
                 excluded: &[],
                 max_files: MAX_FILES,
                 directories: match self.naming {
-                    ZoneNaming::Fixed(_) => DirectoryMode::Refused,
-                    ZoneNaming::ByFile(_) => DirectoryMode::Tree,
+                    ZoneFileMapping::Fixed(_) => DirectoryScanMode::Refused,
+                    ZoneFileMapping::ByFile(_) => DirectoryScanMode::Tree,
                 },
             },
             max_size: MAX_OCTETS as u64,
@@ -67,9 +67,9 @@ impl ZoneFileConfig {
     /// Returns the zones that a monitored file is loaded as. An included file has none.
     pub(super) fn zones_of(&self, file: &str) -> Vec<Name> {
         match &self.naming {
-            ZoneNaming::Fixed(zones) if file == self.path => zones.clone(),
-            ZoneNaming::Fixed(_) => Vec::new(),
-            ZoneNaming::ByFile(zone_of) => {
+            ZoneFileMapping::Fixed(zones) if file == self.path => zones.clone(),
+            ZoneFileMapping::Fixed(_) => Vec::new(),
+            ZoneFileMapping::ByFile(zone_of) => {
                 let path = Path::new(file);
                 let name = path.file_name().and_then(|name| name.to_str());
                 let name = name.filter(|_| path.starts_with(&self.path));
@@ -79,7 +79,7 @@ impl ZoneFileConfig {
     }
 }
 
-impl fmt::Debug for ZoneNaming {
+impl fmt::Debug for ZoneFileMapping {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Fixed(zones) => f.debug_tuple("Fixed").field(zones).finish(),

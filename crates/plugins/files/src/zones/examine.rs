@@ -12,7 +12,7 @@ use crate::zones::read::read;
 
 /// An error or warning from checking zone files.
 #[derive(Debug)]
-pub enum ZoneFileFinding {
+pub enum ZoneFileDiagnostic {
     /// An error that causes a file to be rejected.
     Error(ParseError),
     /// A warning about a skipped or corrected record.
@@ -22,7 +22,7 @@ pub enum ZoneFileFinding {
 }
 
 /// Reads all zone files of a directive, and returns their errors and warnings.
-pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileFinding> {
+pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileDiagnostic> {
     let target = config.target();
     let found = match paths::list(&config.path, &target.selection) {
         PathListing::Files { found, .. } => found,
@@ -37,10 +37,10 @@ pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileFinding> {
                 config.path,
                 location.unwrap_or_default()
             );
-            return vec![ZoneFileFinding::Unreadable(message)];
+            return vec![ZoneFileDiagnostic::Unreadable(message)];
         }
         PathListing::Unreadable(error) => {
-            return vec![ZoneFileFinding::Unreadable(format!(
+            return vec![ZoneFileDiagnostic::Unreadable(format!(
                 "{}: {error}",
                 config.path
             ))];
@@ -51,21 +51,21 @@ pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileFinding> {
         for apex in config.zones_of(&file.path) {
             let Some(reading) = read(&apex, &file.path, &BTreeMap::new()) else {
                 let message = format!("{}: it cannot be read", file.path);
-                findings.push(ZoneFileFinding::Unreadable(message));
+                findings.push(ZoneFileDiagnostic::Unreadable(message));
                 continue;
             };
             match reading.result {
                 Ok((loaded, _)) => {
-                    findings.extend(loaded.warnings.into_iter().map(ZoneFileFinding::Warning));
+                    findings.extend(loaded.warnings.into_iter().map(ZoneFileDiagnostic::Warning));
                 }
-                Err(error) => findings.push(ZoneFileFinding::Error(error)),
+                Err(error) => findings.push(ZoneFileDiagnostic::Error(error)),
             }
         }
     }
     findings
 }
 
-impl fmt::Display for ZoneFileFinding {
+impl fmt::Display for ZoneFileDiagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Error(error) => error.fmt(f),

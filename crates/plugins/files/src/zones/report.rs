@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portolan_problems::{MAX_PER_KIND, Problem, ProblemReporter};
 use portolan_proto::Name;
-use portolan_zone::{ParseError, WarningKind, ZoneWarning};
+use portolan_zone::{ParseError, ZoneWarning, ZoneWarningKind};
 use tracing::warn;
 
 use crate::problems::{
@@ -12,13 +12,13 @@ use crate::problems::{
     ZONE_MISSING, {self},
 };
 use crate::state::PathError;
-use crate::target::MonitorConfig;
+use crate::target::FileMonitorConfig;
 
 /// The reporter of problems with the zones of one directive.
 #[derive(Debug)]
 pub(super) struct ZoneFileReporter {
     reporter: ProblemReporter,
-    target: Arc<MonitorConfig>,
+    target: Arc<FileMonitorConfig>,
 }
 
 /// A file that is ignored because an earlier one has the same zone.
@@ -30,7 +30,7 @@ pub(super) struct DuplicateZoneFile {
 }
 
 impl ZoneFileReporter {
-    pub(super) fn new(target: Arc<MonitorConfig>) -> Self {
+    pub(super) fn new(target: Arc<FileMonitorConfig>) -> Self {
         Self {
             reporter: ProblemReporter::new(),
             target,
@@ -188,13 +188,13 @@ impl ZoneFileReporter {
 fn is_served_anyway(warning: &ZoneWarning) -> bool {
     matches!(
         warning.kind,
-        WarningKind::NoNs
-            | WarningKind::AliasAtApex(_)
-            | WarningKind::TtlMismatch(..)
-            | WarningKind::LongTtl
-            | WarningKind::MovedSoa(_)
-            | WarningKind::DoubledQuotes
-            | WarningKind::UnusableDigest(..)
+        ZoneWarningKind::NoNs
+            | ZoneWarningKind::AliasAtApex(_)
+            | ZoneWarningKind::TtlMismatch(..)
+            | ZoneWarningKind::LongTtl
+            | ZoneWarningKind::MovedSoa(_)
+            | ZoneWarningKind::DoubledQuotes
+            | ZoneWarningKind::UnusableDigest(..)
     )
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_zone::{LoadedZone, ParseError, Unavailable, Zone, ZoneMap};
+use portolan_zone::{LoadedZone, ParseError, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -17,8 +17,8 @@ use crate::state::PathError;
 use crate::stopped::FileTaskError;
 use crate::zones::read::{ZoneReadResult, read};
 use crate::zones::report::{DuplicateZoneFile, ZoneFileReporter};
-use crate::zones::version::{ZoneFileVersion, ZoneReload};
-use crate::zones::{ZoneFileConfig, ZoneNaming};
+use crate::zones::version::{ZoneFileVersion, ZoneReloadOutcome};
+use crate::zones::{ZoneFileConfig, ZoneFileMapping};
 
 /// A task that keeps the zones of one directive in sync with their files.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl ZoneFileTask {
             spawn(problems::report_stopped(target, error), tracker, cancel);
             return Ok(zones);
         }
-        if let ZoneNaming::Fixed(_) = task.config.naming
+        if let ZoneFileMapping::Fixed(_) = task.config.naming
             && let Some(error) = task.zones.values().find_map(|zone| zone.error.clone())
         {
             return Err(error);
@@ -169,7 +169,7 @@ impl ZoneFileTask {
         let path = &*self.config.path;
         let mut is_reported = false;
         match &self.config.naming {
-            ZoneNaming::Fixed(apexes) => {
+            ZoneFileMapping::Fixed(apexes) => {
                 if let Some(path_error) = path_errors.iter().find(|it| *it.path == *path) {
                     for apex in apexes.iter().filter(|it| !self.zones.contains_key(*it)) {
                         self.report.unread(apex, path_error);
@@ -177,7 +177,7 @@ impl ZoneFileTask {
                     }
                 }
             }
-            ZoneNaming::ByFile(_) => {
+            ZoneFileMapping::ByFile(_) => {
                 let has_no_zones =
                     self.zones.is_empty() && !path_errors.iter().any(|it| self.depends_on(it));
                 let files = has_no_zones.then(|| self.monitor.in_order());
@@ -259,9 +259,9 @@ impl ZoneFileTask {
     /// Sends the current zones to the subscribers.
     fn publish(&self) {
         let mut zones = ZoneMap::default();
-        if let ZoneNaming::Fixed(apexes) = &self.config.naming {
+        if let ZoneFileMapping::Fixed(apexes) = &self.config.naming {
             for apex in apexes {
-                zones.insert(apex.clone(), Err(Unavailable::NotReady));
+                zones.insert(apex.clone(), Err(ZoneUnavailable::NotReady));
             }
         }
         for (apex, zone) in &self.zones {
@@ -273,7 +273,7 @@ impl ZoneFileTask {
                 zones.set_file_serial(apex.clone(), served.file_serial);
             }
             let served = served.map(|served| Arc::clone(&served.zone));
-            zones.insert(apex.clone(), served.ok_or(Unavailable::NotReady));
+            zones.insert(apex.clone(), served.ok_or(ZoneUnavailable::NotReady));
         }
         self.zones_tx.send_replace(zones);
     }
@@ -290,9 +290,9 @@ impl MonitoredZone {
         let zone = match &mut self.served {
             None => loaded.zone,
             Some(served) => match served.version.change(loaded.zone, digest) {
-                ZoneReload::Unchanged => return,
-                ZoneReload::Accepted(zone) => zone,
-                ZoneReload::Raised(zone) => {
+                ZoneReloadOutcome::Unchanged => return,
+                ZoneReloadOutcome::Accepted(zone) => zone,
+                ZoneReloadOutcome::Raised(zone) => {
                     let serial = zone.soa().serial;
                     warn!(plugin, zone = %apex, serial, "serial did not rise, a higher one is served");
                     zone

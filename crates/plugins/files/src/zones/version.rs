@@ -1,18 +1,18 @@
 //! Decides which serial a zone is served with after its files have changed. No I/O happens here.
 
 use portolan_proto::Rtype;
-use portolan_zone::{SerialState, Zone, is_newer};
+use portolan_zone::{SoaSerialAllocator, Zone, is_newer};
 
 /// The content digest and serial of a served zone.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ZoneFileVersion {
     digest: u64,
-    serials: SerialState,
+    serials: SoaSerialAllocator,
 }
 
 /// The effect of reloading a zone's files on the served version.
 #[derive(Debug)]
-pub(super) enum ZoneReload {
+pub(super) enum ZoneReloadOutcome {
     /// The zone is unchanged.
     Unchanged,
     /// The zone is served with the serial of its file.
@@ -26,28 +26,28 @@ impl ZoneFileVersion {
     pub(super) fn first(zone: &Zone, digest: u64) -> Self {
         Self {
             digest,
-            serials: SerialState::new(zone.soa().serial, digest),
+            serials: SoaSerialAllocator::new(zone.soa().serial, digest),
         }
     }
 
     /// Compares a reloaded zone with the served version, and decides its serial.
-    pub(super) fn change(&mut self, zone: Zone, digest: u64) -> ZoneReload {
+    pub(super) fn change(&mut self, zone: Zone, digest: u64) -> ZoneReloadOutcome {
         let (served, written) = (self.serials.serial(), zone.soa().serial);
         let is_same = std::mem::replace(&mut self.digest, digest) == digest;
         // Changing the serial would invalidate the signature of the SOA.
         let is_signed = zone.rrset(zone.apex(), Rtype::RRSIG).is_some();
         if is_same && (served == written || !is_signed && !is_newer(written, served)) {
-            return ZoneReload::Unchanged;
+            return ZoneReloadOutcome::Unchanged;
         }
         if is_same || is_signed {
             *self = Self::first(&zone, digest);
-            return ZoneReload::Accepted(zone);
+            return ZoneReloadOutcome::Accepted(zone);
         }
         let serial = self.serials.change(digest, written);
         if serial == written {
-            ZoneReload::Accepted(zone)
+            ZoneReloadOutcome::Accepted(zone)
         } else {
-            ZoneReload::Raised(zone.with_serial(serial))
+            ZoneReloadOutcome::Raised(zone.with_serial(serial))
         }
     }
 }
@@ -80,9 +80,9 @@ mod tests {
         let changes = then.iter().map(|(serial, address)| {
             let (zone, digest) = zone(*serial, *address, more);
             match version.change(zone, digest) {
-                ZoneReload::Unchanged => (0, "none"),
-                ZoneReload::Accepted(zone) => (zone.soa().serial, "taken"),
-                ZoneReload::Raised(zone) => (zone.soa().serial, "raised"),
+                ZoneReloadOutcome::Unchanged => (0, "none"),
+                ZoneReloadOutcome::Accepted(zone) => (zone.soa().serial, "taken"),
+                ZoneReloadOutcome::Raised(zone) => (zone.soa().serial, "raised"),
             }
         });
         changes.collect()

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecord, Precedence, RecordRow};
+use portolan_table::{DesiredRecord, PublishPrecedence, RecordRow};
 use tokio::time::Instant;
 
 use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::object::{KubeObject, ObjectKey, ObjectSpec};
-use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
+use crate::outcome::{ObjectDnsRecords, SkippedNameReason, SkippedNamesReport};
 use crate::reader::MAX_NAMES;
 
 /// A Kubernetes object with its DNS names, and the timers that keep them served for a while after
 /// it loses its addresses or is deleted.
-pub(crate) struct InventoryEntry {
+pub(crate) struct TrackedKubeObject {
     /// The latest version of the object from the API server.
     listed: Arc<KubeObject>,
     /// The version of the object from which names are derived, possibly with addresses that it has
@@ -26,7 +26,7 @@ pub(crate) struct InventoryEntry {
     /// period is running.
     lingers: Option<Instant>,
     /// The names and records derived from the object.
-    pub(crate) outcome: ObjectRecords,
+    pub(crate) outcome: ObjectDnsRecords,
     /// The names for which another object takes precedence, sorted.
     pub(super) hidden: Vec<Name>,
     /// Whether the object has changed since it was last evaluated.
@@ -41,14 +41,14 @@ pub(crate) struct InventoryEntry {
     pub(crate) is_reported: bool,
 }
 
-impl InventoryEntry {
+impl TrackedKubeObject {
     pub(super) fn new(listed: Arc<KubeObject>) -> Self {
         Self {
             object: Some(Arc::clone(&listed)),
             listed,
             held: None,
             lingers: None,
-            outcome: ObjectRecords::default(),
+            outcome: ObjectDnsRecords::default(),
             hidden: Vec::new(),
             needs_reading: true,
             is_dirty: false,
@@ -64,7 +64,7 @@ impl InventoryEntry {
 
     /// Returns whether the object exists, has lost its addresses and has no new ones.
     pub(crate) fn lacks_address(&self) -> bool {
-        let is_needed = self.held.is_some() || self.has(OmissionReason::NoAddress);
+        let is_needed = self.held.is_some() || self.has(SkippedNameReason::NoAddress);
         let is_gateway = self.key().kind == ResourceKind::Gateway && self.object.is_some();
         self.was_lost && self.listed.status.is_empty() && (is_needed || is_gateway)
     }
@@ -130,7 +130,7 @@ impl InventoryEntry {
 
     /// Adds the object's previous names to `read`, which may lack them because a resource kind that
     /// it depends on has not been listed yet.
-    pub(super) fn keep_names(&self, read: &mut ObjectRecords) {
+    pub(super) fn keep_names(&self, read: &mut ObjectDnsRecords) {
         for desired in &self.outcome.names {
             match read.names.binary_search_by(|it| it.name.cmp(&desired.name)) {
                 // Without its pods or Nodes, a Service was evaluated with the default target.
@@ -147,15 +147,15 @@ impl InventoryEntry {
     }
 
     /// Stores the result of evaluating the object.
-    pub(super) fn set(&mut self, outcome: ObjectRecords) {
+    pub(super) fn set(&mut self, outcome: ObjectDnsRecords) {
         self.is_dirty |= outcome != self.outcome;
         (self.outcome, self.needs_reading) = (outcome, false);
     }
 
     /// Returns whether a name or value of the object was skipped for `reason`.
-    pub(super) fn has(&self, reason: OmissionReason) -> bool {
+    pub(super) fn has(&self, reason: SkippedNameReason) -> bool {
         match reason {
-            OmissionReason::Hidden => !self.hidden.is_empty(),
+            SkippedNameReason::Hidden => !self.hidden.is_empty(),
             _ => self.outcome.omissions.iter().any(|it| it.reason == reason),
         }
     }
@@ -202,7 +202,7 @@ impl InventoryEntry {
         // Each publisher prefers addresses among its own desired records, and chooses the TTLs for
         // `names all`.
         let (mut records, precedence) = match config.publish_only {
-            true => (self.outcome.names.clone(), Precedence::Labelled),
+            true => (self.outcome.names.clone(), PublishPrecedence::Labelled),
             false => (
                 self.visible_names()
                     .map(|it| DesiredRecord {
@@ -210,11 +210,11 @@ impl InventoryEntry {
                         ..it.clone()
                     })
                     .collect(),
-                Precedence::Explicit,
+                PublishPrecedence::Explicit,
             ),
         };
         for omission in &self.outcome.omissions {
-            if has_grace && omission.reason == OmissionReason::NoAddress {
+            if has_grace && omission.reason == SkippedNameReason::NoAddress {
                 records.extend(omission.names.iter().map(|name| DesiredRecord {
                     name: name.clone(),
                     data: Vec::new(),
@@ -230,10 +230,14 @@ impl InventoryEntry {
     }
 
     /// Returns the reason why the object provides no answer for `name`, if it mentions that name.
-    pub(crate) fn omission_for(&self, name: &Name, config: &K8sGateway) -> Option<ObjectOmission> {
+    pub(crate) fn omission_for(
+        &self,
+        name: &Name,
+        config: &K8sGateway,
+    ) -> Option<SkippedNamesReport> {
         if self.hidden.contains(name) {
-            return Some(ObjectOmission::new(
-                OmissionReason::Hidden,
+            return Some(SkippedNamesReport::new(
+                SkippedNameReason::Hidden,
                 "another object with this name takes precedence",
                 "Remove one of them, or change the order of resources.",
             ));
@@ -250,10 +254,10 @@ impl InventoryEntry {
         let about_name = omissions().find(|it| it.names.iter().any(covers));
         let lacks_target = about_name.map_or_else(
             || self.has_name(name),
-            |it| it.reason == OmissionReason::NoAddress,
+            |it| it.reason == SkippedNameReason::NoAddress,
         );
         let bad_target = omissions().find(|it| {
-            lacks_target && it.reason == OmissionReason::BadTarget && it.names.is_empty()
+            lacks_target && it.reason == SkippedNameReason::BadTarget && it.names.is_empty()
         });
         let omission = bad_target.or(about_name).cloned();
         omission
@@ -261,8 +265,8 @@ impl InventoryEntry {
             .or_else(|| {
                 (config.publish_only && !self.outcome.is_withheld && self.has_name(name)).then(
                     || {
-                        ObjectOmission::new(
-                            OmissionReason::OnlyPublished,
+                        SkippedNamesReport::new(
+                            SkippedNameReason::OnlyPublished,
                             "publish_only makes it available to publishers only",
                             "To also answer queries for the name, add a k8s_gateway without \
                              publish_only.",
@@ -282,7 +286,7 @@ impl InventoryEntry {
 
     /// Explains why a cluster-internal Service lacks the name `NAME.NAMESPACE.ZONE`. Most Services
     /// are internal, so this is computed on demand instead of stored.
-    fn unexposed(&self, name: &Name, config: &K8sGateway) -> Option<ObjectOmission> {
+    fn unexposed(&self, name: &Name, config: &K8sGateway) -> Option<SkippedNamesReport> {
         let object = self.object.as_ref()?;
         let ObjectSpec::Service(service) = &object.spec else {
             return None;
@@ -297,8 +301,8 @@ impl InventoryEntry {
             .starts_with(&format!("{}.{}.", key.name, key.namespace))
             && config.zones.contains(&name.parent()?.parent()?);
         is_its.then(|| {
-            ObjectOmission::new(
-                OmissionReason::NotSelected,
+            SkippedNamesReport::new(
+                SkippedNameReason::NotSelected,
                 "it is not a LoadBalancer and has no externalIPs",
                 "Give it externalIPs, or make it a LoadBalancer.",
             )

@@ -4,8 +4,9 @@ use portolan_text::LabelSelector;
 use serde_json::Value;
 
 use super::{
-    AllowedNamespaces, DnsEndpointRecord, GatewayListener, KeyValuePairs, KubeObject,
-    ListenerSelector, ObjectKey, ObjectSpec, RouteParent, ServiceSpec, SliceEndpoint, StringList,
+    AllowedNamespaces, DnsEndpointRecord, EndpointSliceEntry, GatewayListener,
+    GatewayListenerSelector, KeyValuePairs, KubeObject, ObjectKey, ObjectSpec, RouteParent,
+    ServiceSpec, StringList,
 };
 use crate::kind::{GATEWAY_API, ResourceKind};
 
@@ -126,8 +127,8 @@ fn parent(json: &Value, status: &Value, namespace: &str) -> Option<RouteParent> 
     })
 }
 
-fn section(reference: &Value) -> ListenerSelector {
-    ListenerSelector {
+fn section(reference: &Value) -> GatewayListenerSelector {
+    GatewayListenerSelector {
         name: text(reference, "sectionName").into(),
         port: reference["port"].as_u64(),
     }
@@ -199,8 +200,8 @@ fn record(json: &Value) -> DnsEndpointRecord {
     }
 }
 
-fn endpoint(json: &Value) -> SliceEndpoint {
-    SliceEndpoint {
+fn endpoint(json: &Value) -> EndpointSliceEntry {
+    EndpointSliceEntry {
         addresses: strings(json, "addresses"),
         hostname: text(json, "hostname").into(),
         node: text(json, "nodeName").into(),

@@ -4,12 +4,12 @@ use std::slice;
 
 use portolan_proto::{Name, Rtype};
 
-use super::{MAX_NAMES, ObjectReader};
+use super::{MAX_NAMES, ObjectRecordBuilder};
 use crate::object::DnsEndpointRecord;
-use crate::outcome::OmissionReason;
+use crate::outcome::SkippedNameReason;
 use crate::records::{ZoneRecord, rdata};
 
-impl ObjectReader<'_> {
+impl ObjectRecordBuilder<'_> {
     /// Adds the records of a DNSEndpoint.
     pub(super) fn dns_endpoint(&mut self, records: &[DnsEndpointRecord]) {
         let (ttl, proxied) = (self.template.ttl, self.template.proxied);
@@ -58,7 +58,7 @@ impl ObjectReader<'_> {
             }
             _ => "is not one of the types A, AAAA, CNAME, TXT, MX, SRV and NS",
         };
-        self.reject_value(OmissionReason::BadTarget, &record.rtype, message);
+        self.reject_value(SkippedNameReason::BadTarget, &record.rtype, message);
     }
 
     /// Adds records that are served from a zone rather than from the record table, such as TXT and
@@ -74,7 +74,7 @@ impl ObjectReader<'_> {
                     ttl: self.template.ttl.unwrap_or_default(),
                 }),
                 None => self.reject_value(
-                    OmissionReason::BadTarget,
+                    SkippedNameReason::BadTarget,
                     text,
                     &format!("is not a valid value for type {rtype}"),
                 ),

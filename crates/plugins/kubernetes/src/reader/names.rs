@@ -2,11 +2,11 @@
 
 use portolan_proto::Name;
 
-use super::{MAX_NAMES, ObjectReader};
+use super::{MAX_NAMES, ObjectRecordBuilder};
 use crate::kind::ResourceKind;
-use crate::outcome::{ObjectOmission, OmissionReason};
+use crate::outcome::{SkippedNameReason, SkippedNamesReport};
 
-impl ObjectReader<'_> {
+impl ObjectRecordBuilder<'_> {
     /// Returns the host names of an Ingress or a route. With `publish_only`, the annotation
     /// `chooser` selects whether they come from its spec, its `hostname` annotation or both.
     /// Returns `None` if the object specifies none.
@@ -47,7 +47,7 @@ impl ObjectReader<'_> {
         let remedy = "To serve the name, add it to the hosts in the object's spec.";
         self.omit(
             &names,
-            ObjectOmission::new(OmissionReason::NotSelected, why, remedy),
+            SkippedNamesReport::new(SkippedNameReason::NotSelected, why, remedy),
         );
     }
 
@@ -104,7 +104,7 @@ impl ObjectReader<'_> {
         Name::from_host(text)
             .inspect_err(|error| {
                 self.reject_value(
-                    OmissionReason::BadName,
+                    SkippedNameReason::BadName,
                     text,
                     &format!("is not a valid name: {error}"),
                 );

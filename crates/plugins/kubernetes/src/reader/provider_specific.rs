@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use portolan_table::{MAX_PROPERTIES, MAX_PROPERTY_LENGTH};
 
-use super::ObjectReader;
-use crate::outcome::OmissionReason;
+use super::ObjectRecordBuilder;
+use crate::outcome::SkippedNameReason;
 
-impl ObjectReader<'_> {
+impl ObjectRecordBuilder<'_> {
     /// Turns each annotation `webhook-NAME` into the property `webhook/NAME`, as external-dns does.
     pub(super) fn read_webhook_annotations(&mut self) {
         let (config, annotations) = (self.config, &self.object.annotations);
@@ -34,7 +34,7 @@ impl ObjectReader<'_> {
                 "is left out: a name has at most {MAX_PROPERTIES} provider-specific properties, \
                  with names and values of at most {MAX_PROPERTY_LENGTH} bytes"
             );
-            return self.reject_value(OmissionReason::BadTarget, name, &message);
+            return self.reject_value(SkippedNameReason::BadTarget, name, &message);
         }
         let properties = self.template.provider_specific.get_or_insert_default();
         Arc::make_mut(properties).insert(name.to_owned(), value.to_owned());

@@ -2,14 +2,14 @@
 
 use portolan_proto::Name;
 
-use super::{ObjectReader, select};
+use super::{ObjectRecordBuilder, select};
 use crate::kind::ResourceKind;
 use crate::object::{
     AllowedNamespaces, GatewayListener, KubeObject, ObjectKey, ObjectSpec, RouteParent,
 };
-use crate::outcome::{ObjectOmission, OmissionReason};
+use crate::outcome::{SkippedNameReason, SkippedNamesReport};
 
-impl<'a> ObjectReader<'a> {
+impl<'a> ObjectRecordBuilder<'a> {
     /// Adds the names of a route.
     pub(super) fn route(&mut self, parents: &[RouteParent]) {
         let hosts = self.hosts("gateway-hostname-source");
@@ -17,8 +17,8 @@ impl<'a> ObjectReader<'a> {
         if parents.is_empty() {
             self.omit(
                 all,
-                ObjectOmission::new(
-                    OmissionReason::NotSelected,
+                SkippedNamesReport::new(
+                    SkippedNameReason::NotSelected,
                     "none of its parents is a Gateway",
                     "Add a Gateway to the route's parentRefs.",
                 ),
@@ -37,15 +37,15 @@ impl<'a> ObjectReader<'a> {
         &mut self,
         parent: &RouteParent,
         hosts: Option<&[Name]>,
-    ) -> Result<(), ObjectOmission> {
+    ) -> Result<(), SkippedNamesReport> {
         let (holder, listeners, above) = self.parent(&parent.key)?;
         let gateway = match above {
             Some(key) => self.parent(key)?.0,
             None => holder,
         };
         if let Some(why) = select::gateway_exclusion_reason(gateway, self.config) {
-            return Err(ObjectOmission::new(
-                OmissionReason::NotSelected,
+            return Err(SkippedNamesReport::new(
+                SkippedNameReason::NotSelected,
                 why,
                 select::REMEDY,
             ));
@@ -61,8 +61,8 @@ impl<'a> ObjectReader<'a> {
             });
         if accepting.is_empty() && !rejecting.is_empty() {
             let why = format!("{} has not accepted it", parent.key);
-            return Err(ObjectOmission::new(
-                OmissionReason::NotAccepted,
+            return Err(SkippedNamesReport::new(
+                SkippedNameReason::NotAccepted,
                 why,
                 "Run kubectl describe on the route to see why.",
             ));
@@ -86,7 +86,7 @@ impl<'a> ObjectReader<'a> {
                 allowedRoutes.";
             self.omit(
                 &refused,
-                ObjectOmission::new(OmissionReason::NoListener, why, remedy),
+                SkippedNamesReport::new(SkippedNameReason::NoListener, why, remedy),
             );
         }
         Ok(())
@@ -126,7 +126,7 @@ impl<'a> ObjectReader<'a> {
     fn parent(
         &self,
         key: &ObjectKey,
-    ) -> Result<(&'a KubeObject, &'a [GatewayListener], Option<&'a ObjectKey>), ObjectOmission>
+    ) -> Result<(&'a KubeObject, &'a [GatewayListener], Option<&'a ObjectKey>), SkippedNamesReport>
     {
         if let Some(object) = self.objects.get(key)
             && let ObjectSpec::Listeners(listeners, above) = &object.spec
@@ -139,15 +139,15 @@ impl<'a> ObjectReader<'a> {
             && !namespaces.iter().any(|it| **it == *key.namespace)
         {
             let why = "\"gateway_namespaces\" excludes the Gateway";
-            return Err(ObjectOmission::new(
-                OmissionReason::NotSelected,
+            return Err(SkippedNamesReport::new(
+                SkippedNameReason::NotSelected,
                 why,
                 select::REMEDY,
             ));
         }
         let remedy = "Check its parentRefs, and that this server may list the parent.";
-        Err(ObjectOmission::new(
-            OmissionReason::NoListener,
+        Err(SkippedNamesReport::new(
+            SkippedNameReason::NoListener,
             format!("{key} is not known"),
             remedy,
         ))

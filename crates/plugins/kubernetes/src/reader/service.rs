@@ -2,12 +2,12 @@
 
 use portolan_proto::Name;
 
-use super::ObjectReader;
+use super::ObjectRecordBuilder;
 use crate::kind::ResourceKind;
-use crate::object::{KubeObject, ObjectSpec, ServiceSpec, SliceEndpoint};
-use crate::outcome::{ObjectOmission, OmissionReason};
+use crate::object::{EndpointSliceEntry, KubeObject, ObjectSpec, ServiceSpec};
+use crate::outcome::{SkippedNameReason, SkippedNamesReport};
 
-impl<'a> ObjectReader<'a> {
+impl<'a> ObjectRecordBuilder<'a> {
     /// Adds the names of a Service.
     pub(super) fn service(&mut self, service: &ServiceSpec) {
         let (object, publishes) = (self.object, self.config.publish_only);
@@ -46,8 +46,8 @@ impl<'a> ObjectReader<'a> {
         } else {
             self.omit(
                 &names,
-                ObjectOmission::new(
-                    OmissionReason::NotSelected,
+                SkippedNamesReport::new(
+                    SkippedNameReason::NotSelected,
                     "a NodePort service is used only with publish_only",
                     "Give it externalIPs, or make it a LoadBalancer.",
                 ),
@@ -76,7 +76,7 @@ impl<'a> ObjectReader<'a> {
             .external(self.config, "endpoints-type")
         {
             self.reject_value(
-                OmissionReason::BadTarget,
+                SkippedNameReason::BadTarget,
                 text,
                 "is not supported as endpoints-type: the pods' addresses are used",
             );
@@ -123,7 +123,7 @@ impl<'a> ObjectReader<'a> {
     }
 
     /// Returns the Service's ready endpoints, or all of them with `publishNotReadyAddresses`.
-    fn endpoints(&mut self, service: &ServiceSpec) -> Vec<&'a SliceEndpoint> {
+    fn endpoints(&mut self, service: &ServiceSpec) -> Vec<&'a EndpointSliceEntry> {
         self.outcome.needs |= ResourceKind::EndpointSlice.bit();
         let (key, mut found) = (&self.object.key, Vec::new());
         for slice in self

@@ -3,15 +3,15 @@
 use portolan_proto::{Name, Rdata};
 use portolan_target::{AddressTarget, alias};
 
-use super::ObjectReader;
+use super::ObjectRecordBuilder;
 use super::names::items;
 use crate::kind::ResourceKind;
 use crate::object::KubeObject;
-use crate::outcome::{ObjectOmission, OmissionReason};
+use crate::outcome::{SkippedNameReason, SkippedNamesReport};
 
 /// The addresses and aliases that a group of names resolves to.
 #[derive(Default)]
-pub(super) struct ResolvedTargets {
+pub(super) struct ResolvedDnsTargets {
     pub(super) data: Vec<Rdata>,
     /// Whether the names are waiting for addresses. They then exist even without data, and
     /// publishers leave their external records unchanged.
@@ -23,7 +23,7 @@ pub(super) struct ResolvedTargets {
 /// The maximum number of targets read from one list.
 const MAX_TARGETS: usize = 1_024;
 
-impl ObjectReader<'_> {
+impl ObjectRecordBuilder<'_> {
     /// Adds `names` with their targets. These come from the first of the `annotated` objects that
     /// has a `target` annotation, else from `status`, else from the directive's `target`.
     pub(super) fn add_with_targets(
@@ -39,7 +39,7 @@ impl ObjectReader<'_> {
             Some(list) => self.targets(&mut items(list)),
             None if !status.is_empty() => self.targets(&mut status.iter().map(|it| &**it)),
             None => {
-                let mut targets = ResolvedTargets::default();
+                let mut targets = ResolvedDnsTargets::default();
                 targets
                     .data
                     .extend(self.config.alias.clone().map(Rdata::Cname));
@@ -61,8 +61,8 @@ impl ObjectReader<'_> {
     }
 
     /// Parses addresses and host names as targets, and records each invalid one as skipped.
-    pub(super) fn targets(&mut self, texts: &mut dyn Iterator<Item = &str>) -> ResolvedTargets {
-        let mut targets = ResolvedTargets::default();
+    pub(super) fn targets(&mut self, texts: &mut dyn Iterator<Item = &str>) -> ResolvedDnsTargets {
+        let mut targets = ResolvedDnsTargets::default();
         for text in texts.take(MAX_TARGETS) {
             if let Ok(target) = text.parse() {
                 self.resolve(target, &mut targets);
@@ -72,7 +72,7 @@ impl ObjectReader<'_> {
                 // A typo must not delete a published record.
                 targets.are_awaited |= self.config.publish_only;
                 self.reject_value(
-                    OmissionReason::BadTarget,
+                    SkippedNameReason::BadTarget,
                     text,
                     "is neither an address nor a name",
                 );
@@ -82,7 +82,7 @@ impl ObjectReader<'_> {
     }
 
     /// Adds the current addresses of `target`.
-    fn resolve(&self, target: AddressTarget, targets: &mut ResolvedTargets) {
+    fn resolve(&self, target: AddressTarget, targets: &mut ResolvedDnsTargets) {
         targets
             .data
             .extend(self.public.resolve(&[target]).into_iter().map(Rdata::from));
@@ -92,7 +92,7 @@ impl ObjectReader<'_> {
 }
 
 /// Returns the explanation for skipping the names of an object that has no address.
-pub(super) fn no_address(object: &KubeObject) -> ObjectOmission {
+pub(super) fn no_address(object: &KubeObject) -> SkippedNamesReport {
     let (why, remedy) = match object.key.kind {
         ResourceKind::Ingress => (
             "its status has no address",
@@ -115,5 +115,5 @@ pub(super) fn no_address(object: &KubeObject) -> ObjectOmission {
             "Check why the load balancer assigns the Gateway no address, or set target.",
         ),
     };
-    ObjectOmission::new(OmissionReason::NoAddress, why, remedy)
+    SkippedNamesReport::new(SkippedNameReason::NoAddress, why, remedy)
 }

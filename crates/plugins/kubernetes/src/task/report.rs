@@ -9,7 +9,7 @@ use tracing::{debug, warn};
 use super::KubernetesTask;
 use crate::directive::PLUGIN;
 use crate::handle::{KubernetesHandle, KubernetesSourceError};
-use crate::inventory::InventoryEntry;
+use crate::inventory::TrackedKubeObject;
 use crate::problems;
 use crate::watcher::WatcherState;
 
@@ -51,7 +51,7 @@ impl KubernetesTask {
 pub(super) fn report_object(
     reporter: &ProblemReporter,
     handle: &KubernetesHandle,
-    entry: &mut InventoryEntry,
+    entry: &mut TrackedKubeObject,
 ) {
     if std::mem::take(&mut entry.has_lost) {
         entry.was_lost = true;

@@ -3,14 +3,14 @@
 use std::future::ready;
 
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 use portolan_telemetry::readiness::{Readiness, ReadinessStatus};
 
-use super::Publishers;
+use super::PublisherManager;
 
 /// Returns the `/healthz` and `/readyz` routes.
-pub fn routes(publishers: &Publishers, readiness: &Readiness) -> Vec<AdminRoute> {
+pub fn routes(publishers: &PublisherManager, readiness: &Readiness) -> Vec<AdminRoute> {
     let get = |serves, path, access, handler| AdminRoute {
         serves,
         path,
@@ -31,13 +31,13 @@ pub fn routes(publishers: &Publishers, readiness: &Readiness) -> Vec<AdminRoute>
         get(
             EndpointKind::Health,
             "/healthz",
-            RouteAccess::Anyone,
+            RouteAccessLevel::Anyone,
             is_alive,
         ),
         get(
             EndpointKind::Ready,
             "/readyz",
-            RouteAccess::Anyone,
+            RouteAccessLevel::Anyone,
             is_ready,
         ),
     ]

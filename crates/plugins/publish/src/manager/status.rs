@@ -6,14 +6,16 @@ use std::time::SystemTime;
 use portolan_proto::Name;
 use serde::{Deserialize, Serialize};
 
-use super::{Publishers, RunningPublisher};
-use crate::explain::{PublicationItem, PublishFailure, PublishState, PublisherZoneStatus};
-use crate::plan::NameState;
-use crate::report::{NameStatus, ReportKey, ZoneStatus};
+use super::{PublisherManager, RunningPublisher};
+use crate::explain::{
+    NamePublishExplanation, NamePublishState, PublishFailure, PublisherZoneStatus,
+};
+use crate::plan::NamePublishStatusKind;
+use crate::report::{NamePublishStatus, PublishReportKey, ZonePublishStatus};
 
 /// The state of one zone of a publisher, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct ZoneReport {
+pub struct PublishedZoneReport {
     /// The publisher's name.
     pub publisher: String,
     /// The name of the zone.
@@ -27,12 +29,12 @@ pub struct ZoneReport {
     /// Advice on fixing the error.
     pub hint: Option<String>,
     /// The state of each name that sources want published in the zone, or that the publisher skips.
-    pub names: Vec<NameReport>,
+    pub names: Vec<PublishedNameReport>,
 }
 
 /// The publishing state of one name, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct NameReport {
+pub struct PublishedNameReport {
     /// The domain name.
     pub name: String,
     /// The state as one word, such as `published` or `held`.
@@ -45,9 +47,9 @@ pub struct NameReport {
     pub sources: Vec<String>,
 }
 
-impl Publishers {
+impl PublisherManager {
     /// Returns a report for each zone of each publisher, including all names.
-    pub fn zones(&self) -> Vec<ZoneReport> {
+    pub fn zones(&self) -> Vec<PublishedZoneReport> {
         self.0
             .reports
             .all()
@@ -73,7 +75,7 @@ impl Publishers {
                 is_dry_run: directives.any(|it| it.dry_run && it.name == **publisher),
                 failure: failure(report),
                 names: report.names.all().len(),
-                published: count(NameState::Published),
+                published: count(NamePublishStatusKind::Published),
             }
         });
         summaries.collect()
@@ -81,12 +83,12 @@ impl Publishers {
 
     /// Returns the state of a name in each publisher that has its zone or should publish it.
     /// `unwanted` is reported for a publisher from which no source requests the name.
-    pub fn explain(&self, name: &Name, unwanted: &PublishState) -> Vec<PublicationItem> {
+    pub fn explain(&self, name: &Name, unwanted: &NamePublishState) -> Vec<NamePublishExplanation> {
         let text = name.to_string();
         let publication = |running: &RunningPublisher| {
             let state = self.publish_state(running, name)?;
             let state = match state {
-                PublishState::Unwanted => unwanted.clone(),
+                NamePublishState::Unwanted => unwanted.clone(),
                 state => state,
             };
             let mut publication =
@@ -113,7 +115,7 @@ impl Publishers {
         &self,
         running: &RunningPublisher,
         name: &Name,
-    ) -> Option<PublishState> {
+    ) -> Option<NamePublishState> {
         let directive = &running.directive;
         let publisher = directive.name.as_str();
         let is_wanted = running
@@ -141,38 +143,40 @@ impl Publishers {
             .or_else(|| closest.map(|(_, it)| it))
             .or_else(|| zones.values().next().filter(|_| is_wanted))
         else {
-            return is_wanted.then_some(PublishState::Pending);
+            return is_wanted.then_some(NamePublishState::Pending);
         };
         if let Some(member) = &report.elsewhere {
-            return Some(PublishState::Elsewhere(member.clone()));
+            return Some(NamePublishState::Elsewhere(member.clone()));
         }
         Some(match (report.names.get(name), failure(report)) {
-            (Some(entry), _) if entry.state != NameState::Published => PublishState::Skipped {
-                state: entry.state.to_string(),
-                why: entry.why.clone(),
-            },
+            (Some(entry), _) if entry.state != NamePublishStatusKind::Published => {
+                NamePublishState::Skipped {
+                    state: entry.state.to_string(),
+                    why: entry.why.clone(),
+                }
+            }
             // A name with an entry may be wanted by another member.
-            (None, _) if !is_wanted => PublishState::Unwanted,
-            (_, Some(failure)) => PublishState::Failing(failure),
-            _ if directive.dry_run => PublishState::DryRun,
-            (Some(_), None) => PublishState::Published,
-            (None, None) => PublishState::Pending,
+            (None, _) if !is_wanted => NamePublishState::Unwanted,
+            (_, Some(failure)) => NamePublishState::Failing(failure),
+            _ if directive.dry_run => NamePublishState::DryRun,
+            (Some(_), None) => NamePublishState::Published,
+            (None, None) => NamePublishState::Pending,
         })
     }
 }
 
 /// Returns the current error of a zone, if any.
-fn failure(report: &ZoneStatus) -> Option<PublishFailure> {
+fn failure(report: &ZonePublishStatus) -> Option<PublishFailure> {
     let (error, hint) = report.failure.clone()?;
     Some(PublishFailure { error, hint })
 }
 
 /// Converts a publisher's internal report on a zone to its API form.
-fn zone((publisher, zone): &ReportKey, report: &ZoneStatus) -> ZoneReport {
+fn zone((publisher, zone): &PublishReportKey, report: &ZonePublishStatus) -> PublishedZoneReport {
     let failure = report.failure.as_ref();
     let hint = failure.map(|(_, hint)| (*hint).to_owned());
     let names = report.names.all().iter();
-    ZoneReport {
+    PublishedZoneReport {
         publisher: publisher.to_string(),
         zone: zone.to_string(),
         success: report.success.map(format_timestamp),
@@ -186,8 +190,8 @@ fn zone((publisher, zone): &ReportKey, report: &ZoneStatus) -> ZoneReport {
 }
 
 /// Converts a name's publishing status to its API form.
-fn name(name: String, entry: &NameStatus) -> NameReport {
-    NameReport {
+fn name(name: String, entry: &NamePublishStatus) -> PublishedNameReport {
+    PublishedNameReport {
         name,
         state: entry.state.to_string(),
         since: format_timestamp(entry.since),

@@ -5,22 +5,22 @@ use std::time::Duration;
 use portolan_proto::Name;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Publishers, RunningPublisher};
-use crate::explain::{PublicationItem, PublishState};
+use super::{PublisherManager, RunningPublisher};
+use crate::explain::{NamePublishExplanation, NamePublishState};
 
 /// The time that a takeover request waits for the publishers. The command-line client's own timeout
 /// is longer.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-impl Publishers {
+impl PublisherManager {
     /// Takes ownership of a name's existing records in every publisher that should publish it, or
     /// just in the publisher named `only`. Returns the resulting state of the name in each.
-    pub async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<PublicationItem> {
+    pub async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<NamePublishExplanation> {
         let is_meant = |running: &&RunningPublisher| {
             only.is_none_or(|only| only == running.directive.name)
                 && match self.publish_state(running, name) {
-                    None | Some(PublishState::Unwanted) => false,
-                    Some(PublishState::Skipped { state, .. }) => state != "outside",
+                    None | Some(NamePublishState::Unwanted) => false,
+                    Some(NamePublishState::Skipped { state, .. }) => state != "outside",
                     Some(_) => true,
                 }
         };
@@ -30,10 +30,10 @@ impl Publishers {
         for (publisher, takeovers) in meant {
             let request = timeout_at(deadline, takeovers.request(name.clone()));
             if request.await.is_ok() {
-                let all = self.explain(name, &PublishState::Unwanted).into_iter();
+                let all = self.explain(name, &NamePublishState::Unwanted).into_iter();
                 publications.extend(all.filter(|it| it.publisher == publisher));
             } else {
-                publications.push(PublicationItem {
+                publications.push(NamePublishExplanation {
                     text: format!("{publisher} has not finished within {TIMEOUT:?}."),
                     remedy: Some("Check portolan status, and repeat the command.".to_owned()),
                     state: "pending".to_owned(),

@@ -7,8 +7,8 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use super::encrypted::MAX_TEXT_LENGTH;
 use super::{
-    ForeignPublisher, OwnershipAffixes, OwnershipKey, OwnershipNames, PUBLISHED_TYPES, owner_id,
-    text, txt_rdata, txt_text,
+    ForeignPublisher, OwnershipKey, OwnershipNameAffixes, OwnershipNameScheme, PUBLISHED_TYPES,
+    owner_id, text, txt_rdata, txt_text,
 };
 
 const KEY: &[u8] = b"0123456789abcdef0123456789abcdef";
@@ -61,9 +61,9 @@ fn check_text(record: &str) -> bool {
 /// Checks that names and the names of their ownership records map one to one.
 fn check_own_names(name: &Name) {
     for scheme in [
-        OwnershipNames::new("_portolan-%{record_type}", "_any"),
-        OwnershipNames::with_suffix("-%{record_type}", "_any"),
-        OwnershipNames::with_suffix("-own.%{record_type}", "any"),
+        OwnershipNameScheme::new("_portolan-%{record_type}", "_any"),
+        OwnershipNameScheme::with_suffix("-%{record_type}", "_any"),
+        OwnershipNameScheme::with_suffix("-own.%{record_type}", "any"),
     ] {
         for rtype in PUBLISHED_TYPES {
             if let Some(ownership_name) = scheme.name_for(name, rtype) {
@@ -83,13 +83,13 @@ fn check_own_names(name: &Name) {
 /// subdomains.
 fn check_foreign_names(name: &Name) {
     let parent = name.parent().expect("a host is not the root");
-    let affixes = OwnershipAffixes {
+    let affixes = OwnershipNameAffixes {
         prefix: "txt.".to_owned(),
         suffix: "-%{record_type}".to_owned(),
         wildcard: "any".to_owned(),
     };
     for program in [
-        ForeignPublisher::ExternalDns(OwnershipAffixes::default()),
+        ForeignPublisher::ExternalDns(OwnershipNameAffixes::default()),
         ForeignPublisher::ExternalDns(affixes),
         ForeignPublisher::ExternalDnsDocker,
     ] {

@@ -49,7 +49,7 @@ fn our_ownership_names_map_both_ways() {
 #[test]
 fn ownership_names_of_other_programs_match_their_schemes() {
     let affixes = |prefix: &str, suffix: &str, wildcard: &str| {
-        ForeignPublisher::ExternalDns(OwnershipAffixes {
+        ForeignPublisher::ExternalDns(OwnershipNameAffixes {
             prefix: prefix.to_owned(),
             suffix: suffix.to_owned(),
             wildcard: wildcard.to_owned(),

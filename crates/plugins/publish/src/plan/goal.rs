@@ -5,9 +5,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata, Rtype};
-use portolan_table::{DesiredRecord, ProviderSpecific};
+use portolan_table::{DesiredRecord, ProviderProperties};
 
-use super::{AddressRange, NameState, PlanSettings, RecordSet, SkipReason, ZoneContent};
+use super::{
+    AddressRange, NamePublishStatusKind, NameSkipReason, PublishPlanSettings, PublishedRrset,
+    ZoneContent,
+};
 use crate::ownership;
 
 /// The value that is published instead of addresses that may not be published.
@@ -22,32 +25,32 @@ pub enum SubstituteTarget {
 
 /// The desired names of a zone, grouped by whether they can be published.
 #[derive(Debug, Default)]
-pub(super) struct ZoneGoals<'w> {
+pub(super) struct DesiredZoneNames<'w> {
     /// The names that have records to publish, sorted.
     wanted: Vec<&'w Name>,
     /// Desired names whose existing records must stay unchanged.
     pub(super) untouched: BTreeSet<Name>,
     /// Names that are not published, with the reason.
-    pub(super) skipped: BTreeMap<Name, SkipReason>,
+    pub(super) skipped: BTreeMap<Name, NameSkipReason>,
 }
 
 /// The records that one name should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum NameGoal {
+pub(super) enum DesiredNameRecords {
     /// Address or PTR records, by type.
-    Addresses(BTreeMap<Rtype, RecordSet>),
+    Addresses(BTreeMap<Rtype, PublishedRrset>),
     /// A CNAME record.
     Alias {
         /// The acceptable CNAME targets. One that is already in the zone is preferred.
         targets: BTreeSet<Name>,
         /// The CNAME RRset's TTL and provider options, with no target filled in yet.
-        empty: RecordSet,
+        empty: PublishedRrset,
     },
 }
 
 /// The desired records of all sources for one name, merged.
 #[derive(Debug, Default)]
-struct MergedRecords {
+struct MergedDesiredRecords {
     /// The values to publish.
     data: BTreeSet<Rdata>,
     /// Whether some addresses may not be published.
@@ -60,7 +63,7 @@ struct MergedRecords {
     ttl: Option<u32>,
     /// Whether any source wants Cloudflare to proxy the name, or `None` if no source specifies it.
     proxied: Option<bool>,
-    provider_specific: ProviderSpecific,
+    provider_specific: ProviderProperties,
 }
 
 /// The explanation shown for a name that is skipped because the configuration excludes its record
@@ -75,36 +78,36 @@ const NO_ZONE: &str = "it is in none of the zones";
 
 const FILTERED: &str = "the provider's filter excludes it";
 
-impl<'w> ZoneGoals<'w> {
+impl<'w> DesiredZoneNames<'w> {
     /// Merges the desired records of a zone by name, and passes the records that each name should
     /// have to `each`, along with the types whose addresses are unknown. The results are not
     /// collected, to save memory.
     pub(super) fn merge(
         desired: impl IntoIterator<Item = &'w DesiredRecord>,
         zone: &dyn ZoneContent,
-        settings: &PlanSettings,
-        mut each: impl FnMut(&Name, NameGoal, &BTreeSet<Rtype>),
+        settings: &PublishPlanSettings,
+        mut each: impl FnMut(&Name, DesiredNameRecords, &BTreeSet<Rtype>),
     ) -> Self {
         let mut within = Vec::new();
         let mut goals = Self::default();
         for record in desired {
             if !record.name.is_within(zone.apex()) {
-                goals.skip(&record.name, NameState::Outside, NO_ZONE);
+                goals.skip(&record.name, NamePublishStatusKind::Outside, NO_ZONE);
             } else if !settings.scope.contains(&record.name) {
                 goals.skip(
                     &record.name,
-                    NameState::Outside,
+                    NamePublishStatusKind::Outside,
                     "the configuration excludes it",
                 );
             } else if !zone.accepts(&record.name) {
-                goals.skip(&record.name, NameState::Outside, FILTERED);
+                goals.skip(&record.name, NamePublishStatusKind::Outside, FILTERED);
             } else {
                 within.push(record);
             }
         }
         within.sort_by_key(|&record| &record.name);
         for desired in within.chunk_by(|one, other| one.name == other.name) {
-            let (name, mut merged) = (&desired[0].name, MergedRecords::default());
+            let (name, mut merged) = (&desired[0].name, MergedDesiredRecords::default());
             for record in desired {
                 merged.add(record, settings);
             }
@@ -125,26 +128,30 @@ impl<'w> ZoneGoals<'w> {
             if !ownership_name.is_some_and(fits) {
                 let why = "the name of its ownership record would be too long or outside the zone";
                 goals.untouched.insert(name.clone());
-                goals.skip(name, NameState::Outside, why);
+                goals.skip(name, NamePublishStatusKind::Outside, why);
             } else if merged.has_private
                 && settings.target == Some(SubstituteTarget::Addresses(Vec::new()))
             {
                 goals.untouched.insert(name.clone());
                 goals.skip(
                     name,
-                    NameState::Waiting,
+                    NamePublishStatusKind::Waiting,
                     "the public address is not known yet",
                 );
             } else if merged.data.is_empty() && merged.has_other_type {
                 goals.untouched.insert(name.clone());
-                goals.skip(name, NameState::Outside, OTHER_TYPE);
+                goals.skip(name, NamePublishStatusKind::Outside, OTHER_TYPE);
             } else if merged.data.is_empty() && !merged.has_private {
                 goals.untouched.insert(name.clone());
-                goals.skip(name, NameState::Waiting, "it has no usable address yet");
+                goals.skip(
+                    name,
+                    NamePublishStatusKind::Waiting,
+                    "it has no usable address yet",
+                );
             } else if merged.data.is_empty() {
                 let why = "it has only addresses that are not published, such as private ones: set \
                      'target'";
-                goals.skip(name, NameState::Private, why);
+                goals.skip(name, NamePublishStatusKind::Private, why);
             } else {
                 goals.wanted.push(name);
                 let unknown = std::mem::take(&mut merged.unknown);
@@ -159,18 +166,19 @@ impl<'w> ZoneGoals<'w> {
     }
 
     /// Records that a name is not published, and why.
-    fn skip(&mut self, name: &Name, state: NameState, why: &str) {
+    fn skip(&mut self, name: &Name, state: NamePublishStatusKind, why: &str) {
         let why = why.to_owned();
-        self.skipped.insert(name.clone(), SkipReason { state, why });
+        self.skipped
+            .insert(name.clone(), NameSkipReason { state, why });
     }
 }
 
 /// Returns the values that would be published for one desired record, and their TTL.
 pub(crate) fn published_values(
     record: &DesiredRecord,
-    settings: &PlanSettings,
+    settings: &PublishPlanSettings,
 ) -> (BTreeSet<Rdata>, u32) {
-    let mut merged = MergedRecords::default();
+    let mut merged = MergedDesiredRecords::default();
     if settings.scope.contains(&record.name) {
         merged.add(record, settings);
     }
@@ -184,8 +192,8 @@ pub(crate) fn published_values(
     )
 }
 
-impl MergedRecords {
-    fn add(&mut self, record: &DesiredRecord, settings: &PlanSettings) {
+impl MergedDesiredRecords {
+    fn add(&mut self, record: &DesiredRecord, settings: &PublishPlanSettings) {
         let ttl = record.ttl.unwrap_or(settings.ttl);
         self.ttl = Some(self.ttl.map_or(ttl, |known| known.min(ttl)));
         self.proxied = self.proxied.max(record.proxied);
@@ -236,7 +244,7 @@ impl MergedRecords {
     }
 
     /// Adds an RDATA value to the merged records, if the settings allow publishing its type.
-    fn add_value(&mut self, value: Rdata, settings: &PlanSettings) {
+    fn add_value(&mut self, value: Rdata, settings: &PublishPlanSettings) {
         if settings.types.contains(&value.rtype()) {
             self.data.insert(value);
         } else {
@@ -246,7 +254,7 @@ impl MergedRecords {
 
     /// Returns whether Cloudflare should proxy the name. Cloudflare refuses to proxy private
     /// addresses.
-    fn is_proxied(&self, name: &Name, settings: &PlanSettings) -> bool {
+    fn is_proxied(&self, name: &Name, settings: &PublishPlanSettings) -> bool {
         let is_public = |value: &Rdata| match value {
             Rdata::A(v4) => AddressRange::Public.contains((*v4).into()),
             Rdata::Aaaa(v6) => AddressRange::Public.contains(v6.to_canonical()),
@@ -261,12 +269,12 @@ impl MergedRecords {
 
     /// Converts the merged records into the RRsets that the name should have. Addresses take
     /// precedence over CNAME records.
-    fn into_goal(self, name: &Name, settings: &PlanSettings) -> NameGoal {
+    fn into_goal(self, name: &Name, settings: &PublishPlanSettings) -> DesiredNameRecords {
         // RFC 2181 §8: a TTL has 31 bits.
         let ttl = self.ttl.unwrap_or(settings.ttl).max(settings.min_ttl);
         let ttl = ttl.min(settings.max_ttl).min(0x7fff_ffff);
         let is_proxied = self.is_proxied(name, settings);
-        let empty = RecordSet {
+        let empty = PublishedRrset {
             // Cloudflare chooses the TTL of proxied records, and lists it as 1.
             ttl: if is_proxied { 1 } else { ttl },
             is_proxied,
@@ -275,7 +283,7 @@ impl MergedRecords {
                 .map(Arc::new),
             data: Vec::new(),
         };
-        let mut sets: BTreeMap<Rtype, RecordSet> = BTreeMap::new();
+        let mut sets: BTreeMap<Rtype, PublishedRrset> = BTreeMap::new();
         let mut targets = BTreeSet::new();
         for value in self.data {
             match value {
@@ -289,8 +297,8 @@ impl MergedRecords {
             }
         }
         match sets.is_empty() {
-            true => NameGoal::Alias { targets, empty },
-            false => NameGoal::Addresses(sets),
+            true => DesiredNameRecords::Alias { targets, empty },
+            false => DesiredNameRecords::Addresses(sets),
         }
     }
 }

@@ -4,27 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_proto::{Name, Rdata, Rtype};
 
-use super::goal::NameGoal;
-use super::zone_index::{RrsetOwner, ZoneIndex};
+use super::goal::DesiredNameRecords;
+use super::zone_index::{RrsetOwner, ZoneOwnershipIndex};
 use super::{
-    NameChange, NameState, OwnershipMode, OwnershipProof, PlanSettings, RecordSet, RrsetChange,
-    SkipReason,
+    NameChange, NamePublishStatusKind, NameSkipReason, OwnershipTxtRrset, PublishPlanSettings,
+    PublishedRrset, RecordOwnershipMode, RrsetChange,
 };
 use crate::ownership;
 
 /// Decides how one name has to change, given the zone's content and the settings.
-pub(super) struct NamePlanner<'a> {
-    pub(super) nodes: &'a ZoneIndex<'a>,
-    pub(super) settings: &'a PlanSettings,
+pub(super) struct NameChangePlanner<'a> {
+    pub(super) nodes: &'a ZoneOwnershipIndex<'a>,
+    pub(super) settings: &'a PublishPlanSettings,
 }
 
 /// The result of planning one name.
 #[derive(Debug, Default)]
-pub(super) struct NameVerdict {
+pub(super) struct NamePlanOutcome {
     /// The change to make to the name's records, or `None` if they stay as they are.
     pub(super) change: Option<NameChange>,
     /// The reason why some or all of the desired records are not published.
-    pub(super) skipped: Option<SkipReason>,
+    pub(super) skipped: Option<NameSkipReason>,
     /// Whether the user could publish the name by taking over the existing records that block it.
     pub(super) is_claimable: bool,
 }
@@ -34,17 +34,21 @@ pub(super) struct ExistingRrset {
     pub(super) rtype: Rtype,
     /// The name of the RRset's ownership record.
     pub(super) ownership_name: Option<Name>,
-    set: Option<RecordSet>,
+    set: Option<PublishedRrset>,
     pub(super) owner: RrsetOwner,
 }
 
-impl NamePlanner<'_> {
+impl NameChangePlanner<'_> {
     /// Returns the current RRset of each publishable type at a desired name.
-    pub(super) fn existing_rrsets(&self, name: &Name, goal: &NameGoal) -> Vec<ExistingRrset> {
+    pub(super) fn existing_rrsets(
+        &self,
+        name: &Name,
+        goal: &DesiredNameRecords,
+    ) -> Vec<ExistingRrset> {
         let mut existing: Vec<ExistingRrset> = ownership::publishable_types(name)
             .map(|rtype| self.existing_rrset(name, rtype))
             .collect();
-        if self.settings.ownership == OwnershipMode::None {
+        if self.settings.ownership == RecordOwnershipMode::None {
             // Without ownership records, a record that matches the goal is assumed to be ours.
             for existing in existing
                 .iter_mut()
@@ -61,9 +65,9 @@ impl NamePlanner<'_> {
     pub(super) fn compare(
         &self,
         name: &Name,
-        goal: &NameGoal,
+        goal: &DesiredNameRecords,
         existing: &[ExistingRrset],
-    ) -> NameVerdict {
+    ) -> NamePlanOutcome {
         let ownership_name = existing
             .first()
             .and_then(|existing| existing.ownership_name.as_ref());
@@ -72,18 +76,25 @@ impl NamePlanner<'_> {
         {
             let why = "the zone delegates or redirects it (NS or DNAME), so a record here would \
                        have no effect";
-            return NameVerdict::skip(NameState::Outside, why.to_owned());
+            return NamePlanOutcome::skip(NamePublishStatusKind::Outside, why.to_owned());
         }
         match goal {
-            NameGoal::Addresses(sets) => self.addresses(name, sets, existing),
-            NameGoal::Alias { targets, empty } => self.alias(name, targets, empty, existing),
+            DesiredNameRecords::Addresses(sets) => self.addresses(name, sets, existing),
+            DesiredNameRecords::Alias { targets, empty } => {
+                self.alias(name, targets, empty, existing)
+            }
         }
     }
 
     /// Adds our existing RRsets to the desired records in `goal` for the types whose addresses are
     /// `unknown`, so that they are not deleted.
-    pub(super) fn keep_unknown(&self, name: &Name, goal: &mut NameGoal, unknown: &BTreeSet<Rtype>) {
-        let NameGoal::Addresses(sets) = goal else {
+    pub(super) fn keep_unknown(
+        &self,
+        name: &Name,
+        goal: &mut DesiredNameRecords,
+        unknown: &BTreeSet<Rtype>,
+    ) {
+        let DesiredNameRecords::Addresses(sets) = goal else {
             return;
         };
         for existing in unknown
@@ -128,11 +139,11 @@ impl NamePlanner<'_> {
     fn addresses(
         &self,
         name: &Name,
-        sets: &BTreeMap<Rtype, RecordSet>,
+        sets: &BTreeMap<Rtype, PublishedRrset>,
         existing: &[ExistingRrset],
-    ) -> NameVerdict {
+    ) -> NamePlanOutcome {
         let [.., alias] = existing else {
-            return NameVerdict::default();
+            return NamePlanOutcome::default();
         };
         let mut managed = existing
             .iter()
@@ -153,8 +164,8 @@ impl NamePlanner<'_> {
         let may_delete_alias = self.may_delete(alias) && blocked.is_none();
         if alias.set.is_some() && !may_delete_alias {
             let why = "address records cannot coexist with its CNAME record".to_owned();
-            let state = NameState::Conflict;
-            return NameVerdict::new(None, blocked.or(Some(SkipReason { state, why })));
+            let state = NamePublishStatusKind::Conflict;
+            return NamePlanOutcome::new(None, blocked.or(Some(NameSkipReason { state, why })));
         }
         // Shortcut for the common case that nothing changes.
         let stays = |existing: &ExistingRrset| {
@@ -162,7 +173,7 @@ impl NamePlanner<'_> {
                 && existing.set.is_some() == matches!(existing.owner, RrsetOwner::Us(_))
         };
         if self.settings.adopt.is_empty() && existing.iter().all(stays) {
-            return NameVerdict::new(None, blocked);
+            return NamePlanOutcome::new(None, blocked);
         }
         let parts = existing.iter().filter_map(|existing| {
             let wanted = sets.get(&existing.rtype);
@@ -182,7 +193,7 @@ impl NamePlanner<'_> {
             existing.part(wanted.cloned())
         });
         let parts: Vec<RrsetChange> = parts.collect();
-        NameVerdict::new(self.build_change(name, parts, existing), blocked)
+        NamePlanOutcome::new(self.build_change(name, parts, existing), blocked)
     }
 
     fn may_delete(&self, existing: &ExistingRrset) -> bool {
@@ -195,15 +206,15 @@ impl NamePlanner<'_> {
         &self,
         name: &Name,
         targets: &BTreeSet<Name>,
-        empty: &RecordSet,
+        empty: &PublishedRrset,
         existing: &[ExistingRrset],
-    ) -> NameVerdict {
+    ) -> NamePlanOutcome {
         if name == self.nodes.apex() && !self.settings.has_apex_alias {
             let why = "the zone apex cannot be a CNAME record: give it addresses";
-            return NameVerdict::skip(NameState::Conflict, why.to_owned());
+            return NamePlanOutcome::skip(NamePublishStatusKind::Conflict, why.to_owned());
         }
         let [addresses @ .., alias] = existing else {
-            return NameVerdict::default();
+            return NamePlanOutcome::default();
         };
         let is_apex = name == self.nodes.apex();
         let conflicts = |rtype: &Rtype| {
@@ -215,7 +226,7 @@ impl NamePlanner<'_> {
         };
         if let Some(rtype) = self.nodes.types(name).find(conflicts) {
             let why = format!("a CNAME record cannot coexist with its record of type {rtype}");
-            return NameVerdict::skip(NameState::Conflict, why);
+            return NamePlanOutcome::skip(NamePublishStatusKind::Conflict, why);
         }
         let blocked = addresses.iter().find_map(|existing| match existing.owner {
             _ if self.may_delete(existing) => None,
@@ -223,8 +234,8 @@ impl NamePlanner<'_> {
             RrsetOwner::Us(_) | RrsetOwner::Unowned | RrsetOwner::Adoptable(..)
                 if existing.set.is_some() =>
             {
-                Some(SkipReason {
-                    state: NameState::Conflict,
+                Some(NameSkipReason {
+                    state: NamePublishStatusKind::Conflict,
                     why: format!(
                         "a CNAME record cannot coexist with its record of type {}",
                         existing.rtype
@@ -234,7 +245,7 @@ impl NamePlanner<'_> {
             _ => existing.blocks(false),
         });
         if let Some(skipped) = blocked.or_else(|| alias.blocks(true)) {
-            return NameVerdict::new(None, Some(skipped));
+            return NamePlanOutcome::new(None, Some(skipped));
         }
         let exists = |target: &&Name| {
             let value = Rdata::Cname((*target).clone());
@@ -244,7 +255,7 @@ impl NamePlanner<'_> {
                 .is_some_and(|set| set.data.contains(&value))
         };
         let target = targets.iter().find(exists).or_else(|| targets.first());
-        let wanted = target.map(|target| RecordSet {
+        let wanted = target.map(|target| PublishedRrset {
             data: [Rdata::Cname(target.clone())].into(),
             ..empty.clone()
         });
@@ -255,7 +266,7 @@ impl NamePlanner<'_> {
                 _ => None,
             });
         let parts = gone.chain(alias.part(wanted)).collect();
-        NameVerdict::new(self.build_change(name, parts, existing), None)
+        NamePlanOutcome::new(self.build_change(name, parts, existing), None)
     }
 
     /// Builds a change from `parts`, or returns `None` if nothing changes. The change also retires
@@ -267,8 +278,8 @@ impl NamePlanner<'_> {
         existing: &[ExistingRrset],
     ) -> Option<NameChange> {
         let is_ours = |rtype: Rtype| parts.iter().any(|part| part.rtype == rtype);
-        let mut retired: Vec<OwnershipProof> = Vec::new();
-        let mut needed: Vec<OwnershipProof> = Vec::new();
+        let mut retired: Vec<OwnershipTxtRrset> = Vec::new();
+        let mut needed: Vec<OwnershipTxtRrset> = Vec::new();
         let untouched = existing
             .iter()
             .filter(|it| it.set.is_some() && !is_ours(it.rtype));
@@ -301,8 +312,8 @@ impl NamePlanner<'_> {
     }
 }
 
-impl NameVerdict {
-    fn new(change: Option<NameChange>, skipped: Option<SkipReason>) -> Self {
+impl NamePlanOutcome {
+    fn new(change: Option<NameChange>, skipped: Option<NameSkipReason>) -> Self {
         Self {
             change,
             skipped,
@@ -311,23 +322,23 @@ impl NameVerdict {
     }
 
     /// Creates a planning result that skips the name for the given reason.
-    fn skip(state: NameState, why: String) -> Self {
-        Self::new(None, Some(SkipReason { state, why }))
+    fn skip(state: NamePublishStatusKind, why: String) -> Self {
+        Self::new(None, Some(NameSkipReason { state, why }))
     }
 }
 
 impl ExistingRrset {
     /// Returns whether the RRset already has the values desired in `goal` but has no ownership
     /// record.
-    fn is_unowned_match(&self, goal: &NameGoal) -> bool {
+    fn is_unowned_match(&self, goal: &DesiredNameRecords) -> bool {
         let (RrsetOwner::Unowned, Some(set)) = (&self.owner, &self.set) else {
             return false;
         };
         match goal {
-            NameGoal::Addresses(sets) => {
+            DesiredNameRecords::Addresses(sets) => {
                 sets.get(&self.rtype).is_some_and(|it| it.data == set.data)
             }
-            NameGoal::Alias { targets, .. } => set
+            DesiredNameRecords::Alias { targets, .. } => set
                 .data
                 .iter()
                 .all(|value| matches!(value, Rdata::Cname(name) if targets.contains(name))),
@@ -336,25 +347,27 @@ impl ExistingRrset {
 
     /// Returns the reason why this existing RRset prevents publishing the name, or `None` if it
     /// does not. `is_wanted` is whether the desired records include this type.
-    fn blocks(&self, is_wanted: bool) -> Option<SkipReason> {
+    fn blocks(&self, is_wanted: bool) -> Option<NameSkipReason> {
         match &self.owner {
             RrsetOwner::Us(_) | RrsetOwner::Claimed(_) => None,
             RrsetOwner::Other(skipped) => Some(skipped.clone()),
             RrsetOwner::Adoptable(..) if is_wanted || self.set.is_none() => None,
-            RrsetOwner::Adoptable(owner, _) => Some(SkipReason {
-                state: NameState::Foreign,
+            RrsetOwner::Adoptable(owner, _) => Some(NameSkipReason {
+                state: NamePublishStatusKind::Foreign,
                 why: format!(
                     "its record of type {} belongs to the owner {owner}",
                     self.rtype
                 ),
             }),
             RrsetOwner::Unowned if self.set.is_none() => None,
-            RrsetOwner::Unowned if self.rtype == Rtype::CNAME && !is_wanted => Some(SkipReason {
-                state: NameState::Conflict,
-                why: "it is a CNAME record that this publisher did not create".to_owned(),
-            }),
-            RrsetOwner::Unowned => Some(SkipReason {
-                state: NameState::Manual,
+            RrsetOwner::Unowned if self.rtype == Rtype::CNAME && !is_wanted => {
+                Some(NameSkipReason {
+                    state: NamePublishStatusKind::Conflict,
+                    why: "it is a CNAME record that this publisher did not create".to_owned(),
+                })
+            }
+            RrsetOwner::Unowned => Some(NameSkipReason {
+                state: NamePublishStatusKind::Manual,
                 why: format!(
                     "its record of type {} was not created by this publisher",
                     self.rtype
@@ -365,7 +378,7 @@ impl ExistingRrset {
 
     /// Returns the change that turns this RRset into `after`, or `None` if there is nothing to
     /// write and nothing that we may delete.
-    fn part(&self, after: Option<RecordSet>) -> Option<RrsetChange> {
+    fn part(&self, after: Option<PublishedRrset>) -> Option<RrsetChange> {
         let (proof, is_owned) = match &self.owner {
             RrsetOwner::Us(proof) => (Some(proof.clone()), true),
             RrsetOwner::Adoptable(_, proofs) | RrsetOwner::Claimed(proofs) => {

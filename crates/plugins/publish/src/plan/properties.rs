@@ -1,6 +1,6 @@
 //! Property tests of the planner on random zones and desired records.
 
-use portolan_table::Precedence;
+use portolan_table::PublishPrecedence;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -201,7 +201,7 @@ fn random_desired(random: &mut StdRng) -> Vec<DesiredRecord> {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            precedence: Precedence::Labelled,
+            precedence: PublishPrecedence::Labelled,
         }
     };
     (0..count).map(|_| record(random)).collect()
@@ -209,7 +209,7 @@ fn random_desired(random: &mut StdRng) -> Vec<DesiredRecord> {
 
 #[test]
 fn a_plan_converges_changes_only_our_records_and_ignores_input_order() {
-    let settings = PlanSettings {
+    let settings = PublishPlanSettings {
         min_ttl: 10,
         ..settings()
     };

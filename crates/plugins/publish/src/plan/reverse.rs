@@ -4,13 +4,19 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_proto::{Name, Rdata, Rtype};
-use portolan_table::{DesiredBySource, DesiredRecord};
+use portolan_table::{DesiredRecord, DesiredRecordsBySource};
 
-use super::{ChangeOp, NameState, PlanSettings, SkipReason, ZonePlan};
+use super::{
+    NameChangeKind, NamePublishStatusKind, NameSkipReason, PublishPlanSettings, ZoneChangePlan,
+};
 
 /// Adds a desired PTR record for each published address, if the settings allow publishing PTR
 /// records and the reverse name is in one of the `zones`.
-pub(crate) fn add_pointers(wanted: &mut DesiredBySource, zones: &[Name], settings: &PlanSettings) {
+pub(crate) fn add_pointers(
+    wanted: &mut DesiredRecordsBySource,
+    zones: &[Name],
+    settings: &PublishPlanSettings,
+) {
     if !settings.types.contains(&Rtype::PTR) {
         return;
     }
@@ -45,7 +51,7 @@ pub(crate) fn add_pointers(wanted: &mut DesiredBySource, zones: &[Name], setting
 
 /// Returns the names desired for `publisher` that have no address yet.
 pub(crate) fn waiting_names<'w>(
-    wanted: &'w DesiredBySource,
+    wanted: &'w DesiredRecordsBySource,
     publisher: &str,
 ) -> BTreeSet<&'w Name> {
     let all = wanted
@@ -62,12 +68,12 @@ pub(crate) fn waiting_names<'w>(
 
 /// Skips the deletion of PTR records that point to `waiting` names, since their address records are
 /// kept too.
-pub(crate) fn keep_pointers(plan: &mut ZonePlan, waiting: &BTreeSet<&Name>) {
+pub(crate) fn keep_pointers(plan: &mut ZoneChangePlan, waiting: &BTreeSet<&Name>) {
     let waits = |value: &Rdata| matches!(value, Rdata::Ptr(name) if waiting.contains(name));
     plan.skip_changes(|change| {
         let mut values = change.values().flat_map(|(_, set)| &set.data);
-        (change.op() == ChangeOp::Delete && values.any(waits)).then(|| SkipReason {
-            state: NameState::Waiting,
+        (change.op() == NameChangeKind::Delete && values.any(waits)).then(|| NameSkipReason {
+            state: NamePublishStatusKind::Waiting,
             why: "the name that it points to has no address yet".to_owned(),
         })
     });

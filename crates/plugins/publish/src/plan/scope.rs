@@ -7,7 +7,7 @@ use regex::Regex;
 
 /// The set of names that a publisher manages. Names outside it are neither published nor deleted.
 #[derive(Clone, Debug, Default)]
-pub struct NameScope {
+pub struct PublishNameScope {
     /// The domains to manage. An empty list means all.
     pub domains: Vec<DomainFilter>,
     /// The zones whose names the cluster members share with each other. If there are any, a managed
@@ -31,7 +31,7 @@ pub struct DomainFilter {
     pub is_below: bool,
 }
 
-impl NameScope {
+impl PublishNameScope {
     /// Returns whether `name` is in scope.
     pub fn contains(&self, name: &Name) -> bool {
         let is_in = |domains: &[DomainFilter]| domains.iter().any(|domain| domain.contains(name));
@@ -68,7 +68,7 @@ impl NameScope {
 }
 
 /// Compares the patterns by their text.
-impl PartialEq for NameScope {
+impl PartialEq for PublishNameScope {
     fn eq(&self, other: &Self) -> bool {
         let is_same = |one: &Option<Regex>, other: &Option<Regex>| {
             one.as_ref().map(Regex::as_str) == other.as_ref().map(Regex::as_str)
@@ -81,7 +81,7 @@ impl PartialEq for NameScope {
     }
 }
 
-impl Eq for NameScope {}
+impl Eq for PublishNameScope {}
 
 impl DomainFilter {
     pub(super) fn contains(&self, name: &Name) -> bool {

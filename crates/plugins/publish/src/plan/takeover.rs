@@ -2,27 +2,29 @@
 
 use portolan_proto::{Name, Rtype};
 
-use super::goal::NameGoal;
-use super::name::{ExistingRrset, NamePlanner, NameVerdict};
+use super::goal::DesiredNameRecords;
+use super::name::{ExistingRrset, NameChangePlanner, NamePlanOutcome};
 use super::zone_index::RrsetOwner;
-use super::{NameChange, NameState, RecordSet};
+use super::{NameChange, NamePublishStatusKind, PublishedRrset};
 
 /// The text appended to a skip reason to explain why a record that Cloudflare proxies is not taken
 /// over: that would reveal the origin server's address for good.
 const EXPOSES_ORIGIN: &str = ". Cloudflare proxies the record, and a takeover would switch that \
     off: first add the name to 'proxied', or switch the proxy off at Cloudflare";
 
-impl NamePlanner<'_> {
+impl NameChangePlanner<'_> {
     /// Plans the changes for a name that should be published. If records that we do not own block
     /// it, takes them over when the user has requested that, and otherwise notes whether a takeover
     /// would help.
-    pub(super) fn plan_wanted(&self, name: &Name, goal: &NameGoal) -> NameVerdict {
+    pub(super) fn plan_wanted(&self, name: &Name, goal: &DesiredNameRecords) -> NamePlanOutcome {
         let mut verdict = self.compare(name, goal, &self.existing_rrsets(name, goal));
         let blocked = verdict.skipped.as_mut();
         let Some(skipped) = blocked.filter(|skipped| {
             matches!(
                 skipped.state,
-                NameState::Manual | NameState::Foreign | NameState::Conflict
+                NamePublishStatusKind::Manual
+                    | NamePublishStatusKind::Foreign
+                    | NamePublishStatusKind::Conflict
             )
         }) else {
             return verdict;
@@ -46,14 +48,14 @@ impl NamePlanner<'_> {
 
     /// Returns a name's existing RRsets, marking for takeover those that the desired records in
     /// `goal` replace. Addresses of a family that is not desired can stay, so they are not marked.
-    fn claim(&self, name: &Name, goal: &NameGoal) -> Vec<ExistingRrset> {
+    fn claim(&self, name: &Name, goal: &DesiredNameRecords) -> Vec<ExistingRrset> {
         let mut all = self.existing_rrsets(name, goal);
         for existing in &mut all {
             let is_replaced = match goal {
-                NameGoal::Addresses(sets) => {
+                DesiredNameRecords::Addresses(sets) => {
                     existing.rtype == Rtype::CNAME || sets.contains_key(&existing.rtype)
                 }
-                NameGoal::Alias { .. } => true,
+                DesiredNameRecords::Alias { .. } => true,
             };
             if is_replaced
                 && self.manages(existing.rtype)
@@ -71,6 +73,6 @@ impl NamePlanner<'_> {
 fn exposes_origin(change: &NameChange) -> bool {
     let mut before = change.parts.iter().filter_map(|part| part.before.as_ref());
     let mut after = change.parts.iter().filter_map(|part| part.after.as_ref());
-    let is_proxied = |set: &RecordSet| set.is_proxied;
+    let is_proxied = |set: &PublishedRrset| set.is_proxied;
     before.any(is_proxied) && !after.all(is_proxied)
 }

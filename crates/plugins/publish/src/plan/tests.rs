@@ -4,29 +4,29 @@
 //! adopted one, or nothing for no owner. `A - [me]` is an ownership record without its RRset, and
 //! `/60` is a TTL other than 300.
 
-use portolan_table::{DesiredRecord, Precedence};
+use portolan_table::{DesiredRecord, PublishPrecedence};
 
 use super::*;
 use crate::model::ModelZone;
 use crate::ownership::ForeignPublisher;
-use crate::settings::Publish;
+use crate::settings::PublisherConfig;
 
 /// Returns settings with the owner id `home` that adopt the records of external-dns-docker's owner
 /// `dock`.
-pub(crate) fn settings() -> PlanSettings {
-    PlanSettings {
+pub(crate) fn settings() -> PublishPlanSettings {
+    PublishPlanSettings {
         owner: "home".to_owned(),
-        adopt: vec![AdoptionRule {
+        adopt: vec![RecordAdoptionRule {
             program: ForeignPublisher::ExternalDnsDocker,
             owner: "dock".to_owned(),
         }],
-        ..Publish::default().plan
+        ..PublisherConfig::default().plan
     }
 }
 
 /// Returns the default naming scheme for ownership records.
-pub(crate) fn default_ownership_names() -> OwnershipNames {
-    OwnershipNames::new("_portolan-%{record_type}", "_any")
+pub(crate) fn default_ownership_names() -> OwnershipNameScheme {
+    OwnershipNameScheme::new("_portolan-%{record_type}", "_any")
 }
 
 /// Expands a name relative to the zone; `@` is the apex.
@@ -71,7 +71,7 @@ pub(crate) fn desired(of: &Name, text: &str) -> Vec<DesiredRecord> {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            precedence: Precedence::Labelled,
+            precedence: PublishPrecedence::Labelled,
         }
     };
     desired.map(parse_one).collect()
@@ -179,8 +179,8 @@ fn outcome(
     of: &str,
     wanted: &str,
     existing: &str,
-    settings: &PlanSettings,
-) -> (String, Option<NameState>) {
+    settings: &PublishPlanSettings,
+) -> (String, Option<NamePublishStatusKind>) {
     let of = name(of);
     let mut model = ModelZone::new();
     put(&mut model, &of, existing);
@@ -196,7 +196,7 @@ fn outcome(
 
 #[test]
 fn only_names_that_we_own_are_changed() {
-    use NameState::{Conflict, Foreign, Manual};
+    use NamePublishStatusKind::{Conflict, Foreign, Manual};
     for (case, wanted, existing, expected, state) in [
         (1, "A 1", "", "A 1 [me]", None),
         (2, "A 1", "A 1 [me]", "A 1 [me]", None),
@@ -259,7 +259,7 @@ fn only_names_that_we_own_are_changed() {
 
 #[test]
 fn a_takeover_replaces_only_the_blocking_records() {
-    let takeover = PlanSettings {
+    let takeover = PublishPlanSettings {
         take_over: [name("app")].into(),
         ..settings()
     };
@@ -327,17 +327,17 @@ fn types_that_are_not_managed_are_no_conflict() {
             "A 1",
             "CNAME x",
             "CNAME x",
-            Some(NameState::Conflict),
+            Some(NamePublishStatusKind::Conflict),
         ),
         (
             Rtype::CNAME,
             "CNAME x",
             "A 1",
             "A 1",
-            Some(NameState::Conflict),
+            Some(NamePublishStatusKind::Conflict),
         ),
     ] {
-        let settings = PlanSettings {
+        let settings = PublishPlanSettings {
             types: vec![types],
             take_over: [name("app")].into(),
             ..settings()
@@ -349,9 +349,9 @@ fn types_that_are_not_managed_are_no_conflict() {
 
 #[test]
 fn a_current_ownership_record_overrides_one_of_the_old_format() {
-    let settings = PlanSettings {
-        adopt: vec![AdoptionRule {
-            program: ForeignPublisher::ExternalDns(ownership::OwnershipAffixes::default()),
+    let settings = PublishPlanSettings {
+        adopt: vec![RecordAdoptionRule {
+            program: ForeignPublisher::ExternalDns(ownership::OwnershipNameAffixes::default()),
             owner: "staging".to_owned(),
         }],
         ..settings()
@@ -374,7 +374,10 @@ fn a_current_ownership_record_overrides_one_of_the_old_format() {
             usize::from(is_adopted),
             "{current:?}"
         );
-        assert_eq!(state, (!is_adopted).then_some(NameState::Foreign));
+        assert_eq!(
+            state,
+            (!is_adopted).then_some(NamePublishStatusKind::Foreign)
+        );
     }
 }
 
@@ -391,10 +394,10 @@ fn only_zones_that_can_contain_names_of_the_scope_are_selected() {
         (vec![domain("w.x.a", false)], vec![], &["x.a"]),
         (vec![], vec![domain("a", true)], &["@", "a", "b"]),
     ] {
-        let scope = NameScope {
+        let scope = PublishNameScope {
             domains,
             excluded,
-            ..NameScope::default()
+            ..PublishNameScope::default()
         };
         let selected: BTreeSet<Name> = scope.select_zones(&zones).into_iter().collect();
         assert_eq!(selected, expected.iter().map(|it| name(it)).collect());
@@ -415,7 +418,7 @@ fn policies_leave_out_what_they_forbid() {
         (SyncPolicy::CreateOnly, "", "A 1 [me]", "A 1 [me]"),
         (SyncPolicy::CreateOnly, "A 1", "", "A 1 [me]"),
     ] {
-        let settings = PlanSettings {
+        let settings = PublishPlanSettings {
             policy,
             ..settings()
         };
@@ -427,7 +430,7 @@ fn policies_leave_out_what_they_forbid() {
     }
     let mut model = ModelZone::new();
     put(&mut model, &name("app"), "A 1 [me]");
-    let settings = PlanSettings {
+    let settings = PublishPlanSettings {
         policy: SyncPolicy::CreateOnly,
         ..settings()
     };
@@ -438,7 +441,7 @@ fn policies_leave_out_what_they_forbid() {
 
 #[test]
 fn ttls_are_clamped_before_they_are_compared() {
-    let raised = PlanSettings {
+    let raised = PublishPlanSettings {
         min_ttl: 60,
         ..settings()
     };
@@ -467,7 +470,7 @@ fn differences_in_notation_cause_no_change() {
         proxied: None,
         provider_specific: None,
         publishers: Vec::new(),
-        precedence: Precedence::Labelled,
+        precedence: PublishPrecedence::Labelled,
     };
     let mut model = ModelZone::new();
     put(&mut model, &name("app"), "AAAA 1 [me]");
@@ -487,15 +490,21 @@ fn names_that_cannot_be_served_from_the_zone_are_skipped() {
         "d".repeat(50),
     ]
     .join(".");
-    let cases: [(Name, NameState); 6] = [
+    let cases: [(Name, NamePublishStatusKind); 6] = [
         // In none of the zones.
-        ("app.example.net".parse().unwrap(), NameState::Outside),
-        ("notexample.org".parse().unwrap(), NameState::Outside),
-        (name("sub"), NameState::Outside),
-        (name("a.sub"), NameState::Outside),
+        (
+            "app.example.net".parse().unwrap(),
+            NamePublishStatusKind::Outside,
+        ),
+        (
+            "notexample.org".parse().unwrap(),
+            NamePublishStatusKind::Outside,
+        ),
+        (name("sub"), NamePublishStatusKind::Outside),
+        (name("a.sub"), NamePublishStatusKind::Outside),
         // No valid name for the ownership record.
-        (name(&long), NameState::Outside),
-        (name("_any"), NameState::Outside),
+        (name(&long), NamePublishStatusKind::Outside),
+        (name("_any"), NamePublishStatusKind::Outside),
     ];
     let mut all: Vec<DesiredRecord> = cases
         .iter()
@@ -518,10 +527,13 @@ fn names_that_cannot_be_served_from_the_zone_are_skipped() {
 fn an_apex_alias_needs_provider_support() {
     // A CNAME cannot coexist with the SOA and NS records.
     let found = outcome("@", "CNAME x", "", &settings());
-    assert_eq!(found, (String::new(), Some(NameState::Conflict)));
+    assert_eq!(
+        found,
+        (String::new(), Some(NamePublishStatusKind::Conflict))
+    );
     assert_eq!(outcome("@", "A 1", "", &settings()).0, "A 1 [me]");
     let model = ModelZone::new();
-    let settings = PlanSettings {
+    let settings = PublishPlanSettings {
         has_apex_alias: true,
         ..settings()
     };
@@ -533,7 +545,7 @@ fn an_apex_alias_needs_provider_support() {
 
 #[test]
 fn private_addresses_are_not_published() {
-    let public = |target| PlanSettings {
+    let public = |target| PublishPlanSettings {
         networks: AddressFilter {
             allowed: vec![AddressRange::Public],
             excluded: Vec::new(),
@@ -545,7 +557,12 @@ fn private_addresses_are_not_published() {
     let address = SubstituteTarget::Addresses(vec!["203.0.113.9".parse().unwrap()]);
     for (wanted, target, expected, state) in [
         // All addresses are private.
-        ("A 192.168.0.5", None, "", Some(NameState::Private)),
+        (
+            "A 192.168.0.5",
+            None,
+            "",
+            Some(NamePublishStatusKind::Private),
+        ),
         ("A 192.168.0.5", Some(alias), "CNAME h [me]", None),
         ("A 192.168.0.5", Some(address), "A 203.0.113.9 [me]", None),
         // Only some are private.
@@ -561,7 +578,7 @@ fn private_addresses_are_not_published() {
     }
     // A private address that was published earlier is removed.
     let found = outcome("app", "A 192.168.0.5", "A 192.168.0.5 [me]", &public(None));
-    assert_eq!(found, (String::new(), Some(NameState::Private)));
+    assert_eq!(found, (String::new(), Some(NamePublishStatusKind::Private)));
 }
 
 #[test]
@@ -574,7 +591,10 @@ fn a_name_whose_host_has_no_address_stays_as_it_is() {
     put(&mut model, &name("app"), "A 1 [me]");
     let planned = plan(&unknown, &model.zone(), &settings());
     assert_eq!(planned.changes, []);
-    assert_eq!(planned.skipped[&name("app")].state, NameState::Waiting);
+    assert_eq!(
+        planned.skipped[&name("app")].state,
+        NamePublishStatusKind::Waiting
+    );
 }
 
 #[test]
@@ -591,10 +611,10 @@ fn many_deletions_wait_to_be_confirmed() {
     wanted.extend(desired(&name("new"), "A 1"));
     for (max_delete, expected) in [
         (None, (41, 0)),
-        (Some(DeletionLimit::Share(50)), (11, 30)),
-        (Some(DeletionLimit::Share(75)), (41, 0)),
-        (Some(DeletionLimit::Count(29)), (11, 30)),
-        (Some(DeletionLimit::Count(30)), (41, 0)),
+        (Some(RrsetDeletionLimit::Share(50)), (11, 30)),
+        (Some(RrsetDeletionLimit::Share(75)), (41, 0)),
+        (Some(RrsetDeletionLimit::Count(29)), (11, 30)),
+        (Some(RrsetDeletionLimit::Count(30)), (41, 0)),
     ] {
         let mut planned = plan(&wanted, &model.zone(), &settings());
         if let Some(max_delete) = max_delete {
@@ -603,7 +623,7 @@ fn many_deletions_wait_to_be_confirmed() {
         let held = planned
             .skipped
             .values()
-            .filter(|kept| kept.state == NameState::Held);
+            .filter(|kept| kept.state == NamePublishStatusKind::Held);
         assert_eq!(
             (planned.changes.len(), held.count()),
             expected,
@@ -613,7 +633,7 @@ fn many_deletions_wait_to_be_confirmed() {
     // A small number of deletions never needs confirmation.
     let mut planned = plan(&desired(&names[0], "A 1"), &model.zone(), &settings());
     planned.changes.truncate(5);
-    planned.hold_mass_deletion(DeletionLimit::Count(1), &BTreeSet::new());
+    planned.hold_mass_deletion(RrsetDeletionLimit::Count(1), &BTreeSet::new());
     assert_eq!(planned.changes.len(), 5);
 }
 
@@ -643,9 +663,9 @@ fn an_encrypted_ownership_record_of_external_dns_is_adopted() {
     // Older versions write both of these; the second shares its name with the SPF record.
     model.add_text(&name("a-app"), sealed);
     model.add_text(&name("app"), sealed);
-    let settings = PlanSettings {
-        adopt: vec![AdoptionRule {
-            program: ForeignPublisher::ExternalDns(ownership::OwnershipAffixes::default()),
+    let settings = PublishPlanSettings {
+        adopt: vec![RecordAdoptionRule {
+            program: ForeignPublisher::ExternalDns(ownership::OwnershipNameAffixes::default()),
             owner: "old".to_owned(),
         }],
         ownership_key: Some(OwnershipKey::new(key).unwrap()),
@@ -669,14 +689,14 @@ fn an_encrypted_ownership_record_of_external_dns_is_adopted() {
 #[test]
 fn names_outside_the_scope_are_neither_created_nor_deleted() {
     let domain = |name: Name, is_below| DomainFilter { name, is_below };
-    let scope = NameScope {
+    let scope = PublishNameScope {
         shared: Vec::new(),
         domains: vec![domain(name("in"), true)],
         excluded: vec![domain(name("x.in"), false)],
         pattern: Some("^[^0-9]*$".parse().unwrap()),
         excluded_pattern: Some("ü".parse().unwrap()),
     };
-    let settings = PlanSettings {
+    let settings = PublishPlanSettings {
         scope,
         ..settings()
     };

@@ -4,11 +4,14 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use portolan_proto::{Name, RrsetRef, Rtype};
 
-use super::{NameState, OwnershipProof, PlanSettings, RecordSet, SkipReason, ZoneContent};
+use super::{
+    NamePublishStatusKind, NameSkipReason, OwnershipTxtRrset, PublishPlanSettings, PublishedRrset,
+    ZoneContent,
+};
 use crate::ownership;
 
 /// An index over the RRsets of a listed zone that also determines who owns each.
-pub(super) struct ZoneIndex<'z> {
+pub(super) struct ZoneOwnershipIndex<'z> {
     apex: &'z Name,
     zone: &'z dyn ZoneContent,
     sets: Vec<(Name, RrsetRef<'z>)>,
@@ -18,7 +21,7 @@ pub(super) struct ZoneIndex<'z> {
     hasher: RandomState,
     /// Whether the zone contains any delegation or DNAME record.
     has_cuts: bool,
-    settings: &'z PlanSettings,
+    settings: &'z PublishPlanSettings,
 }
 
 /// The owner of an RRset. An RRset that does not exist can still have an ownership record.
@@ -27,28 +30,28 @@ pub(super) enum RrsetOwner {
     /// There is no ownership record.
     Unowned,
     /// This publisher owns the RRset.
-    Us(OwnershipProof),
+    Us(OwnershipTxtRrset),
     /// The RRset belongs to another program whose records we are configured to adopt; holds its
     /// owner id and ownership records. One such record may cover all types of the name.
-    Adoptable(String, Vec<OwnershipProof>),
+    Adoptable(String, Vec<OwnershipTxtRrset>),
     /// The user has requested a takeover, which deletes these ownership records of other owners.
-    Claimed(Vec<OwnershipProof>),
+    Claimed(Vec<OwnershipTxtRrset>),
     /// The RRset cannot become ours, for this reason.
-    Other(SkipReason),
+    Other(NameSkipReason),
 }
 
 /// An ownership record of another program, such as external-dns, that the `adopt` setting lists.
 pub(super) struct ForeignOwnershipRecord {
     owner: String,
-    pub(super) proof: OwnershipProof,
+    pub(super) proof: OwnershipTxtRrset,
     /// Whether the `adopt` setting lists the record's owner id, so that its RRset may become ours.
     is_adopted: bool,
     /// Whether the record's name follows the program's current naming scheme.
     is_current: bool,
 }
 
-impl<'z> ZoneIndex<'z> {
-    pub(super) fn new(zone: &'z dyn ZoneContent, settings: &'z PlanSettings) -> Self {
+impl<'z> ZoneOwnershipIndex<'z> {
+    pub(super) fn new(zone: &'z dyn ZoneContent, settings: &'z PublishPlanSettings) -> Self {
         let (sets, hasher): (Vec<_>, _) = (zone.rrsets().collect(), RandomState::new());
         let mut index: Vec<_> = sets
             .iter()
@@ -100,12 +103,12 @@ impl<'z> ZoneIndex<'z> {
 
     /// Returns the RRset of a name and type, or `None` if it is missing or its type cannot be
     /// published.
-    pub(super) fn set(&self, name: &Name, rtype: Rtype) -> Option<RecordSet> {
-        let set = RecordSet::from_rrset(
+    pub(super) fn set(&self, name: &Name, rtype: Rtype) -> Option<PublishedRrset> {
+        let set = PublishedRrset::from_rrset(
             self.raw_rrset(name, rtype)?,
             self.zone.is_proxied(name, rtype),
         )?;
-        Some(RecordSet {
+        Some(PublishedRrset {
             provider_specific: self.zone.provider_specific(name, rtype),
             ..set
         })
@@ -139,13 +142,13 @@ impl<'z> ZoneIndex<'z> {
             return RrsetOwner::Unowned;
         };
         let txt_rrset = self.raw_rrset(ownership_name, Rtype::TXT);
-        let mut own =
-            txt_rrset.and_then(|set| OwnershipProof::find(ownership_name, set, parse_plain_owner));
+        let mut own = txt_rrset
+            .and_then(|set| OwnershipTxtRrset::find(ownership_name, set, parse_plain_owner));
         if let Some((_, proof)) = own.take_if(|(owner, _)| *owner == self.settings.owner) {
             return match proof.texts.len() {
                 1 => RrsetOwner::Us(proof),
                 _ => unavailable(
-                    NameState::Manual,
+                    NamePublishStatusKind::Manual,
                     format!(
                         "{ownership_name} has other TXT records in addition to the ownership record"
                     ),
@@ -154,22 +157,22 @@ impl<'z> ZoneIndex<'z> {
         }
         let (owner, proofs) = self.foreign_owner(name, rtype);
         let is_taken_over =
-            |proof: &OwnershipProof| proof.name == *ownership_name && proof.texts.len() == 1;
+            |proof: &OwnershipTxtRrset| proof.name == *ownership_name && proof.texts.len() == 1;
         let is_free = txt_rrset.is_none() || proofs.iter().any(is_taken_over);
         match (own, owner) {
             _ if self.raw_rrset(ownership_name, Rtype::CNAME).is_some() => unavailable(
-                NameState::Conflict,
+                NamePublishStatusKind::Conflict,
                 format!("{ownership_name}, where its ownership record belongs, is a CNAME record"),
             ),
             (_, Some(owner)) if is_free && !proofs.is_empty() => {
                 RrsetOwner::Adoptable(owner, proofs)
             }
             (Some((owner, _)), _) | (None, Some(owner)) => unavailable(
-                NameState::Foreign,
+                NamePublishStatusKind::Foreign,
                 format!("it belongs to the owner {owner}"),
             ),
             (None, None) if !is_free => unavailable(
-                NameState::Manual,
+                NamePublishStatusKind::Manual,
                 format!(
                     "{ownership_name}, where its ownership record belongs, already has an unrelated TXT \
                      record"
@@ -188,7 +191,7 @@ impl<'z> ZoneIndex<'z> {
         &self,
         name: &Name,
         rtype: Rtype,
-    ) -> (Option<String>, Vec<OwnershipProof>) {
+    ) -> (Option<String>, Vec<OwnershipTxtRrset>) {
         let mut records = self.foreign_records(name, rtype);
         records
             .retain(|it| it.is_current || it.is_adopted || self.raw_rrset(name, rtype).is_some());
@@ -198,7 +201,7 @@ impl<'z> ZoneIndex<'z> {
         let owner = deciding.map(|it| it.owner.clone());
         let is_adopted = deciding.is_some_and(|it| it.is_adopted);
         let adopted = records.into_iter().filter(|it| is_adopted && it.is_adopted);
-        let mut proofs: Vec<OwnershipProof> = adopted.map(|it| it.proof).collect();
+        let mut proofs: Vec<OwnershipTxtRrset> = adopted.map(|it| it.proof).collect();
         proofs.dedup();
         (owner, proofs)
     }
@@ -221,7 +224,7 @@ impl<'z> ZoneIndex<'z> {
                 .enumerate()
             {
                 let set = self.raw_rrset(ownership_name, Rtype::TXT);
-                let found = set.and_then(|set| OwnershipProof::find(ownership_name, set, read));
+                let found = set.and_then(|set| OwnershipTxtRrset::find(ownership_name, set, read));
                 records.extend(found.map(|(owner, proof)| ForeignOwnershipRecord {
                     is_adopted: owner == adopted.owner,
                     is_current: index == 0,
@@ -240,16 +243,16 @@ impl<'z> ZoneIndex<'z> {
         name: &Name,
         rtype: Rtype,
         ownership_name: &Name,
-    ) -> Option<Vec<OwnershipProof>> {
+    ) -> Option<Vec<OwnershipTxtRrset>> {
         if self.raw_rrset(ownership_name, Rtype::CNAME).is_some() {
             return None;
         }
         // An ownership record in the old format may be the current one of another name.
         let records = self.foreign_records(name, rtype).into_iter();
         let records = records.filter(|it| it.is_current || it.is_adopted);
-        let mut proofs: Vec<OwnershipProof> = records.map(|it| it.proof).collect();
+        let mut proofs: Vec<OwnershipTxtRrset> = records.map(|it| it.proof).collect();
         if let Some(set) = self.raw_rrset(ownership_name, Rtype::TXT) {
-            let (_, proof) = OwnershipProof::find(ownership_name, set, parse_plain_owner)
+            let (_, proof) = OwnershipTxtRrset::find(ownership_name, set, parse_plain_owner)
                 .filter(|it| it.1.texts.len() == 1)?;
             proofs.push(proof);
         }
@@ -300,6 +303,6 @@ fn parse_plain_owner(text: &str) -> Option<String> {
     ownership::owner_id(text, "external-dns")
 }
 
-fn unavailable(state: NameState, why: String) -> RrsetOwner {
-    RrsetOwner::Other(SkipReason { state, why })
+fn unavailable(state: NamePublishStatusKind, why: String) -> RrsetOwner {
+    RrsetOwner::Other(NameSkipReason { state, why })
 }

@@ -2,13 +2,13 @@
 
 use portolan_proto::Rtype;
 
-use crate::plan::{ChangeOp, NameChange, PlanSettings, RecordSet, RrsetChange};
+use crate::plan::{NameChange, NameChangeKind, PublishPlanSettings, PublishedRrset, RrsetChange};
 
 /// The differences in one RRset, formatted for the dry-run log.
 #[derive(Debug)]
 pub(super) struct RrsetDiff {
     /// The operation on the RRset, which may differ from the operation on its name.
-    pub(super) op: ChangeOp,
+    pub(super) op: NameChangeKind,
     pub(super) rtype: Rtype,
     /// The new values, or the old ones of an RRset that is deleted.
     pub(super) targets: String,
@@ -19,7 +19,7 @@ pub(super) struct RrsetDiff {
 }
 
 /// Returns the differences of all RRsets that a change affects.
-pub(super) fn diffs(change: &NameChange, settings: &PlanSettings) -> Vec<RrsetDiff> {
+pub(super) fn diffs(change: &NameChange, settings: &PublishPlanSettings) -> Vec<RrsetDiff> {
     let only_retires_ownership = change.parts.iter().all(RrsetChange::is_unchanged);
     let parts = change.parts.iter();
     let affected = parts.filter(|part| only_retires_ownership || !part.is_unchanged());
@@ -27,9 +27,9 @@ pub(super) fn diffs(change: &NameChange, settings: &PlanSettings) -> Vec<RrsetDi
         let (before, after) = (part.before.as_ref(), part.after.as_ref());
         RrsetDiff {
             op: match (before, after) {
-                (_, None) => ChangeOp::Delete,
-                (None, Some(_)) => ChangeOp::Create,
-                (Some(_), Some(_)) => ChangeOp::Update,
+                (_, None) => NameChangeKind::Delete,
+                (None, Some(_)) => NameChangeKind::Create,
+                (Some(_), Some(_)) => NameChangeKind::Update,
             },
             rtype: part.rtype,
             targets: after.or(before).map(targets).unwrap_or_default(),
@@ -41,11 +41,11 @@ pub(super) fn diffs(change: &NameChange, settings: &PlanSettings) -> Vec<RrsetDi
     affected.map(diff).collect()
 }
 
-fn targets(set: &RecordSet) -> String {
+fn targets(set: &PublishedRrset) -> String {
     set.texts().join(" ")
 }
 
-fn describe(set: Option<&RecordSet>, settings: &PlanSettings) -> String {
+fn describe(set: Option<&PublishedRrset>, settings: &PublishPlanSettings) -> String {
     let Some(set) = set else {
         return "none".to_owned();
     };

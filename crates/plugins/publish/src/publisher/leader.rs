@@ -3,20 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_table::{JobLeader, PeerPublishState, PublisherElection};
+use portolan_table::{PeerPublishState, PublishJobLeader, PublisherElection};
 use ring::digest;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{ManagedZone, Publisher};
-use crate::history::ChangeHistory;
-use crate::plan::{ChangeOp, NameState, SkipReason, ZonePlan};
-use crate::provider::{NameLookups, Provider};
-use crate::report::ZoneStatus;
+use crate::history::NameChangeHistory;
+use crate::plan::{NameChangeKind, NamePublishStatusKind, NameSkipReason, ZoneChangePlan};
+use crate::provider::{DnsProvider, FallbackNameLookups};
+use crate::report::ZonePublishStatus;
 
 /// A publisher's candidacy in the cluster's leader election. Dropping it withdraws the offer to
 /// publish.
-pub(super) struct Candidacy {
+pub(super) struct PublisherCandidacy {
     election: PublisherElection,
     others: watch::Receiver<PeerPublishState>,
     /// The id of the publishing job, which is the same for publishers on different cluster members
@@ -32,7 +32,7 @@ const STEP_DOWN_FAILURES: u32 = 5;
 /// provider works again.
 const PROBE_INTERVAL: Duration = Duration::from_mins(5);
 
-impl<P: Provider> Publisher<P> {
+impl<P: DnsProvider> Publisher<P> {
     /// Enters the cluster's leader election. Of the members with the same `job` description, only
     /// one publishes.
     pub fn join(&mut self, election: PublisherElection, job: &str) {
@@ -44,7 +44,7 @@ impl<P: Provider> Publisher<P> {
             .map_or(0, u64::from_be_bytes);
         let mut others = election.others.subscribe();
         others.mark_changed();
-        self.candidacy = Some(Candidacy {
+        self.candidacy = Some(PublisherCandidacy {
             election,
             others,
             job,
@@ -53,23 +53,23 @@ impl<P: Provider> Publisher<P> {
 
     /// Returns the cluster member that is elected to publish, or `None` until the election is
     /// decided.
-    fn leader(&self) -> Option<&JobLeader> {
+    fn leader(&self) -> Option<&PublishJobLeader> {
         self.candidacy
             .as_ref()
-            .map_or(Some(&JobLeader::ThisMember), |candidacy| {
+            .map_or(Some(&PublishJobLeader::ThisMember), |candidacy| {
                 self.others.leaders.get(&candidacy.job)
             })
     }
 
     pub(super) fn is_active(&self) -> bool {
-        self.leader() == Some(&JobLeader::ThisMember)
+        self.leader() == Some(&PublishJobLeader::ThisMember)
     }
 
     /// Returns the name of the other cluster member that publishes instead of this one, if any.
     pub(super) fn remote_leader(&self) -> Option<String> {
         match self.leader()? {
-            JobLeader::ThisMember => None,
-            JobLeader::OtherMember(member) => Some(member.clone()),
+            PublishJobLeader::ThisMember => None,
+            PublishJobLeader::OtherMember(member) => Some(member.clone()),
         }
     }
 
@@ -84,7 +84,7 @@ impl<P: Provider> Publisher<P> {
         let is_able = self
             .all_zones()
             .all(|zone| zone.schedule.failures() < STEP_DOWN_FAILURES);
-        if let Some(Candidacy { election, job, .. }) = &self.candidacy {
+        if let Some(PublisherCandidacy { election, job, .. }) = &self.candidacy {
             election
                 .offers
                 .send_if_modified(|offers| offers.insert(*job, is_able) != Some(is_able));
@@ -125,17 +125,17 @@ impl<P: Provider> Publisher<P> {
         let discovery = self.discovery.as_mut().filter(|_| self.zones.is_empty());
         for zone in self.zones.iter_mut().chain(discovery) {
             // History from before the change of leader no longer applies.
-            zone.history = ChangeHistory::default();
+            zone.history = NameChangeHistory::default();
             zone.held.clear();
             zone.confirmed.clear();
             match is_active {
                 true => zone.schedule.run_now(now),
                 false => zone.schedule.postpone(now + PROBE_INTERVAL),
             }
-            zone.report = Arc::new(ZoneStatus {
+            zone.report = Arc::new(ZonePublishStatus {
                 failure: zone.report.failure.clone(),
                 elsewhere: elsewhere.clone(),
-                ..ZoneStatus::default()
+                ..ZonePublishStatus::default()
             });
             let key = (Arc::from(self.config.name.as_str()), zone.apex.clone());
             self.reports.put(key, Arc::clone(&zone.report));
@@ -147,7 +147,7 @@ impl<P: Provider> Publisher<P> {
     pub(super) async fn probe(&mut self, zone: &mut ManagedZone) {
         let listed = self
             .provider
-            .list(&zone.apex, &NameLookups::default())
+            .list(&zone.apex, &FallbackNameLookups::default())
             .await;
         self.provider.end_cycle();
         let now = Instant::now();
@@ -162,20 +162,20 @@ impl<P: Provider> Publisher<P> {
 
     /// Removes deletions from `plan` while a cluster member that may want those names published is
     /// missing.
-    pub(super) fn skip_unsafe_deletions(&self, plan: &mut ZonePlan) {
+    pub(super) fn skip_unsafe_deletions(&self, plan: &mut ZoneChangePlan) {
         let Some(uncertainty) = &self.others.incomplete_reason else {
             return;
         };
         plan.skip_changes(|change| {
-            (change.op() == ChangeOp::Delete).then(|| SkipReason {
-                state: NameState::Waiting,
+            (change.op() == NameChangeKind::Delete).then(|| NameSkipReason {
+                state: NamePublishStatusKind::Waiting,
                 why: format!("no name is deleted while {uncertainty}"),
             })
         });
     }
 }
 
-impl Candidacy {
+impl PublisherCandidacy {
     /// Waits until the other cluster members' publishing state changes, or forever outside a
     /// cluster. Cancel safe.
     pub(super) async fn changed(candidacy: &mut Option<Self>) -> PeerPublishState {
@@ -188,7 +188,7 @@ impl Candidacy {
     }
 }
 
-impl Drop for Candidacy {
+impl Drop for PublisherCandidacy {
     fn drop(&mut self) {
         self.election
             .offers

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_table::DesiredBySource;
+use portolan_table::DesiredRecordsBySource;
 use tokio::sync::watch;
 
 use super::{ManagedZone, Publisher};
 use crate::ownership::PUBLISHED_TYPES;
-use crate::plan::{DeletionLimit, NameState, SyncPolicy};
-use crate::provider::Provider;
+use crate::plan::{NamePublishStatusKind, RrsetDeletionLimit, SyncPolicy};
+use crate::provider::DnsProvider;
 
 /// The result of a one-shot publishing run. If the zones have different results, the variant
 /// declared last among them counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RunResult {
+pub enum PublishRunResult {
     /// We owned no record and created none, which suggests a configuration error.
     Empty,
     /// The zones are in sync.
@@ -27,17 +27,17 @@ pub enum RunResult {
     Failed,
 }
 
-impl<P: Provider> Publisher<P> {
+impl<P: DnsProvider> Publisher<P> {
     /// Synchronizes each zone once. Names that are no longer desired are deleted without the
     /// `linger` delay, since no later cycle would delete them.
-    pub async fn once(mut self) -> RunResult {
+    pub async fn once(mut self) -> PublishRunResult {
         self.is_once = true;
         self.config.linger = Duration::ZERO;
         self.run_due_cycles().await;
         let requested = &self.config.plan.take_over;
         let results = self.all_zones().map(|zone| zone_result(zone, requested));
-        let result = results.max().unwrap_or(RunResult::Empty);
-        if result == RunResult::Empty {
+        let result = results.max().unwrap_or(PublishRunResult::Empty);
+        if result == PublishRunResult::Empty {
             let (publisher, owner) = (&*self.config.name, &self.config.plan.owner);
             let hint = match self.is_withdrawing {
                 true => "check 'owner', 'zone' and 'txt_prefix'",
@@ -59,41 +59,45 @@ impl<P: Provider> Publisher<P> {
 
     /// Deletes all of our records within the publisher's scope, ignoring the policy and the
     /// deletion limit.
-    pub async fn withdraw(mut self) -> RunResult {
+    pub async fn withdraw(mut self) -> PublishRunResult {
         self.is_withdrawing = true;
-        self.wanted = watch::channel(DesiredBySource::new()).1;
+        self.wanted = watch::channel(DesiredRecordsBySource::new()).1;
         let settings = &mut self.config.plan;
         settings.policy = SyncPolicy::Sync;
-        settings.max_delete = DeletionLimit::Count(usize::MAX);
+        settings.max_delete = RrsetDeletionLimit::Count(usize::MAX);
         settings.types = PUBLISHED_TYPES.to_vec();
         self.once().await
     }
 }
 
 /// Derives the result of the run for one zone from its report.
-fn zone_result(zone: &ManagedZone, take_over: &BTreeSet<Name>) -> RunResult {
+fn zone_result(zone: &ManagedZone, take_over: &BTreeSet<Name>) -> PublishRunResult {
     let mut states = zone.report.names.values().map(|entry| entry.state);
     let is_left = states.any(|it| {
         matches!(
             it,
-            NameState::Held | NameState::Refused | NameState::Waiting
+            NamePublishStatusKind::Held
+                | NamePublishStatusKind::Refused
+                | NamePublishStatusKind::Waiting
         )
     });
     let mut requested = take_over.iter().filter_map(|it| zone.report.names.get(it));
     let is_blocked = requested.any(|it| {
         matches!(
             it.state,
-            NameState::Manual
-                | NameState::Foreign
-                | NameState::Conflict
-                | NameState::Private
-                | NameState::Waiting
+            NamePublishStatusKind::Manual
+                | NamePublishStatusKind::Foreign
+                | NamePublishStatusKind::Conflict
+                | NamePublishStatusKind::Private
+                | NamePublishStatusKind::Waiting
         )
     });
     match zone.report.failure {
-        Some(_) => RunResult::Failed,
-        None if is_left || is_blocked || !zone.dry_run_changes.is_empty() => RunResult::Incomplete,
-        None if zone.is_known => RunResult::Done,
-        None => RunResult::Empty,
+        Some(_) => PublishRunResult::Failed,
+        None if is_left || is_blocked || !zone.dry_run_changes.is_empty() => {
+            PublishRunResult::Incomplete
+        }
+        None if zone.is_known => PublishRunResult::Done,
+        None => PublishRunResult::Empty,
     }
 }

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::DesiredRecord;
-use portolan_target::{AddressTarget, PublicAddresses, PublicRecord, RecordSyncState};
+use portolan_target::{AddressTarget, PublicAddressRecord, PublicAddresses, RecordSyncState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Publisher;
 use crate::plan::{
-    NameState, SkipReason, {self},
+    NamePublishStatusKind, NameSkipReason, {self},
 };
 
 /// A publisher's subscription to the public address, and the state needed to report the records
@@ -31,7 +31,7 @@ pub(super) struct PublicAddressTracker {
 }
 
 /// A callback that receives the records of a zone that contain the public address.
-type PublicRecordsCallback = dyn Fn(&Name, &[PublicRecord]) + Send + Sync;
+type PublicRecordsCallback = dyn Fn(&Name, &[PublicAddressRecord]) + Send + Sync;
 
 impl<P> Publisher<P> {
     /// Makes the publisher follow the public address. `on_records` receives the records that
@@ -111,7 +111,7 @@ impl<P> Publisher<P> {
             let (values, ttl) = plan::published_values(record, &self.config.plan);
             for address in values.iter().filter_map(address) {
                 if public.known.iter().any(|it| it.has(address)) {
-                    records.push(PublicRecord {
+                    records.push(PublicAddressRecord {
                         name: record.name.clone(),
                         zone: apex.clone(),
                         address,
@@ -175,7 +175,7 @@ fn resolve_targets(public: &PublicAddresses, targets: &[AddressTarget]) -> Vec<I
 
 /// Returns the sync state of a record with the public address after its zone has been listed, but
 /// before changes are applied.
-pub(super) fn before_changes(plan: &plan::ZonePlan, name: &Name) -> RecordSyncState {
+pub(super) fn before_changes(plan: &plan::ZoneChangePlan, name: &Name) -> RecordSyncState {
     match plan.skipped.contains_key(name)
         || plan
             .changes
@@ -190,12 +190,14 @@ pub(super) fn before_changes(plan: &plan::ZonePlan, name: &Name) -> RecordSyncSt
 /// Returns the sync state of a record with the public address after a cycle. `skipped` is `None` if
 /// the cycle failed.
 pub(super) fn after_changes(
-    skipped: Option<&BTreeMap<Name, SkipReason>>,
+    skipped: Option<&BTreeMap<Name, NameSkipReason>>,
     name: &Name,
 ) -> RecordSyncState {
     skipped.map_or(RecordSyncState::Failed, |skipped| match skipped.get(name) {
         None => RecordSyncState::InSync,
-        Some(skipped) if skipped.state == NameState::Refused => RecordSyncState::Refused,
+        Some(skipped) if skipped.state == NamePublishStatusKind::Refused => {
+            RecordSyncState::Refused
+        }
         Some(_) => RecordSyncState::Differs,
     })
 }

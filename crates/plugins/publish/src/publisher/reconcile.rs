@@ -8,10 +8,12 @@ use portolan_table::DesiredRecord;
 use tokio::time::Instant;
 
 use super::public::before_changes;
-use super::{CycleResult, ManagedZone, Publisher};
+use super::{ManagedZone, Publisher, ZoneSyncResult};
 use crate::error::PublishError;
-use crate::plan::{ChangeOp, NameState, SkipReason, ZonePlan, keep_pointers, plan};
-use crate::provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
+use crate::plan::{
+    NameChangeKind, NamePublishStatusKind, NameSkipReason, ZoneChangePlan, keep_pointers, plan,
+};
+use crate::provider::{ApplyChangesResult, DnsProvider, FallbackNameLookups, RecordChangeOutcome};
 
 /// Maximum number of times that one synchronization lists a zone that another writer keeps
 /// changing.
@@ -20,7 +22,7 @@ const MAX_ROUNDS: usize = 3;
 /// Maximum number of changed names that are logged per batch.
 const MAX_LOGGED: usize = 100;
 
-impl<P: Provider> Publisher<P> {
+impl<P: DnsProvider> Publisher<P> {
     /// Brings a zone in line with the `desired` records. `waiting` lists the names, in any zone,
     /// that have no address yet.
     pub(super) async fn reconcile(
@@ -28,12 +30,12 @@ impl<P: Provider> Publisher<P> {
         zone: &mut ManagedZone,
         desired: &[&DesiredRecord],
         waiting: &BTreeSet<&Name>,
-    ) -> Result<CycleResult, PublishError> {
-        let mut cycle = CycleResult::default();
+    ) -> Result<ZoneSyncResult, PublishError> {
+        let mut cycle = ZoneSyncResult::default();
         for _ in 0..MAX_ROUNDS {
             let names = desired.iter().map(|record| &record.name);
             let names = names.filter(|name| name.is_within(&zone.apex));
-            let lookups = NameLookups {
+            let lookups = FallbackNameLookups {
                 names: names.chain(&zone.owned_names).collect(),
                 settings: Some(&self.config.plan),
             };
@@ -56,7 +58,7 @@ impl<P: Provider> Publisher<P> {
             let written = planned
                 .changes
                 .iter()
-                .filter(|it| it.op() != ChangeOp::Delete);
+                .filter(|it| it.op() != NameChangeKind::Delete);
             zone.owned_names
                 .extend(written.map(|change| change.name.clone()));
             let now = Instant::now();
@@ -64,7 +66,7 @@ impl<P: Provider> Publisher<P> {
             zone.history.skip_futile_changes(&mut planned, now);
             planned.hold_mass_deletion(self.config.plan.max_delete, &zone.confirmed);
             let held = planned.skipped.iter();
-            let held = held.filter(|(_, kept)| kept.state == NameState::Held);
+            let held = held.filter(|(_, kept)| kept.state == NamePublishStatusKind::Held);
             zone.held = held.map(|(name, _)| name.clone()).collect();
             cycle.claimable = std::mem::take(&mut planned.claimable);
             if self.config.dry_run {
@@ -92,7 +94,7 @@ impl<P: Provider> Publisher<P> {
     async fn apply_plan(
         &mut self,
         zone: &mut ManagedZone,
-        planned: &mut ZonePlan,
+        planned: &mut ZoneChangePlan,
         planning: Duration,
     ) -> Result<bool, PublishError> {
         if planned.changes.is_empty() {
@@ -101,9 +103,9 @@ impl<P: Provider> Publisher<P> {
         let publisher = self.config.name.clone();
         let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
         let (create, update, delete) = (
-            count(ChangeOp::Create),
-            count(ChangeOp::Update),
-            count(ChangeOp::Delete),
+            count(NameChangeKind::Create),
+            count(NameChangeKind::Update),
+            count(NameChangeKind::Delete),
         );
         tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, plan_seconds = planning.as_secs_f64(), "reconcile: planned changes");
         let mut changes = std::mem::take(&mut planned.changes);
@@ -113,21 +115,21 @@ impl<P: Provider> Publisher<P> {
             changes.rotate_left(start);
         }
         let applied = self.provider.apply(&zone.apex, &changes, zone.is_known);
-        let ApplyResult { outcomes, failure } = applied.await;
+        let ApplyChangesResult { outcomes, failure } = applied.await;
         for change in changes.iter().skip(outcomes.len()) {
             zone.history.forget(&change.name);
             self.families.count_change(&publisher, change.op(), false);
         }
         let (now, mut made, mut is_outdated) = (Instant::now(), Vec::new(), false);
         for (change, outcome) in changes.iter().zip(outcomes) {
-            let is_made = outcome == ChangeOutcome::Done;
+            let is_made = outcome == RecordChangeOutcome::Done;
             self.families.count_change(&publisher, change.op(), is_made);
             let refusal = |answer: &str| {
                 let why = format!("the server refuses its change ({answer})");
-                (NameState::Refused, why)
+                (NamePublishStatusKind::Refused, why)
             };
             let (state, why) = match outcome {
-                ChangeOutcome::Done => {
+                RecordChangeOutcome::Done => {
                     if made.len() < MAX_LOGGED {
                         self.log_applied(&zone.apex, change);
                     }
@@ -137,16 +139,16 @@ impl<P: Provider> Publisher<P> {
                     self.note_written(change);
                     continue;
                 }
-                ChangeOutcome::Outdated => {
+                RecordChangeOutcome::Outdated => {
                     is_outdated = true;
                     let why = "the server has a record at this name that it did not list";
-                    (NameState::Manual, why.to_owned())
+                    (NamePublishStatusKind::Manual, why.to_owned())
                 }
-                ChangeOutcome::Refused(answer) => {
+                RecordChangeOutcome::Refused(answer) => {
                     zone.history.record_refused(change, answer.clone(), now);
                     refusal(&answer)
                 }
-                ChangeOutcome::Error(answer) => {
+                RecordChangeOutcome::Error(answer) => {
                     let timing = self.config.timing;
                     zone.history
                         .record_failed(change, answer.clone(), timing, now);
@@ -155,7 +157,7 @@ impl<P: Provider> Publisher<P> {
             };
             planned
                 .skipped
-                .insert(change.name.clone(), SkipReason { state, why });
+                .insert(change.name.clone(), NameSkipReason { state, why });
         }
         (self.on_change)(&zone.apex, &made);
         let changes = made.len();

@@ -6,16 +6,19 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredBySource, DesiredRecord, Precedence};
+use portolan_table::{DesiredRecord, DesiredRecordsBySource, PublishPrecedence};
 
 use super::diff::{RrsetDiff, diffs};
-use super::{CycleResult, ManagedZone, Publisher, wall_clock};
-use crate::plan::{ChangeOp, NameChange, NameState, RecordSet, SkipReason, ZonePlan};
-use crate::provider::Provider;
-use crate::report::problems::PublishDemand;
-use crate::report::{NameStatus, NameStatusList, problems};
+use super::{ManagedZone, Publisher, ZoneSyncResult, wall_clock};
+use crate::plan::{
+    NameChange, NameChangeKind, NamePublishStatusKind, NameSkipReason, PublishedRrset,
+    ZoneChangePlan,
+};
+use crate::provider::DnsProvider;
+use crate::report::problems::PublishRequestLevel;
+use crate::report::{NamePublishStatus, NamePublishStatusList, problems};
 
-impl<P: Provider> Publisher<P> {
+impl<P: DnsProvider> Publisher<P> {
     /// Makes a zone's current report available to the console and the API.
     pub(super) fn store_report(&self, zone: &ManagedZone) {
         let key = (Arc::from(self.config.name.as_str()), zone.apex.clone());
@@ -28,15 +31,15 @@ impl<P: Provider> Publisher<P> {
         let (publisher, op, targets) = (&*self.config.name, change.op(), targets.join(" "));
         let before = change.parts.iter().filter_map(|part| part.before.as_ref());
         let old_targets = before
-            .flat_map(RecordSet::texts)
+            .flat_map(PublishedRrset::texts)
             .collect::<Vec<_>>()
             .join(" ");
-        let old_targets = (op == ChangeOp::Update).then_some(&*old_targets);
+        let old_targets = (op == NameChangeKind::Update).then_some(&*old_targets);
         tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, old_targets, "published name changed");
     }
 
     /// Logs the changes that a dry run would make, unless they equal those logged last.
-    pub(super) fn log_dry_run(&self, zone: &mut ManagedZone, planned: &ZonePlan) {
+    pub(super) fn log_dry_run(&self, zone: &mut ManagedZone, planned: &ZoneChangePlan) {
         if zone.dry_run_changes == planned.changes {
             return;
         }
@@ -62,12 +65,12 @@ impl<P: Provider> Publisher<P> {
     pub(super) fn name_statuses(
         &self,
         zone: &ManagedZone,
-        wanted: &DesiredBySource,
+        wanted: &DesiredRecordsBySource,
         desired: &[&DesiredRecord],
-        CycleResult {
+        ZoneSyncResult {
             skipped, claimable, ..
-        }: &CycleResult,
-    ) -> NameStatusList {
+        }: &ZoneSyncResult,
+    ) -> NamePublishStatusList {
         let mut names: Vec<&Name> = desired
             .iter()
             .map(|record| &record.name)
@@ -82,22 +85,25 @@ impl<P: Provider> Publisher<P> {
         for (name, sources) in names.into_iter().zip(sources) {
             let (state, why) = match skipped.get(name) {
                 Some(skipped) => (skipped.state, skipped.why.clone()),
-                None => (NameState::Published, String::new()),
+                None => (NamePublishStatusKind::Published, String::new()),
             };
             let before = zone.report.names.get(name);
             let before = before.filter(|entry| entry.state == state);
-            let demand = demands.get(name).copied().unwrap_or(PublishDemand::None);
+            let demand = demands
+                .get(name)
+                .copied()
+                .unwrap_or(PublishRequestLevel::None);
             let scope = &self.config.plan.scope;
             let is_claimable = claimable.contains(name);
             let remedy = match is_claimable {
                 true => Some(problems::takeover_remedy(name, state).into()),
                 false => problems::remedy(name, (state, &why), demand, scope).map(Cow::from),
             };
-            if before.is_none() && state != NameState::Published {
+            if before.is_none() && state != NamePublishStatusKind::Published {
                 self.log_left_alone(&zone.apex, name, (state, &why), remedy.as_deref());
             }
-            let loses_alias = state == NameState::Published && mixed.contains(name);
-            let entry = NameStatus {
+            let loses_alias = state == NamePublishStatusKind::Published && mixed.contains(name);
+            let entry = NamePublishStatus {
                 state,
                 why,
                 since: before.map_or_else(wall_clock, |entry| entry.since),
@@ -112,21 +118,23 @@ impl<P: Provider> Publisher<P> {
             }
             entries.push((name.clone(), entry));
         }
-        NameStatusList(entries)
+        NamePublishStatusList(entries)
     }
 
     fn log_left_alone(
         &self,
         zone: &Name,
         name: &Name,
-        (state, why): (NameState, &str),
+        (state, why): (NamePublishStatusKind, &str),
         remedy: Option<&str>,
     ) {
         let publisher = &*self.config.name;
         let confirm = problems::confirm_remedy(publisher);
         let problem = match state {
-            NameState::Held => Some((problems::HELD.code, &*confirm)),
-            NameState::Contested => Some((problems::CONTESTED.code, problems::CONTESTED_REMEDY)),
+            NamePublishStatusKind::Held => Some((problems::HELD.code, &*confirm)),
+            NamePublishStatusKind::Contested => {
+                Some((problems::CONTESTED.code, problems::CONTESTED_REMEDY))
+            }
             _ => remedy.map(|remedy| (problems::NOT_PUBLISHED.code, remedy)),
         };
         let ((problem, hint), state) = (problem.unzip(), state.to_string());
@@ -142,13 +150,13 @@ impl<P: Provider> Publisher<P> {
                 .iter()
                 .flat_map(|zone| zone.report.names.values())
         };
-        for state in NameState::ALL {
+        for state in NamePublishStatusKind::ALL {
             let count = number(names().filter(|entry| entry.state == state).count());
             let gauge = &self.families.records;
             gauge
                 .with_label_values(&[publisher, &state.to_string()])
                 .set(count);
-            if state == NameState::Published {
+            if state == NamePublishStatusKind::Published {
                 self.families
                     .legacy
                     .records
@@ -183,7 +191,7 @@ impl<P> Drop for Publisher<P> {
         self.reports.remove(&self.config.name);
         self.families.legacy.records.sub(self.legacy_gauge_share);
         // Remove the gauges, so that a publisher that no longer exists triggers no alerts.
-        for state in NameState::ALL {
+        for state in NamePublishStatusKind::ALL {
             let labels = [publisher, &state.to_string()];
             drop(self.families.records.remove_label_values(&labels));
         }
@@ -195,7 +203,7 @@ impl<P> Drop for Publisher<P> {
 
 /// Returns the sources that want each of the sorted `names`. Names from the same single source
 /// share one list.
-fn sources(names: &[&Name], wanted: &DesiredBySource) -> Vec<Arc<Vec<String>>> {
+fn sources(names: &[&Name], wanted: &DesiredRecordsBySource) -> Vec<Arc<Vec<String>>> {
     let empty = Arc::new(Vec::new());
     let mut all = vec![empty; names.len()];
     for (source, desired) in wanted {
@@ -221,8 +229,8 @@ fn sources(names: &[&Name], wanted: &DesiredBySource) -> Vec<Arc<Vec<String>>> {
 /// of all names, or not at all.
 fn demands<'w>(
     desired: &[&'w DesiredRecord],
-    skipped: &BTreeMap<Name, SkipReason>,
-) -> BTreeMap<&'w Name, PublishDemand> {
+    skipped: &BTreeMap<Name, NameSkipReason>,
+) -> BTreeMap<&'w Name, PublishRequestLevel> {
     let mut demands = BTreeMap::new();
     for record in desired
         .iter()
@@ -230,9 +238,9 @@ fn demands<'w>(
     {
         let demand = demands
             .entry(&record.name)
-            .or_insert(PublishDemand::AllNames);
-        if record.precedence == Precedence::Labelled {
-            *demand = PublishDemand::Explicit;
+            .or_insert(PublishRequestLevel::AllNames);
+        if record.precedence == PublishPrecedence::Labelled {
+            *demand = PublishRequestLevel::Explicit;
         }
     }
     demands

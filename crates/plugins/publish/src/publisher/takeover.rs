@@ -9,48 +9,53 @@ use portolan_proto::Name;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Publisher;
-use crate::provider::Provider;
+use crate::provider::DnsProvider;
 
 /// A handle for requesting that a running publisher take over records.
 #[derive(Clone, Debug)]
-pub struct TakeoverHandle(mpsc::Sender<TakeoverRequest>);
+pub struct RecordTakeoverHandle(mpsc::Sender<RecordTakeoverRequest>);
 
 /// A publisher's queue of takeover requests.
-pub(super) struct TakeoverQueue {
-    sender: mpsc::Sender<TakeoverRequest>,
-    pub(super) receiver: mpsc::Receiver<TakeoverRequest>,
+pub(super) struct RecordTakeoverQueue {
+    sender: mpsc::Sender<RecordTakeoverRequest>,
+    pub(super) receiver: mpsc::Receiver<RecordTakeoverRequest>,
 }
 
 #[derive(Debug)]
-pub(super) struct TakeoverRequest {
+pub(super) struct RecordTakeoverRequest {
     name: Name,
     done: oneshot::Sender<()>,
 }
 
 const MAX_QUEUED: usize = 16;
 
-impl TakeoverHandle {
+impl RecordTakeoverHandle {
     /// Takes over the records of a name, and returns when the publisher's report shows the
     /// result. Dropping the future withdraws a request that the publisher has not begun.
     pub async fn request(&self, name: Name) {
         let (done, is_done) = oneshot::channel();
-        if self.0.send(TakeoverRequest { name, done }).await.is_ok() {
+        if self
+            .0
+            .send(RecordTakeoverRequest { name, done })
+            .await
+            .is_ok()
+        {
             drop(is_done.await);
         }
     }
 }
 
-impl TakeoverQueue {
+impl RecordTakeoverQueue {
     pub(super) fn new() -> Self {
         let (sender, receiver) = mpsc::channel(MAX_QUEUED);
         Self { sender, receiver }
     }
 }
 
-impl<P: Provider> Publisher<P> {
+impl<P: DnsProvider> Publisher<P> {
     /// Returns a handle for requesting that the running publisher take over existing records.
-    pub fn takeovers(&self) -> TakeoverHandle {
-        TakeoverHandle(self.requests.sender.clone())
+    pub fn takeovers(&self) -> RecordTakeoverHandle {
+        RecordTakeoverHandle(self.requests.sender.clone())
     }
 
     /// Makes [`Self::once`] take over the existing records of these names.
@@ -59,7 +64,10 @@ impl<P: Provider> Publisher<P> {
     }
 
     /// Handles a takeover request by synchronizing the zone that contains the requested name.
-    pub(super) async fn on_takeover(&mut self, TakeoverRequest { name, done }: TakeoverRequest) {
+    pub(super) async fn on_takeover(
+        &mut self,
+        RecordTakeoverRequest { name, done }: RecordTakeoverRequest,
+    ) {
         if done.is_closed() || !self.is_active() {
             return;
         }

@@ -5,15 +5,17 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use portolan_proto::{Rcode, Rtype};
-use portolan_table::{DesiredState, JobLeader, Precedence, PublisherElection, RecordSource};
+use portolan_table::{
+    DesiredRecordStore, PublishJobLeader, PublishPrecedence, PublisherElection, RecordSource,
+};
 use portolan_zone::Zone;
 use prometheus::Registry;
 
 use super::*;
 use crate::model::ModelZone;
 use crate::plan::tests::{desired, settings};
-use crate::plan::{DeletionLimit, plan};
-use crate::provider::{ApplyResult, ChangeOutcome, NameLookups};
+use crate::plan::{RrsetDeletionLimit, plan};
+use crate::provider::{ApplyChangesResult, FallbackNameLookups, RecordChangeOutcome};
 use crate::rfc2136::update::DynamicUpdate;
 
 /// A fake provider that allows no zone transfers. Clones share the zone.
@@ -52,7 +54,7 @@ impl FakeProvider {
     }
 }
 
-impl Provider for FakeProvider {
+impl DnsProvider for FakeProvider {
     type Content = Zone;
 
     fn finds_all(&self, _: &Name) -> bool {
@@ -62,7 +64,7 @@ impl Provider for FakeProvider {
     async fn list(
         &mut self,
         zone: &Name,
-        lookups: &NameLookups<'_>,
+        lookups: &FallbackNameLookups<'_>,
     ) -> Result<Arc<Zone>, PublishError> {
         if self.is_down.load(Ordering::Relaxed) {
             return Err(PublishError::Server(Rcode::SERVFAIL));
@@ -77,13 +79,15 @@ impl Provider for FakeProvider {
         Ok(Arc::new(found.zone_at(zone)))
     }
 
-    async fn apply(&mut self, _: &Name, changes: &[NameChange], _: bool) -> ApplyResult {
+    async fn apply(&mut self, _: &Name, changes: &[NameChange], _: bool) -> ApplyChangesResult {
         let mut model = self.model();
         let outcomes = changes.iter().map(|change| {
             let made = model.update(&DynamicUpdate::from_change(change, "home"));
-            made.map_or(ChangeOutcome::Outdated, |()| ChangeOutcome::Done)
+            made.map_or(RecordChangeOutcome::Outdated, |()| {
+                RecordChangeOutcome::Done
+            })
         });
-        ApplyResult {
+        ApplyChangesResult {
             outcomes: outcomes.filter(|_| !self.loses_responses).collect(),
             failure: self
                 .loses_responses
@@ -97,25 +101,25 @@ impl Provider for FakeProvider {
 /// Returns a new publisher without `linger`, and its zone.
 fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
     let second = Duration::from_secs(1);
-    let config = Publish {
+    let config = PublisherConfig {
         name: "test".into(),
         zones: vec![ModelZone::apex()],
         plan: settings(),
-        timing: CycleTiming {
+        timing: ZoneSyncTiming {
             interval: second,
             debounce: second,
             backoff: second,
             max_backoff: second,
         },
         linger: Duration::ZERO,
-        ..Publish::default()
+        ..PublisherConfig::default()
     };
     let mut publisher = Publisher::new(
         config,
         server.clone(),
-        watch::channel(DesiredBySource::new()).1,
+        watch::channel(DesiredRecordsBySource::new()).1,
         PublishReports::default(),
-        PublishFamilies::register(&Registry::new()).unwrap(),
+        PublishMetrics::register(&Registry::new()).unwrap(),
         Box::new(|_, _| {}),
     );
     let zone = publisher.zones.remove(0);
@@ -128,7 +132,7 @@ fn names(prefix: &str, count: usize) -> Vec<Name> {
 }
 
 /// Builds the desired state of one source.
-fn wanted(source: &str, desired: Vec<DesiredRecord>) -> DesiredBySource {
+fn wanted(source: &str, desired: Vec<DesiredRecord>) -> DesiredRecordsBySource {
     [(RecordSource::HostsFile(source.into()), desired.into())].into()
 }
 
@@ -137,7 +141,7 @@ async fn reconcile(
     publisher: &mut Publisher<FakeProvider>,
     zone: &mut ManagedZone,
     wanted: &[Name],
-) -> Result<CycleResult, PublishError> {
+) -> Result<ZoneSyncResult, PublishError> {
     let wanted: Vec<DesiredRecord> = wanted
         .iter()
         .flat_map(|name| desired(name, "A 1"))
@@ -165,7 +169,7 @@ async fn a_confirmation_covers_only_the_names_that_were_held() {
     let all = [&first[..], &second].concat();
     let server = FakeProvider::with(&all);
     let (mut publisher, mut zone) = start(&server);
-    publisher.config.plan.max_delete = DeletionLimit::Count(5);
+    publisher.config.plan.max_delete = RrsetDeletionLimit::Count(5);
     reconcile(&mut publisher, &mut zone, &all).await.unwrap();
     reconcile(&mut publisher, &mut zone, &second).await.unwrap();
     assert_eq!(server.has(&all).len(), 18);
@@ -203,7 +207,7 @@ async fn a_member_that_keeps_failing_steps_back_until_it_can_list_the_zone() {
     let server = FakeProvider::with(&names);
     server.is_down.store(true, Ordering::Relaxed);
     let (mut publisher, mut zone) = start(&server);
-    let (election, desired) = (PublisherElection::default(), DesiredState::default());
+    let (election, desired) = (PublisherElection::default(), DesiredRecordStore::default());
     zone.owned_names.extend(names.clone());
     publisher.zones.push(zone);
     publisher.wanted = desired.subscribe();
@@ -219,10 +223,10 @@ async fn a_member_that_keeps_failing_steps_back_until_it_can_list_the_zone() {
                 .others
                 .send_modify(|it| it.leaders = [(job, leader)].into());
         };
-        give(JobLeader::ThisMember);
+        give(PublishJobLeader::ThisMember);
         assert_eq!(offer_after(1).await, (job, true));
         assert_eq!(offer_after(10).await, (job, false));
-        give(JobLeader::OtherMember("other".to_owned()));
+        give(PublishJobLeader::OtherMember("other".to_owned()));
         server.is_down.store(false, Ordering::Relaxed);
         assert_eq!(offer_after(290).await, (job, false));
         assert_eq!(offer_after(20).await, (job, true));
@@ -279,7 +283,7 @@ async fn a_label_at_another_member_wins_if_it_is_for_this_publisher() {
         let server = FakeProvider::with(&[]);
         let (mut publisher, mut zone) = start(&server);
         let (mut here, mut there) = (desired(name, "A 1"), desired(name, "A 2"));
-        here[0].precedence = Precedence::Explicit;
+        here[0].precedence = PublishPrecedence::Explicit;
         there[0].publishers.push(publisher_name.into());
         publisher.wanted = watch::channel(wanted("here", here)).1;
         publisher.others.wanted = vec![Arc::new(wanted("there", there))];

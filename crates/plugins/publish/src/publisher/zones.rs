@@ -6,12 +6,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{ManagedZone, Publisher};
-use crate::provider::Provider;
+use crate::provider::DnsProvider;
 
 /// The interval at which the provider is queried for its zones.
 const DISCOVERY_INTERVAL: Duration = Duration::from_hours(1);
 
-impl<P: Provider> Publisher<P> {
+impl<P: DnsProvider> Publisher<P> {
     /// Queries the provider for its zones, if discovery is due.
     pub(super) async fn discover_zones(&mut self) {
         let is_due =

@@ -7,9 +7,9 @@ use std::time::Duration;
 use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 
-use super::{NameStatus, ReportKey, ZoneStatus};
+use super::{NamePublishStatus, PublishReportKey, ZonePublishStatus};
 use crate::error::PublishError;
-use crate::plan::{NO_ZONE_REASONS, NameScope, NameState, OTHER_TYPE};
+use crate::plan::{NO_ZONE_REASONS, NamePublishStatusKind, OTHER_TYPE, PublishNameScope};
 
 pub(crate) const FAILS: ProblemKind = ProblemKind::warning("publish_fails");
 pub(crate) const HELD: ProblemKind = ProblemKind::warning("publish_held");
@@ -36,7 +36,7 @@ const PLUGIN: &str = "publish";
 
 /// The strength of the request to publish a name, which decides whether skipping it is a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PublishDemand {
+pub(crate) enum PublishRequestLevel {
     /// No source wants the name, so the publisher would delete it or leave it alone.
     None,
     /// The name is requested only because the publisher is set to publish all local names, some of
@@ -76,46 +76,50 @@ pub(crate) fn no_transfer(zone: &Name, failure: &PublishError) -> Problem {
 /// whole zone.
 pub(crate) fn remedy(
     name: &Name,
-    (state, why): (NameState, &str),
-    demand: PublishDemand,
-    scope: &NameScope,
+    (state, why): (NamePublishStatusKind, &str),
+    demand: PublishRequestLevel,
+    scope: &PublishNameScope,
 ) -> Option<&'static str> {
     let has_no_zone = NO_ZONE_REASONS.contains(&why);
     Some(match state {
-        NameState::Published | NameState::Held | NameState::Contested => return None,
-        NameState::Refused | NameState::Unstable => {
+        NamePublishStatusKind::Published
+        | NamePublishStatusKind::Held
+        | NamePublishStatusKind::Contested => return None,
+        NamePublishStatusKind::Refused | NamePublishStatusKind::Unstable => {
             "Look for the cause at the provider. The name is retried at least once an hour, and \
              after a restart."
         }
-        _ if demand == PublishDemand::None || !scope.contains(name) || why == OTHER_TYPE => {
+        _ if demand == PublishRequestLevel::None || !scope.contains(name) || why == OTHER_TYPE => {
             return None;
         }
-        _ if demand == PublishDemand::AllNames && (has_no_zone || state == NameState::Private) => {
+        _ if demand == PublishRequestLevel::AllNames
+            && (has_no_zone || state == NamePublishStatusKind::Private) =>
+        {
             return None;
         }
-        NameState::Outside if has_no_zone => {
+        NamePublishStatusKind::Outside if has_no_zone => {
             "Correct the name, add its zone to 'zone' or to the provider's filter, or leave it \
              out with 'exclude'."
         }
-        NameState::Outside => "Choose another name, or leave it out with 'exclude'.",
-        NameState::Private => {
+        NamePublishStatusKind::Outside => "Choose another name, or leave it out with 'exclude'.",
+        NamePublishStatusKind::Private => {
             "Set 'target' to a public address, allow its address with 'networks', or leave it \
              out with 'exclude'."
         }
-        NameState::Waiting => {
+        NamePublishStatusKind::Waiting => {
             "Give the source of the name an address. For a container, set HOSTIP; for the public \
              address, run portolan wan."
         }
-        NameState::Manual => {
+        NamePublishStatusKind::Manual => {
             "If another program manages the records of one type, leave that type out of 'types'. \
              Otherwise give the source an address of that type and take the name over, or choose \
              another name."
         }
-        NameState::Foreign => {
+        NamePublishStatusKind::Foreign => {
             "Take the name over with 'adopt', leave the other owner's record type out of 'types', \
              or choose another name."
         }
-        NameState::Conflict => {
+        NamePublishStatusKind::Conflict => {
             "Use addresses instead of an alias, check that 'types' includes the type of the \
              existing record, or choose another name."
         }
@@ -123,14 +127,14 @@ pub(crate) fn remedy(
 }
 
 /// Returns advice for a name whose existing records a takeover would replace.
-pub(crate) fn takeover_remedy(name: &Name, state: NameState) -> String {
+pub(crate) fn takeover_remedy(name: &Name, state: NamePublishStatusKind) -> String {
     let quote = if name.is_wildcard() { "'" } else { "" };
     let command = format!(
         "portolan publish --take-over {quote}{}{quote}",
         without_final_dot(name)
     );
     match state {
-        NameState::Foreign => format!(
+        NamePublishStatusKind::Foreign => format!(
             "If that owner no longer publishes the name, run {command}, or use 'adopt' for all \
              its names. Otherwise choose another name."
         ),
@@ -144,8 +148,11 @@ pub(crate) fn takeover_remedy(name: &Name, state: NameState) -> String {
 /// Replaces the problems in `reporter` with those found in the reports of all publishers.
 ///
 /// Nothing is logged here, because the publishers already log every failed attempt and every name.
-pub(crate) fn update(reporter: &ProblemReporter, reports: &BTreeMap<ReportKey, Arc<ZoneStatus>>) {
-    let zones = |problem: fn(&ReportKey, &ZoneStatus) -> Option<Problem>| {
+pub(crate) fn update(
+    reporter: &ProblemReporter,
+    reports: &BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>,
+) {
+    let zones = |problem: fn(&PublishReportKey, &ZonePublishStatus) -> Option<Problem>| {
         let all = reports.iter();
         all.filter_map(move |(key, report)| problem(key, report))
     };
@@ -157,8 +164,8 @@ pub(crate) fn update(reporter: &ProblemReporter, reports: &BTreeMap<ReportKey, A
         let entries = report.names.all().iter();
         entries.filter_map(move |(name, entry)| {
             let remedy = entry.remedy.as_deref()?;
-            let is_elsewhere =
-                entry.state == NameState::Outside && has_other(reports, publisher, name);
+            let is_elsewhere = entry.state == NamePublishStatusKind::Outside
+                && has_other(reports, publisher, name);
             (!is_elsewhere).then(|| not_published(publisher, name, entry, remedy))
         })
     });
@@ -170,16 +177,20 @@ pub(crate) fn confirm_remedy(publisher: &str) -> String {
 }
 
 /// Returns whether another publisher is responsible for a name.
-fn has_other(reports: &BTreeMap<ReportKey, Arc<ZoneStatus>>, publisher: &str, name: &Name) -> bool {
+fn has_other(
+    reports: &BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>,
+    publisher: &str,
+    name: &Name,
+) -> bool {
     reports.iter().any(|((other, zone), report)| {
         let entry = report.names.get(name);
         **other != *publisher
             && name.is_within(zone)
-            && entry.is_none_or(|entry| entry.state != NameState::Outside)
+            && entry.is_none_or(|entry| entry.state != NamePublishStatusKind::Outside)
     })
 }
 
-fn fails(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
+fn fails(key: &PublishReportKey, report: &ZonePublishStatus) -> Option<Problem> {
     let (error, hint) = report.failure.as_ref()?;
     let (publisher, zone) = (&key.0, zone_text(&key.1));
     let title = match report.elsewhere {
@@ -194,8 +205,8 @@ fn fails(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
     Some(problem.with_detail(format!("The publisher {publisher} fails: {error}.")))
 }
 
-fn held(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
-    let names = count(report, NameState::Held)?;
+fn held(key: &PublishReportKey, report: &ZonePublishStatus) -> Option<Problem> {
+    let names = count(report, NamePublishStatusKind::Held)?;
     let title = format!("Deletions in {} need a confirmation.", zone_text(&key.1));
     let problem = in_zone(HELD, key, title).with_remedy(confirm_remedy(&key.0));
     Some(problem.with_detail(format!(
@@ -203,8 +214,8 @@ fn held(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
     )))
 }
 
-fn contested(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
-    count(report, NameState::Contested)?;
+fn contested(key: &PublishReportKey, report: &ZonePublishStatus) -> Option<Problem> {
+    count(report, NamePublishStatusKind::Contested)?;
     let (publisher, zone) = (&key.0, zone_text(&key.1));
     let title = format!("Another program publishes in {zone} with the same owner.");
     let problem = in_zone(CONTESTED, key, title).with_remedy(CONTESTED_REMEDY);
@@ -213,7 +224,7 @@ fn contested(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
     )))
 }
 
-fn ownership_dropped(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
+fn ownership_dropped(key: &PublishReportKey, report: &ZonePublishStatus) -> Option<Problem> {
     let count = Some(report.dropped_ownership_records).filter(|count| *count > 0)?;
     let title = format!("The provider of {} drops ownership records.", key.0);
     let problem = in_zone(OWNERSHIP_DROPPED, key, title).with_remedy(OWNERSHIP_DROPPED_REMEDY);
@@ -224,10 +235,10 @@ fn ownership_dropped(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
     )))
 }
 
-fn not_published(publisher: &str, name: &Name, entry: &NameStatus, remedy: &str) -> Problem {
+fn not_published(publisher: &str, name: &Name, entry: &NamePublishStatus, remedy: &str) -> Problem {
     let (text, why) = (without_final_dot(name), &entry.why);
     let (title, detail) = match entry.state {
-        NameState::Published => (
+        NamePublishStatusKind::Published => (
             format!("The alias for {text} is not published."),
             "Another source gives the name addresses, which take precedence.".to_owned(),
         ),
@@ -258,7 +269,7 @@ fn waiting(subject: String, title: String) -> Problem {
         )
 }
 
-fn in_zone(kind: ProblemKind, (publisher, zone): &ReportKey, title: String) -> Problem {
+fn in_zone(kind: ProblemKind, (publisher, zone): &PublishReportKey, title: String) -> Problem {
     let subject = format!("{} ({publisher})", zone_text(zone));
     let problem = Problem::new(kind, subject, title).with_plugin(PLUGIN);
     match zone.is_root() {
@@ -267,7 +278,7 @@ fn in_zone(kind: ProblemKind, (publisher, zone): &ReportKey, title: String) -> P
     }
 }
 
-fn count(report: &ZoneStatus, state: NameState) -> Option<usize> {
+fn count(report: &ZonePublishStatus, state: NamePublishStatusKind) -> Option<usize> {
     let entries = report.names.values();
     Some(entries.filter(|entry| entry.state == state).count()).filter(|count| *count > 0)
 }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_proto::{Class, Message, Name, Rcode, ReplyRecord, Rtype, Section};
 
 use super::PublishError;
-use super::packed::{PackedZone, ZonePacker};
-use super::session::{UpdateSession, query};
+use super::packed::{PackedZone, PackedZoneBuilder};
+use super::session::{DynamicUpdateSession, query};
 use crate::ownership;
-use crate::provider::NameLookups;
+use crate::provider::FallbackNameLookups;
 
 /// A cache of the data of wildcard records, by name and type.
 type WildcardCache = BTreeMap<(Name, Rtype), BTreeSet<Vec<u8>>>;
@@ -16,10 +16,10 @@ type WildcardCache = BTreeMap<(Name, Rtype), BTreeSet<Vec<u8>>>;
 /// Queries the names and their ownership records, and builds a partial zone from them. `soa` is a
 /// response with the zone's SOA record.
 pub(super) async fn look_up(
-    session: &mut UpdateSession,
+    session: &mut DynamicUpdateSession,
     apex: &Name,
     soa: &Message,
-    lookups: &NameLookups<'_>,
+    lookups: &FallbackNameLookups<'_>,
 ) -> Result<PackedZone, PublishError> {
     let mut records = answer_records(soa, apex, Rtype::SOA);
     let mut wildcards = WildcardCache::new();
@@ -54,7 +54,7 @@ pub(super) async fn look_up(
             }
         }
     }
-    let mut packer = ZonePacker::new(apex.clone());
+    let mut packer = PackedZoneBuilder::new(apex.clone());
     for record in records {
         packer.add(&record.owner, record.rtype, record.ttl, &record.rdata)?;
     }
@@ -63,7 +63,7 @@ pub(super) async fn look_up(
 
 /// Returns whether a wildcard above `name` has the same data as `sets`.
 async fn matches_wildcard(
-    session: &mut UpdateSession,
+    session: &mut DynamicUpdateSession,
     apex: &Name,
     name: &Name,
     sets: &[ReplyRecord],
@@ -97,7 +97,7 @@ async fn matches_wildcard(
 
 /// Queries the records of a name and type. The list is empty if there are none.
 async fn query_records(
-    session: &mut UpdateSession,
+    session: &mut DynamicUpdateSession,
     name: &Name,
     rtype: Rtype,
 ) -> Result<Vec<ReplyRecord>, PublishError> {

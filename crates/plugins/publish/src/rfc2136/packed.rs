@@ -17,7 +17,7 @@ pub struct PackedZone {
 }
 
 /// Builds a `PackedZone` from records in any order.
-pub(super) struct ZonePacker {
+pub(super) struct PackedZoneBuilder {
     /// The records so far, each stored as a separate RRset.
     records: PackedZone,
     /// The serial of the SOA record that began the transfer.
@@ -63,7 +63,7 @@ impl ZoneContent for PackedZone {
     }
 }
 
-impl ZonePacker {
+impl PackedZoneBuilder {
     pub(super) fn new(apex: Name) -> Self {
         Self {
             records: PackedZone::new(apex),
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn records_in_any_order_become_rrsets_of_the_zone() {
-        let mut packer = ZonePacker::new(ModelZone::apex());
+        let mut packer = PackedZoneBuilder::new(ModelZone::apex());
         for (name, octet) in [
             ("b.example.org", 2),
             ("a.example.org", 1),
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_transfer_begins_and_ends_with_the_same_serial() {
-        let mut packer = ZonePacker::new(ModelZone::apex());
+        let mut packer = PackedZoneBuilder::new(ModelZone::apex());
         for (rtype, octet, ends) in [
             (Rtype::TXT, 1, None),
             (Rtype::SOA, 1, Some(false)),

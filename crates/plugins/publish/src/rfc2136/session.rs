@@ -15,12 +15,12 @@ use tokio_rustls::rustls::ProtocolVersion;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::PublishError;
-use super::packed::{PackedZone, ZonePacker};
-use crate::settings::Publish;
+use super::packed::{PackedZone, PackedZoneBuilder};
+use crate::settings::PublisherConfig;
 
 /// A TCP or TLS connection to an RFC 2136 server that signs requests and verifies responses with
 /// TSIG.
-pub(super) struct UpdateSession {
+pub(super) struct DynamicUpdateSession {
     server: HostPort,
     stream: Box<dyn ByteStream>,
     /// The TSIG key, if any.
@@ -33,7 +33,7 @@ pub(super) struct UpdateSession {
 
 /// A request that has been sent and awaits its responses.
 #[derive(Debug)]
-pub(super) struct PendingRequest {
+pub(super) struct PendingDnsRequest {
     id: u16,
     /// The TSIG state for verifying responses, if the request was signed.
     exchange: Option<TsigExchange>,
@@ -45,9 +45,12 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_mins(10);
 /// The TSIG error code for clock skew (RFC 8945 §3).
 const BADTIME: [u8; 2] = 18_u16.to_be_bytes();
 
-impl UpdateSession {
+impl DynamicUpdateSession {
     /// Resolves the server's host and connects to the first address that accepts.
-    pub(super) async fn open(server: &HostPort, config: &Publish) -> Result<Self, PublishError> {
+    pub(super) async fn open(
+        server: &HostPort,
+        config: &PublisherConfig,
+    ) -> Result<Self, PublishError> {
         let key = config.key.as_ref().map(|it| it.key.clone());
         let response_timeout = config.timeout;
         let connecting = async {
@@ -119,7 +122,7 @@ impl UpdateSession {
     ) -> Result<(PackedZone, Option<u32>), PublishError> {
         let transferring = async {
             let mut request = self.send(query(apex, Rtype::AXFR)).await?;
-            let mut packer = ZonePacker::new(apex.clone());
+            let mut packer = PackedZoneBuilder::new(apex.clone());
             loop {
                 let message = match self.receive(&mut request).await {
                     Err(PublishError::UpdateRefused(_, rcode)) => {
@@ -154,7 +157,7 @@ impl UpdateSession {
     }
 
     /// Signs a message and sends it.
-    async fn send(&mut self, mut octets: Vec<u8>) -> Result<PendingRequest, PublishError> {
+    async fn send(&mut self, mut octets: Vec<u8>) -> Result<PendingDnsRequest, PublishError> {
         let id = octets.first_chunk().copied().unwrap_or_default();
         let key = self.key.as_ref();
         let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_seconds()));
@@ -167,14 +170,14 @@ impl UpdateSession {
         };
         let sent = timeout(self.timeout, sending).await;
         sent.map_err(|_| PublishError::Timeout(self.server.to_string(), self.timeout))??;
-        Ok(PendingRequest {
+        Ok(PendingDnsRequest {
             id: u16::from_be_bytes(id),
             exchange,
         })
     }
 
     /// Receives and verifies the next response to `request`.
-    async fn receive(&mut self, request: &mut PendingRequest) -> Result<Message, PublishError> {
+    async fn receive(&mut self, request: &mut PendingDnsRequest) -> Result<Message, PublishError> {
         let reading = async {
             let length = self.stream.read_u16().await?;
             let mut octets = vec![0; length.into()];
@@ -196,7 +199,7 @@ impl UpdateSession {
     /// Verifies a response's TSIG record and strips it from `octets`.
     fn verify(
         &self,
-        request: &mut PendingRequest,
+        request: &mut PendingDnsRequest,
         octets: &mut Vec<u8>,
     ) -> Result<(), PublishError> {
         let (Some(exchange), Some(key)) = (&mut request.exchange, &self.key) else {
@@ -230,7 +233,7 @@ impl UpdateSession {
     }
 }
 
-impl PendingRequest {
+impl PendingDnsRequest {
     /// Returns whether the last response was signed, or no signature was required.
     fn is_complete(&self) -> bool {
         self.exchange.as_ref().is_none_or(TsigExchange::is_complete)
@@ -262,7 +265,7 @@ fn server_time(message: &[u8]) -> Option<i64> {
 async fn encrypt(
     stream: TcpStream,
     server: &HostPort,
-    config: &Publish,
+    config: &PublisherConfig,
 ) -> Result<Box<dyn ByteStream>, PublishError> {
     let mut tls = crate::tls::tls_config(config.authorities.as_deref())?;
     tls.alpn_protocols = vec![b"dot".to_vec()];

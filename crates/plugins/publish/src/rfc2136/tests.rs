@@ -39,13 +39,13 @@ async fn start_provider(
             });
         }
     });
-    Rfc2136Provider::new(Publish {
+    Rfc2136Provider::new(PublisherConfig {
         servers: vec![HostPort {
             host: "127.0.0.1".to_owned(),
             port,
         }],
         plan: settings(),
-        ..Publish::default()
+        ..PublisherConfig::default()
     })
 }
 
@@ -128,11 +128,14 @@ async fn changes_applied_before_a_failure_are_reported() {
     let labels: Vec<String> = (0..120).map(|n| format!("n{n:03}")).collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
     let apex = ModelZone::apex();
-    server.list(&apex, &NameLookups::default()).await.unwrap();
+    server
+        .list(&apex, &FallbackNameLookups::default())
+        .await
+        .unwrap();
     let applied = server.apply(&apex, &changes(&labels), false).await;
     assert_eq!(
         applied.outcomes,
-        [const { ChangeOutcome::Done }; MAX_BATCH_NAMES]
+        [const { RecordChangeOutcome::Done }; MAX_BATCH_NAMES]
     );
     assert!(
         matches!(applied.failure, Some(PublishError::Server(Rcode::SERVFAIL))),
@@ -151,11 +154,18 @@ async fn a_refused_name_is_no_failure_if_others_were_accepted() {
         )
         .await;
     let apex = ModelZone::apex();
-    server.list(&apex, &NameLookups::default()).await.unwrap();
-    let refused = || ChangeOutcome::Refused("REFUSED".to_owned());
+    server
+        .list(&apex, &FallbackNameLookups::default())
+        .await
+        .unwrap();
+    let refused = || RecordChangeOutcome::Refused("REFUSED".to_owned());
     for (labels, is_known, outcomes) in [
         (&["bad"][..], true, &[refused()][..]),
-        (&["bad", "good"], false, &[refused(), ChangeOutcome::Done]),
+        (
+            &["bad", "good"],
+            false,
+            &[refused(), RecordChangeOutcome::Done],
+        ),
         // It looks as if the key may not change anything.
         (&["bad"], false, &[]),
     ] {
@@ -188,7 +198,10 @@ async fn a_refused_transfer_is_tried_again_after_an_hour() {
         tokio::time::pause();
         tokio::time::advance(wait).await;
         tokio::time::resume();
-        server.list(&apex, &NameLookups::default()).await.unwrap();
+        server
+            .list(&apex, &FallbackNameLookups::default())
+            .await
+            .unwrap();
         assert_eq!(transfers.load(Ordering::Relaxed), expected, "{wait:?}");
     }
 }
@@ -208,7 +221,7 @@ async fn a_zone_without_an_authoritative_soa_is_transferred_in_every_cycle() {
         .await;
         for _ in 0..2 {
             let listed = server
-                .list(&ModelZone::apex(), &NameLookups::default())
+                .list(&ModelZone::apex(), &FallbackNameLookups::default())
                 .await;
             assert_eq!(listed.is_ok(), is_usable);
             assert_eq!(
@@ -238,9 +251,12 @@ async fn a_whole_name_is_deleted_only_if_the_zone_was_transferred() {
         .await;
         server.config.no_axfr = !is_listed;
         let apex = ModelZone::apex();
-        server.list(&apex, &NameLookups::default()).await.unwrap();
+        server
+            .list(&apex, &FallbackNameLookups::default())
+            .await
+            .unwrap();
         let applied = server.apply(&apex, &alias.changes, true).await;
-        assert_eq!(applied.outcomes, [ChangeOutcome::Done]);
+        assert_eq!(applied.outcomes, [RecordChangeOutcome::Done]);
         let update = updates.recv().unwrap();
         let deletes = |rtype| {
             let wanted = deletion(rtype);

@@ -13,14 +13,14 @@ use crate::plan::{NameChange, RrsetChange};
 /// The prerequisites and operations of an RFC 2136 update message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DynamicUpdate {
-    pub(crate) prerequisites: Vec<Prerequisite>,
+    pub(crate) prerequisites: Vec<UpdatePrerequisite>,
     /// The operations, in the order in which they are applied.
     pub(crate) edits: Vec<UpdateOperation>,
 }
 
 /// A condition that must hold for an update to be applied (RFC 2136 §2.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Prerequisite {
+pub(crate) enum UpdatePrerequisite {
     /// The name has no records at all.
     NoName(Name),
     /// The name has no records of a type.
@@ -95,7 +95,7 @@ impl DynamicUpdate {
                     .chain(&ADDRESS_TYPES)
                     .filter(|rtype| part_of(**rtype).filter(exists).is_none());
                 let others = missing.chain([&alias.rtype]);
-                let none = others.map(|rtype| Prerequisite::NoSet(name.clone(), *rtype));
+                let none = others.map(|rtype| UpdatePrerequisite::NoSet(name.clone(), *rtype));
                 update.prerequisites.extend(none);
                 // A server that signs the zone drops the alias if only the address RRsets are
                 // deleted.
@@ -103,7 +103,7 @@ impl DynamicUpdate {
             } else {
                 update
                     .prerequisites
-                    .push(Prerequisite::NoName(name.clone()));
+                    .push(UpdatePrerequisite::NoName(name.clone()));
             }
         }
         let is_created = |part: &RrsetChange| part.before.is_none() && part.after.is_some();
@@ -113,7 +113,7 @@ impl DynamicUpdate {
             };
             let free = ownership::publishable_types(name);
             let none = free.filter(|rtype| !is_known(rtype));
-            let none = none.map(|rtype| Prerequisite::NoSet(name.clone(), rtype));
+            let none = none.map(|rtype| UpdatePrerequisite::NoSet(name.clone(), rtype));
             update.prerequisites.extend(none);
         }
         // Deletions come first, to make room for the additions.
@@ -140,7 +140,7 @@ impl DynamicUpdate {
         let mut seen = BTreeSet::new();
         for proof in proofs.chain(&change.retired) {
             if seen.insert(&proof.name) {
-                let texts = Prerequisite::Texts(proof.name.clone(), proof.texts.clone());
+                let texts = UpdatePrerequisite::Texts(proof.name.clone(), proof.texts.clone());
                 self.prerequisites.push(texts);
             }
         }
@@ -150,7 +150,7 @@ impl DynamicUpdate {
             .filter(|part| part.after.is_some() && !part.is_owned);
         let ownership_names = new.filter_map(|part| part.ownership_name.clone());
         let free = ownership_names.filter(|ownership_name| !seen.contains(ownership_name));
-        let free = free.map(|ownership_name| Prerequisite::NoSet(ownership_name, Rtype::TXT));
+        let free = free.map(|ownership_name| UpdatePrerequisite::NoSet(ownership_name, Rtype::TXT));
         self.prerequisites.extend(free);
     }
 
@@ -195,7 +195,7 @@ impl DynamicUpdate {
         let is_alias =
             |edit: &&UpdateOperation| matches!(edit, UpdateOperation::Add(_, Rtype::CNAME, ..));
         Some(Self {
-            prerequisites: vec![Prerequisite::NoName(change.name.clone())],
+            prerequisites: vec![UpdatePrerequisite::NoName(change.name.clone())],
             edits: self.edits.iter().filter(is_alias).cloned().collect(),
         })
     }
@@ -219,8 +219,8 @@ impl DynamicUpdate {
             .prerequisites
             .iter()
             .map(|prerequisite| match prerequisite {
-                Prerequisite::Texts(_, texts) => texts.len(),
-                Prerequisite::NoName(_) | Prerequisite::NoSet(..) => 1,
+                UpdatePrerequisite::Texts(_, texts) => texts.len(),
+                UpdatePrerequisite::NoName(_) | UpdatePrerequisite::NoSet(..) => 1,
             });
         let count = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
         let counts = [count(prerequisites.sum()), count(self.edits.len())];
@@ -239,9 +239,13 @@ impl DynamicUpdate {
     fn write(&self, out: &mut Vec<u8>) {
         for prerequisite in &self.prerequisites {
             match prerequisite {
-                Prerequisite::NoName(name) => push(out, name, Rtype::ANY, Class::NONE, 0, &[]),
-                Prerequisite::NoSet(name, rtype) => push(out, name, *rtype, Class::NONE, 0, &[]),
-                Prerequisite::Texts(name, texts) => {
+                UpdatePrerequisite::NoName(name) => {
+                    push(out, name, Rtype::ANY, Class::NONE, 0, &[]);
+                }
+                UpdatePrerequisite::NoSet(name, rtype) => {
+                    push(out, name, *rtype, Class::NONE, 0, &[]);
+                }
+                UpdatePrerequisite::Texts(name, texts) => {
                     for text in texts {
                         push(out, name, Rtype::TXT, Class::IN, 0, text);
                     }

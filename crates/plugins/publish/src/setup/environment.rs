@@ -19,10 +19,10 @@ use portolan_corefile::zone::parse_zones;
 use portolan_tsig::{TsigAlgorithm, TsigKey, key_file};
 
 use super::values;
-use crate::ownership::{AdoptionRule, ForeignPublisher};
+use crate::ownership::{ForeignPublisher, RecordAdoptionRule};
 use crate::secret;
-use crate::secret::{KeyIdentity, PublishKey};
-use crate::settings::Publish;
+use crate::secret::{PublisherTsigKey, TsigKeyIdentity};
+use crate::settings::PublisherConfig;
 
 /// The prefix of the external-dns-docker flags that configure a single RFC 2136 server.
 const SERVER_FLAG_PREFIX: &str = "rfc2136-";
@@ -92,7 +92,7 @@ const IGNORED_FLAGS: [(&str, &str, &str); 6] = [
 ];
 
 /// A view of the external-dns-docker environment variables that share a prefix.
-struct PrefixedEnv<'a> {
+struct PrefixedEnvVars<'a> {
     env: Env<'a>,
     prefix: String,
 }
@@ -106,8 +106,8 @@ pub fn from_environment(
     set_docker_host: impl FnOnce(&str) -> bool,
     env: Env<'_>,
     sink: &mut Diagnostics,
-) -> Vec<Located<Publish>> {
-    let all = PrefixedEnv {
+) -> Vec<Located<PublisherConfig>> {
+    let all = PrefixedEnvVars {
         env,
         prefix: variable_name(""),
     };
@@ -146,7 +146,7 @@ pub fn from_environment(
     }
     let mut publishers = Vec::new();
     for (name, prefix) in servers {
-        let one = PrefixedEnv { env, prefix };
+        let one = PrefixedEnvVars { env, prefix };
         match build_publisher(name.as_deref(), &all, &one) {
             Ok(publish) => publishers.push(Located::new(publish, position)),
             Err(message) => refuse(message),
@@ -181,10 +181,10 @@ pub fn from_environment(
 /// Builds one publisher from the global variables (`all`) and those of its server (`one`).
 fn build_publisher(
     name: Option<&str>,
-    all: &PrefixedEnv<'_>,
-    one: &PrefixedEnv<'_>,
-) -> Result<Publish, String> {
-    let mut publish = Publish::default();
+    all: &PrefixedEnvVars<'_>,
+    one: &PrefixedEnvVars<'_>,
+) -> Result<PublisherConfig, String> {
+    let mut publish = PublisherConfig::default();
     if let Some(name) = name {
         publish.name = name.to_ascii_lowercase().replace('_', "-");
     }
@@ -210,7 +210,7 @@ fn build_publisher(
         .text("owner-id")
         .unwrap_or_else(|| DEFAULT_OWNER.to_owned());
     publish.plan.owner = sanitize_owner(&owner);
-    publish.plan.adopt.push(AdoptionRule {
+    publish.plan.adopt.push(RecordAdoptionRule {
         program: ForeignPublisher::ExternalDnsDocker,
         owner,
     });
@@ -242,7 +242,7 @@ fn build_publisher(
 }
 
 /// Reads the TSIG key of a server from its variables. Returns `None` if no key name is set.
-fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
+fn read_key(one: &PrefixedEnvVars<'_>) -> Result<Option<PublisherTsigKey>, String> {
     let Some(name) = one.text("tsig-key") else {
         return Ok(None);
     };
@@ -254,7 +254,7 @@ fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
     let algorithm = algorithm.transpose();
     let algorithm = algorithm.map_err(|error| one.invalid("tsig-alg", &error.to_string()))?;
     let algorithm = algorithm.unwrap_or_default();
-    let named = KeyIdentity { name, algorithm };
+    let named = TsigKeyIdentity { name, algorithm };
     match (one.text("tsig-secret"), one.text("tsig-secret-file")) {
         (Some(_), Some(_)) => Err(format!(
             "{0}TSIG_SECRET and {0}TSIG_SECRET_FILE are both set: unset one of them",
@@ -265,7 +265,7 @@ fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
             let secret = key_file::decode_secret(secret.trim());
             let secret = secret
                 .ok_or_else(|| one.invalid("tsig-secret", "the value is not valid base64"))?;
-            Ok(Some(PublishKey {
+            Ok(Some(PublisherTsigKey {
                 key: TsigKey::new(named.name, named.algorithm, &secret),
                 file: None,
             }))
@@ -275,12 +275,12 @@ fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
             let key = secret::read_key_file(&file, Some(named));
             let key = key.map_err(|error| one.invalid("tsig-secret-file", &error))?;
             let file = Some(file);
-            Ok(Some(PublishKey { key, file }))
+            Ok(Some(PublisherTsigKey { key, file }))
         }
     }
 }
 
-impl PrefixedEnv<'_> {
+impl PrefixedEnvVars<'_> {
     /// Returns the unquoted value of the variable for `flag`, or `None` if it is unset or empty.
     fn text(&self, flag: &str) -> Option<String> {
         let value = self.env.value(&self.name(flag))?;

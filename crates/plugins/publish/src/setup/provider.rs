@@ -4,13 +4,13 @@ use std::net::IpAddr;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::key::DEFAULT_PORT;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
-use super::{DeferredProperties, read, read_all, values};
-use crate::plan::{DomainFilter, OwnershipMode};
-use crate::settings::{ApiEndpoint, Publish, PublishProvider};
+use super::{DeferredPublishProperties, read, read_all, values};
+use crate::plan::{DomainFilter, RecordOwnershipMode};
+use crate::settings::{ApiEndpoint, PublishProviderKind, PublisherConfig};
 use crate::web::{cloudflare, gandi};
 
 /// The port of DNS over TLS (RFC 9103 §7.3).
@@ -19,7 +19,7 @@ const TLS_PORT: u16 = 853;
 /// The placeholder for the record type in `txt_prefix` and `txt_suffix`.
 const TYPE_PLACEHOLDER: &str = "%{record_type}";
 
-impl PublishProvider {
+impl PublishProviderKind {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut all = [Self::Rfc2136, Self::Cloudflare, Self::Gandi, Self::Webhook].into_iter();
         all.find(|provider| provider.name() == text).ok_or_else(|| {
@@ -28,14 +28,14 @@ impl PublishProvider {
     }
 
     /// Sets this provider in the `publish` settings, along with the provider's defaults and limits.
-    pub(super) fn apply_to(self, publish: &mut Publish) {
+    pub(super) fn apply_to(self, publish: &mut PublisherConfig) {
         publish.provider = self;
         publish.name = self.name().to_owned();
         let plan = &mut publish.plan;
         match self {
             Self::Cloudflare => {
                 (plan.min_ttl, plan.max_ttl) = cloudflare::TTL_LIMITS;
-                plan.ownership = OwnershipMode::Comment;
+                plan.ownership = RecordOwnershipMode::Comment;
                 plan.proxied = Some(Vec::new());
                 plan.has_apex_alias = true;
             }
@@ -81,17 +81,17 @@ impl PublishProvider {
 /// changes the default port.
 pub(super) fn read_addresses(
     words: &mut ArgumentCursor<'_>,
-    publish: &mut Publish,
+    publish: &mut PublisherConfig,
 ) -> Result<(), ConfigError> {
     let default_url = match publish.provider {
-        PublishProvider::Rfc2136 => {
+        PublishProviderKind::Rfc2136 => {
             let port = if publish.tls { TLS_PORT } else { DEFAULT_PORT };
             publish.servers = read_all(words, |text| values::parse_server(text, port))?;
             return Ok(());
         }
-        PublishProvider::Cloudflare => "https://api.cloudflare.com/client/v4",
-        PublishProvider::Gandi => "https://api.gandi.net/v5/livedns",
-        PublishProvider::Webhook => "http://127.0.0.1:8888",
+        PublishProviderKind::Cloudflare => "https://api.cloudflare.com/client/v4",
+        PublishProviderKind::Gandi => "https://api.gandi.net/v5/livedns",
+        PublishProviderKind::Webhook => "http://127.0.0.1:8888",
     };
     // The error does not quote the URL, which may contain a password.
     let url = parse_url(words.take().map_or(default_url, |token| &token.text));
@@ -115,9 +115,9 @@ pub(super) fn read_addresses(
 /// Parses a provider-specific property or one that configures ownership records.
 pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
-    scope: &DirectiveScope<'_>,
-    publish: &mut Publish,
-    pending: &mut DeferredProperties,
+    scope: &DirectiveParseContext<'_>,
+    publish: &mut PublisherConfig,
+    pending: &mut DeferredPublishProperties,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "ownership" => {
@@ -187,12 +187,15 @@ fn parse_url(text: &str) -> Option<ApiEndpoint> {
 }
 
 /// Parses the value of `ownership` and checks that the provider supports it.
-fn parse_ownership(text: &str, provider: PublishProvider) -> Result<OwnershipMode, String> {
+fn parse_ownership(
+    text: &str,
+    provider: PublishProviderKind,
+) -> Result<RecordOwnershipMode, String> {
     provider.check_property(&format!("ownership {text}"))?;
     match text {
-        "txt" => Ok(OwnershipMode::Txt),
-        "comment" => Ok(OwnershipMode::Comment),
-        "none" => Ok(OwnershipMode::None),
+        "txt" => Ok(RecordOwnershipMode::Txt),
+        "comment" => Ok(RecordOwnershipMode::Comment),
+        "none" => Ok(RecordOwnershipMode::None),
         _ => Err(format!("invalid ownership: {text} (txt, comment or none)")),
     }
 }

@@ -10,8 +10,8 @@ use portolan_expression::parse_range;
 use portolan_proto::{Name, Rtype};
 use portolan_target::AddressTarget;
 
-use crate::ownership::{AdoptionRule, ForeignPublisher, OwnershipAffixes};
-use crate::plan::{AddressRange, DeletionLimit, DomainFilter, SubstituteTarget, SyncPolicy};
+use crate::ownership::{ForeignPublisher, OwnershipNameAffixes, RecordAdoptionRule};
+use crate::plan::{AddressRange, DomainFilter, RrsetDeletionLimit, SubstituteTarget, SyncPolicy};
 use crate::settings::DEFAULT_TYPES;
 
 /// The inclusive minimum and maximum of a duration, in seconds.
@@ -160,28 +160,28 @@ pub(super) fn parse_target(
 }
 
 /// Parses the value of `max_delete`: a percentage or a count.
-pub(super) fn delete_limit(text: &str) -> Result<DeletionLimit, String> {
+pub(super) fn delete_limit(text: &str) -> Result<RrsetDeletionLimit, String> {
     let limit = match text.strip_suffix('%') {
         Some(share) => {
             let share = share.parse().ok().filter(|share| *share <= 100);
-            share.map(DeletionLimit::Share)
+            share.map(RrsetDeletionLimit::Share)
         }
-        None => text.parse().ok().map(DeletionLimit::Count),
+        None => text.parse().ok().map(RrsetDeletionLimit::Count),
     };
     limit.ok_or_else(|| {
         format!("invalid max_delete: {text} (a percentage such as 50%, or a number)")
     })
 }
 
-pub(super) fn parse_adopt(texts: &[&str]) -> Result<AdoptionRule, String> {
+pub(super) fn parse_adopt(texts: &[&str]) -> Result<RecordAdoptionRule, String> {
     match texts {
-        ["external-dns-docker", owner] => Ok(AdoptionRule {
+        ["external-dns-docker", owner] => Ok(RecordAdoptionRule {
             program: ForeignPublisher::ExternalDnsDocker,
             owner: (*owner).to_owned(),
         }),
         ["external-dns", owner, affixes @ ..] if affixes.len() <= 3 => {
             let affix = |index: usize| affixes.get(index).copied().unwrap_or_default().to_owned();
-            let affixes = OwnershipAffixes {
+            let affixes = OwnershipNameAffixes {
                 prefix: affix(0),
                 suffix: affix(1),
                 wildcard: affix(2),
@@ -193,7 +193,7 @@ pub(super) fn parse_adopt(texts: &[&str]) -> Result<AdoptionRule, String> {
                         .to_owned(),
                 );
             }
-            Ok(AdoptionRule {
+            Ok(RecordAdoptionRule {
                 program: ForeignPublisher::ExternalDns(affixes),
                 owner: (*owner).to_owned(),
             })

@@ -5,24 +5,24 @@ use std::time::Duration;
 use portolan_proto::Name;
 use tokio::time::Instant;
 
-use super::listing::ListedRecords;
+use super::listing::ProviderRecordMap;
 use super::step::{
-    StepProgress, WriteStep, {self},
+    RrsetWriteProgress, RrsetWriteStep, {self},
 };
 use super::{HttpProvider, ProviderApi, cloudflare, webhook};
 use crate::error::PublishError;
-use crate::plan::{ChangeOp, NameChange, OwnershipMode};
-use crate::provider::ChangeOutcome;
+use crate::plan::{NameChange, NameChangeKind, RecordOwnershipMode};
+use crate::provider::RecordChangeOutcome;
 
 /// The progress of writing one zone's planned changes to an HTTP provider, with the counts that
 /// distinguish an outage from refused names.
 #[derive(Default)]
-pub(super) struct ApplyProgress {
+pub(super) struct ZoneWriteProgress {
     /// The outcomes of the changes handled so far, in order.
-    pub(super) outcomes: Vec<ChangeOutcome>,
+    pub(super) outcomes: Vec<RecordChangeOutcome>,
     /// The zone's records as listed again after the webhook last refused a write, or `None` if it
     /// has refused none.
-    relisted: Option<ListedRecords>,
+    relisted: Option<ProviderRecordMap>,
     /// Whether the provider has applied any write, even partly.
     has_written: bool,
     /// Whether a failed request has left changes at the webhook with no successful request since.
@@ -54,7 +54,7 @@ impl HttpProvider {
         &mut self,
         zone: &Name,
         changes: &[NameChange],
-        run: &mut ApplyProgress,
+        run: &mut ZoneWriteProgress,
     ) -> Result<(), PublishError> {
         self.rejected
             .retain(|_, at| at.elapsed() < REJECTED_RETENTION);
@@ -68,7 +68,7 @@ impl HttpProvider {
         }
         let mut suspects = Vec::new();
         for (change, outcome) in changes.iter().zip(&run.outcomes) {
-            let ChangeOutcome::Error(message) = outcome else {
+            let RecordChangeOutcome::Error(message) = outcome else {
                 self.rejected.remove(&change.name);
                 continue;
             };
@@ -90,12 +90,12 @@ impl HttpProvider {
         &mut self,
         zone: &Name,
         changes: &[NameChange],
-        run: &mut ApplyProgress,
+        run: &mut ZoneWriteProgress,
     ) -> Result<(), PublishError> {
         let records = &self.memory.entry(zone.clone()).or_default().listed;
         let steps = changes
             .iter()
-            .map(|it| (it, WriteStep::for_change(it, records, &self.settings)));
+            .map(|it| (it, RrsetWriteStep::for_change(it, records, &self.settings)));
         let all: Vec<_> = steps.collect();
         let mut waiting = match self.api {
             ProviderApi::Cloudflare(_) => {
@@ -114,17 +114,17 @@ impl HttpProvider {
         while let Some(batch) = waiting.pop() {
             let is_new = batch
                 .iter()
-                .any(|(change, _)| change.op() == ChangeOp::Create);
+                .any(|(change, _)| change.op() == NameChangeKind::Create);
             let outcome = match full.clone().filter(|_| is_new) {
                 Some(refusal) => refusal,
                 None => self.send_batch(zone, batch, run).await?,
             };
-            if outcome != ChangeOutcome::Done && batch.len() > 1 {
+            if outcome != RecordChangeOutcome::Done && batch.len() > 1 {
                 let (first, second) = batch.split_at(batch.len() / 2);
                 waiting.extend([second, first]);
                 continue;
             }
-            if outcome != ChangeOutcome::Done
+            if outcome != RecordChangeOutcome::Done
                 && matches!(&self.api, ProviderApi::Cloudflare(api) if api.is_full)
             {
                 // Trying each further name would use up the account's rate limit.
@@ -134,7 +134,7 @@ impl HttpProvider {
             let is_known =
                 |(change, _): &(&NameChange, _)| self.rejected.contains_key(&change.name);
             match outcome {
-                ChangeOutcome::Refused(message) | ChangeOutcome::Error(message)
+                RecordChangeOutcome::Refused(message) | RecordChangeOutcome::Error(message)
                     if full.is_none() =>
                 {
                     run.refused += usize::from(!batch.iter().any(is_known));
@@ -155,23 +155,23 @@ impl HttpProvider {
     async fn send_batch(
         &mut self,
         zone: &Name,
-        batch: &[(&NameChange, Vec<WriteStep>)],
-        run: &mut ApplyProgress,
-    ) -> Result<ChangeOutcome, PublishError> {
+        batch: &[(&NameChange, Vec<RrsetWriteStep>)],
+        run: &mut ZoneWriteProgress,
+    ) -> Result<RecordChangeOutcome, PublishError> {
         self.client.may_write()?;
         for (change, _) in batch {
             self.record_pending(zone, change);
         }
-        let steps: Vec<WriteStep> = batch.iter().flat_map(|(_, it)| it).cloned().collect();
+        let steps: Vec<RrsetWriteStep> = batch.iter().flat_map(|(_, it)| it).cloned().collect();
         let outcome = self.attempt(zone, &steps, batch.len() == 1, run).await?;
-        if outcome != ChangeOutcome::Done {
+        if outcome != RecordChangeOutcome::Done {
             return Ok(outcome);
         }
         run.has_written |= !steps.is_empty();
         let memory = self.memory.entry(zone.clone()).or_default();
         for (change, _) in batch {
             memory.given.note(change);
-            if self.settings.ownership == OwnershipMode::Txt {
+            if self.settings.ownership == RecordOwnershipMode::Txt {
                 memory.unlisted.note(change, true);
             }
         }
@@ -190,39 +190,39 @@ impl HttpProvider {
     async fn attempt(
         &mut self,
         zone: &Name,
-        steps: &[WriteStep],
+        steps: &[RrsetWriteStep],
         is_alone: bool,
-        run: &mut ApplyProgress,
-    ) -> Result<ChangeOutcome, PublishError> {
+        run: &mut ZoneWriteProgress,
+    ) -> Result<RecordChangeOutcome, PublishError> {
         let outcome = match &run.relisted {
             None => self.write(zone, steps).await?,
             Some(records) if self.is_overtaken(steps, records) => {
-                return Ok(ChangeOutcome::Outdated);
+                return Ok(RecordChangeOutcome::Outdated);
             }
             Some(records) => {
                 let left = steps
                     .iter()
-                    .filter(|it| it.progress(records) != StepProgress::Applied);
-                let left: Vec<WriteStep> = left.map(|it| it.rebased(records)).collect();
+                    .filter(|it| it.progress(records) != RrsetWriteProgress::Applied);
+                let left: Vec<RrsetWriteStep> = left.map(|it| it.rebased(records)).collect();
                 let outcome = self.write(zone, &left).await?;
-                run.is_uncommitted &= left.is_empty() || outcome != ChangeOutcome::Done;
+                run.is_uncommitted &= left.is_empty() || outcome != RecordChangeOutcome::Done;
                 outcome
             }
         };
-        if outcome == ChangeOutcome::Done || !matches!(self.api, ProviderApi::Webhook(_)) {
+        if outcome == RecordChangeOutcome::Done || !matches!(self.api, ProviderApi::Webhook(_)) {
             return Ok(outcome);
         }
         let records = run.relisted.insert(self.read(zone).await?);
-        let is_applied = |it: &WriteStep| it.progress(records) == StepProgress::Applied;
-        if matches!(outcome, ChangeOutcome::Error(_)) && steps.iter().all(is_applied) {
+        let is_applied = |it: &RrsetWriteStep| it.progress(records) == RrsetWriteProgress::Applied;
+        if matches!(outcome, RecordChangeOutcome::Error(_)) && steps.iter().all(is_applied) {
             // The webhook has failed after the write, for example while it waited for the router.
             run.is_uncommitted = true;
-            return Ok(ChangeOutcome::Done);
+            return Ok(RecordChangeOutcome::Done);
         }
-        let is_begun = |it: &WriteStep| {
+        let is_begun = |it: &RrsetWriteStep| {
             matches!(
                 it.progress(records),
-                StepProgress::Partial | StepProgress::Applied
+                RrsetWriteProgress::Partial | RrsetWriteProgress::Applied
             )
         };
         run.is_uncommitted |= steps.iter().any(is_begun);
@@ -234,21 +234,21 @@ impl HttpProvider {
         {
             let owner = &self.settings.owner;
             let undone = api.write(&mut self.client, &back, owner, false).await?;
-            run.lost += usize::from(undone != ChangeOutcome::Done);
-            run.is_uncommitted &= undone != ChangeOutcome::Done;
+            run.lost += usize::from(undone != RecordChangeOutcome::Done);
+            run.is_uncommitted &= undone != RecordChangeOutcome::Done;
         }
         Ok(match self.is_overtaken(steps, records) {
-            true => ChangeOutcome::Outdated,
+            true => RecordChangeOutcome::Outdated,
             false => outcome,
         })
     }
 
-    fn is_overtaken(&self, steps: &[WriteStep], records: &ListedRecords) -> bool {
+    fn is_overtaken(&self, steps: &[RrsetWriteStep], records: &ProviderRecordMap) -> bool {
         let progress =
-            |it: &WriteStep| it.progress_among(steps, records, &self.settings.ownership_names);
+            |it: &RrsetWriteStep| it.progress_among(steps, records, &self.settings.ownership_names);
         steps
             .iter()
-            .any(|it| progress(it) == StepProgress::Overtaken)
+            .any(|it| progress(it) == RrsetWriteProgress::Overtaken)
     }
 
     /// Records the values that a change is about to send, since it may be applied even if the
@@ -258,9 +258,9 @@ impl HttpProvider {
         memory.unlisted.note(change, false);
         for part in &change.parts {
             let is_unproven = match self.settings.ownership {
-                OwnershipMode::Txt => part.before.is_none(),
-                OwnershipMode::Comment => false,
-                OwnershipMode::None => true,
+                RecordOwnershipMode::Txt => part.before.is_none(),
+                RecordOwnershipMode::Comment => false,
+                RecordOwnershipMode::None => true,
             };
             if let Some(after) = part.after.as_ref().filter(|_| is_unproven) {
                 let key = (change.name.clone(), part.rtype);

@@ -18,7 +18,7 @@ use crate::secret::ApiToken;
 use crate::settings::ApiEndpoint;
 
 /// An HTTP client for the JSON API of one provider.
-pub struct ApiClient {
+pub struct ProviderApiClient {
     endpoint: ApiEndpoint,
     token: Option<ApiToken>,
     /// The timeout for one request and its response.
@@ -41,7 +41,7 @@ pub struct ApiClient {
 }
 
 /// An HTTP response that is either a success or a refusal of that particular request.
-pub(super) struct ApiResponse {
+pub(super) struct ProviderApiResponse {
     pub(super) status: StatusCode,
     headers: HeaderMap,
     /// The parsed body, if it is JSON.
@@ -71,7 +71,7 @@ const MAX_PAUSE: Duration = Duration::from_hours(1);
 /// The number of requests in the rate limit that are left for other programs using the account.
 const RESERVED_REQUESTS: u64 = 20;
 
-impl ApiClient {
+impl ProviderApiClient {
     /// Creates a client without connecting.
     pub fn new(
         endpoint: ApiEndpoint,
@@ -107,7 +107,7 @@ impl ApiClient {
     }
 
     /// Sends a GET request, and fails unless the response is a success.
-    pub(super) async fn get(&mut self, path: &str) -> Result<ApiResponse, PublishError> {
+    pub(super) async fn get(&mut self, path: &str) -> Result<ProviderApiResponse, PublishError> {
         self.send(Method::GET, path, None).await?.success()
     }
 
@@ -116,7 +116,7 @@ impl ApiClient {
     pub(super) async fn pages<T>(
         &mut self,
         path: &str,
-        open: impl Fn(ApiResponse) -> Result<(Value, Option<u64>), PublishError>,
+        open: impl Fn(ProviderApiResponse) -> Result<(Value, Option<u64>), PublishError>,
         read: impl Fn(&Value) -> Option<T>,
     ) -> Result<Vec<T>, PublishError> {
         let (mut all, mut count, mut octets, mut first) = (Vec::new(), 0, 0, None);
@@ -153,7 +153,7 @@ impl ApiClient {
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<ApiResponse, PublishError> {
+    ) -> Result<ProviderApiResponse, PublishError> {
         let left = self.blocked_until.saturating_duration_since(Instant::now());
         if !left.is_zero() {
             return Err(PublishError::RateLimited(left));
@@ -222,7 +222,7 @@ impl ApiClient {
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<ApiResponse, HttpError> {
+    ) -> Result<ProviderApiResponse, HttpError> {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}{path}", self.endpoint.path))
@@ -257,7 +257,7 @@ impl ApiClient {
             .chars()
             .filter(|c| !c.is_control())
             .take(MAX_MESSAGE_CHARS);
-        Ok(ApiResponse {
+        Ok(ProviderApiResponse {
             status: head.status,
             headers: head.headers,
             body,
@@ -293,7 +293,7 @@ impl ApiClient {
     }
 }
 
-impl ApiResponse {
+impl ProviderApiResponse {
     /// Returns the response if its status is a success, and an error otherwise.
     pub(super) fn success(self) -> Result<Self, PublishError> {
         match self.status.is_success() {
@@ -376,7 +376,7 @@ mod tests {
             is_encrypted: false,
             path: String::new(),
         };
-        let mut client = ApiClient::new(endpoint, None, DEFAULT_PAUSE, &TaskTracker::new());
+        let mut client = ProviderApiClient::new(endpoint, None, DEFAULT_PAUSE, &TaskTracker::new());
         let refuse = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.read_u8().await.unwrap();

@@ -6,14 +6,14 @@ use hyper::{Method, StatusCode};
 use portolan_proto::{Name, Rtype};
 use serde_json::{Value, json};
 
-use super::client::{ApiClient, ApiResponse};
+use super::client::{ProviderApiClient, ProviderApiResponse};
 use super::listing;
-use super::listing::{ListedRecord, RrsetKey, bare};
-use super::step::WriteStep;
+use super::listing::{ProviderRecord, RrsetKey, bare};
+use super::step::RrsetWriteStep;
 use crate::error::PublishError;
 use crate::ownership;
-use crate::plan::{OwnershipMode, PlanSettings};
-use crate::provider::ChangeOutcome;
+use crate::plan::{PublishPlanSettings, RecordOwnershipMode};
+use crate::provider::RecordChangeOutcome;
 
 /// The client state for one Cloudflare account.
 pub struct CloudflareApi {
@@ -57,7 +57,7 @@ impl CloudflareApi {
     /// its parent.
     pub(super) async fn zones(
         &mut self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
     ) -> Result<BTreeSet<Name>, PublishError> {
         self.found = client
             .pages("/zones?per_page=50", parse_page, parse_zone)
@@ -69,7 +69,11 @@ impl CloudflareApi {
     }
 
     /// Returns the API path of a zone's records, looking up the zone id if necessary.
-    async fn path(&mut self, client: &mut ApiClient, apex: &Name) -> Result<String, PublishError> {
+    async fn path(
+        &mut self,
+        client: &mut ProviderApiClient,
+        apex: &Name,
+    ) -> Result<String, PublishError> {
         if !self.given.contains_key(apex) && !self.found.contains_key(apex) {
             let path = format!("/zones?name={}&per_page=50", bare(apex));
             let zones = client.pages(&path, parse_page, parse_zone).await?;
@@ -84,11 +88,11 @@ impl CloudflareApi {
 
     pub(super) async fn list(
         &mut self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
         apex: &Name,
-    ) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
+    ) -> Result<Vec<(RrsetKey, ProviderRecord)>, PublishError> {
         let path = format!("{}?per_page=5000", self.path(client, apex).await?);
-        let open = |answer: ApiResponse| match answer.has_code(&[7003]) {
+        let open = |answer: ProviderApiResponse| match answer.has_code(&[7003]) {
             true => Err(PublishError::UnknownZone(bare(apex))),
             false => parse_page(answer),
         };
@@ -108,21 +112,21 @@ impl CloudflareApi {
     /// Sends the RRset writes and deletions to Cloudflare as one transaction.
     pub(super) async fn write(
         &mut self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
         apex: &Name,
-        steps: &[WriteStep],
-        settings: &PlanSettings,
-    ) -> Result<ChangeOutcome, PublishError> {
+        steps: &[RrsetWriteStep],
+        settings: &PublishPlanSettings,
+    ) -> Result<RecordChangeOutcome, PublishError> {
         let path = format!("{}/batch", self.path(client, apex).await?);
         let body = batch(steps, |old| comment(old, &self.comment, settings));
         let answer = client.send(Method::POST, &path, Some(&body)).await?;
         self.is_full = answer.has_code(&[ZONE_FULL_CODE]);
         match answer.status {
             status if status.is_success() && *answer.at("/success") == true => {
-                Ok(ChangeOutcome::Done)
+                Ok(RecordChangeOutcome::Done)
             }
-            _ if answer.has_code(&OUTDATED_CODES) => Ok(ChangeOutcome::Outdated),
-            StatusCode::BAD_REQUEST => Ok(ChangeOutcome::Refused(answer.message)),
+            _ if answer.has_code(&OUTDATED_CODES) => Ok(RecordChangeOutcome::Outdated),
+            StatusCode::BAD_REQUEST => Ok(RecordChangeOutcome::Refused(answer.message)),
             _ => Err(PublishError::Status(answer.message)),
         }
     }
@@ -131,7 +135,7 @@ impl CloudflareApi {
 /// Builds the body of a Cloudflare batch request. Records are changed in place, since deletions and
 /// additions reach Cloudflare's servers one by one. A patch keeps a record's tags and settings,
 /// which a put would reset.
-fn batch(steps: &[WriteStep], comment: impl Fn(&str) -> String) -> Value {
+fn batch(steps: &[RrsetWriteStep], comment: impl Fn(&str) -> String) -> Value {
     let [mut deletes, mut patches, mut posts] = [const { Vec::new() }; 3];
     for step in steps {
         let (name, rtype) = &step.key;
@@ -174,8 +178,8 @@ fn batch(steps: &[WriteStep], comment: impl Fn(&str) -> String) -> Value {
 
 /// Returns the new comment for a record whose comment is `old`. An existing note is kept, and the
 /// `configured` text is used only if there is none.
-fn comment(old: &str, configured: &str, settings: &PlanSettings) -> String {
-    if settings.ownership != OwnershipMode::Comment {
+fn comment(old: &str, configured: &str, settings: &PublishPlanSettings) -> String {
+    if settings.ownership != RecordOwnershipMode::Comment {
         return if old.is_empty() { configured } else { old }.to_owned();
     }
     let (ownership_words, words): (Vec<_>, Vec<_>) = old
@@ -192,7 +196,7 @@ fn comment(old: &str, configured: &str, settings: &PlanSettings) -> String {
 }
 
 /// Extracts the items of a page and the total item count.
-fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError> {
+fn parse_page(answer: ProviderApiResponse) -> Result<(Value, Option<u64>), PublishError> {
     let mut answer = answer.success()?;
     if *answer.at("/success") == false {
         return Err(PublishError::Status(answer.message));
@@ -216,18 +220,18 @@ fn parse_zone(item: &Value) -> Option<(bool, (Name, String))> {
 }
 
 /// Parses one record object of a listing.
-fn record(item: &Value) -> Option<(RrsetKey, ListedRecord)> {
+fn record(item: &Value) -> Option<(RrsetKey, ProviderRecord)> {
     let key = (
         listing::name(item["name"].as_str()?)?,
         listing::rtype(&item["type"]),
     );
-    let record = ListedRecord {
+    let record = ProviderRecord {
         ttl: listing::ttl(&item["ttl"]),
         values: vec![listing::text(&item["content"])],
         is_proxied: item["proxied"] == true,
         comment: listing::text(&item["comment"]),
         handle: listing::text(&item["id"]),
-        ..ListedRecord::default()
+        ..ProviderRecord::default()
     };
     Some((key, record))
 }

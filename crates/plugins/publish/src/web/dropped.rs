@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_proto::{Rdata, Rtype};
 
 use super::listing::{
-    ListedRecords, RrsetKey, {self},
+    ProviderRecordMap, RrsetKey, {self},
 };
-use crate::ownership::OwnershipNames;
+use crate::ownership::OwnershipNameScheme;
 use crate::plan::NameChange;
 
 /// The RRsets of a zone whose ownership records were written but have not appeared in a listing.
 #[derive(Debug, Default)]
-pub(super) struct UnlistedOwnership {
+pub(super) struct PendingOwnershipRecords {
     /// For each RRset, the values that we sent, by which it is recognized as ours.
     values: BTreeMap<RrsetKey, BTreeSet<Rdata>>,
     /// The number of RRsets that the provider last listed without the ownership record that we
@@ -21,7 +21,7 @@ pub(super) struct UnlistedOwnership {
     pub(super) dropped: usize,
 }
 
-impl UnlistedOwnership {
+impl PendingOwnershipRecords {
     /// Remembers the values of a change that is sent to the provider and, if the change
     /// `is_accepted`, the ownership records that it creates.
     pub(super) fn note(&mut self, change: &NameChange, is_accepted: bool) {
@@ -40,8 +40,8 @@ impl UnlistedOwnership {
     /// records, and stops tracking all other RRsets.
     pub(super) fn check(
         &mut self,
-        records: &ListedRecords,
-        ownership_names: &OwnershipNames,
+        records: &ProviderRecordMap,
+        ownership_names: &OwnershipNameScheme,
     ) -> Vec<RrsetKey> {
         self.values.retain(|key, values| {
             let ownership_name = ownership_names.name_for(&key.0, key.1);

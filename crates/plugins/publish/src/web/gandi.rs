@@ -7,12 +7,12 @@ use portolan_proto::{Name, Rtype};
 use portolan_text::percent_encoded;
 use serde_json::{Value, json};
 
-use super::client::{ApiClient, ApiResponse};
+use super::client::{ProviderApiClient, ProviderApiResponse};
 use super::listing;
-use super::listing::{ListedRecord, RrsetKey, bare};
-use super::step::WriteStep;
+use super::listing::{ProviderRecord, RrsetKey, bare};
+use super::step::RrsetWriteStep;
 use crate::error::PublishError;
-use crate::provider::ChangeOutcome;
+use crate::provider::RecordChangeOutcome;
 
 /// The client state for one Gandi account.
 pub struct GandiApi {
@@ -27,7 +27,7 @@ impl GandiApi {
     /// Lists all zones that the token can see.
     pub(super) async fn zones(
         &self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
     ) -> Result<BTreeSet<Name>, PublishError> {
         let path = format!("/domains?per_page=500{}", self.sharing('&'));
         let zones = client.pages(&path, parse_page, |it| listing::name(it["fqdn"].as_str()?));
@@ -36,15 +36,15 @@ impl GandiApi {
 
     pub(super) async fn list(
         &self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
         apex: &Name,
-    ) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
+    ) -> Result<Vec<(RrsetKey, ProviderRecord)>, PublishError> {
         let path = format!(
             "/domains/{}/records?per_page=500{}",
             bare(apex),
             self.sharing('&')
         );
-        let open = |answer: ApiResponse| match answer.status {
+        let open = |answer: ProviderApiResponse| match answer.status {
             StatusCode::NOT_FOUND if answer.body.is_some() => {
                 Err(PublishError::UnknownZone(bare(apex)))
             }
@@ -57,10 +57,10 @@ impl GandiApi {
     /// ones are undone.
     pub(super) async fn write(
         &self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
         apex: &Name,
-        steps: &[WriteStep],
-    ) -> Result<ChangeOutcome, PublishError> {
+        steps: &[RrsetWriteStep],
+    ) -> Result<RecordChangeOutcome, PublishError> {
         for (index, step) in steps.iter().enumerate() {
             let outcome = self.set(client, apex, step, step.before.is_empty()).await;
             if outcome.is_err() && step.key.1 != Rtype::TXT {
@@ -71,7 +71,7 @@ impl GandiApi {
                 }
             }
             let outcome = outcome?;
-            if outcome == ChangeOutcome::Done {
+            if outcome == RecordChangeOutcome::Done {
                 continue;
             }
             for made in steps.iter().take(index).rev() {
@@ -79,24 +79,24 @@ impl GandiApi {
                 if self
                     .set(client, apex, &back, made.values.is_empty())
                     .await?
-                    != ChangeOutcome::Done
+                    != RecordChangeOutcome::Done
                 {
                     break;
                 }
             }
             return Ok(outcome);
         }
-        Ok(ChangeOutcome::Done)
+        Ok(RecordChangeOutcome::Done)
     }
 
     /// Writes or deletes an RRset.
     async fn set(
         &self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
         apex: &Name,
-        step: &WriteStep,
+        step: &RrsetWriteStep,
         is_new: bool,
-    ) -> Result<ChangeOutcome, PublishError> {
+    ) -> Result<RecordChangeOutcome, PublishError> {
         let (name, rtype, zone) = (bare(&step.key.0), step.key.1, bare(apex));
         let name = name.strip_suffix(&format!(".{zone}")).unwrap_or("@");
         let values = step.values.iter().map(|value| match rtype {
@@ -118,10 +118,10 @@ impl GandiApi {
         let path = format!("/domains/{zone}/records{rest}{}", self.sharing('?'));
         let answer = client.send(method, &path, body).await?;
         Ok(match answer.status {
-            status if status.is_success() => ChangeOutcome::Done,
-            StatusCode::NOT_FOUND if body.is_none() => ChangeOutcome::Done,
-            StatusCode::CONFLICT => ChangeOutcome::Outdated,
-            _ => ChangeOutcome::Refused(answer.message),
+            status if status.is_success() => RecordChangeOutcome::Done,
+            StatusCode::NOT_FOUND if body.is_none() => RecordChangeOutcome::Done,
+            StatusCode::CONFLICT => RecordChangeOutcome::Outdated,
+            _ => RecordChangeOutcome::Refused(answer.message),
         })
     }
 
@@ -141,7 +141,7 @@ fn escaped(name: &str) -> String {
 }
 
 /// Extracts the items of a page and the total item count.
-fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError> {
+fn parse_page(answer: ProviderApiResponse) -> Result<(Value, Option<u64>), PublishError> {
     let answer = answer.success()?;
     // Without a count header, a page that is not full is the whole list.
     let short = answer
@@ -154,7 +154,7 @@ fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError>
 }
 
 /// Parses an RRset, expanding its relative names.
-fn record(item: &Value, apex: &Name) -> Option<(RrsetKey, ListedRecord)> {
+fn record(item: &Value, apex: &Name) -> Option<(RrsetKey, ProviderRecord)> {
     let full = |name: &str| match name {
         "@" => apex.to_string(),
         _ if name.ends_with('.') => name.to_owned(),
@@ -166,10 +166,10 @@ fn record(item: &Value, apex: &Name) -> Option<(RrsetKey, ListedRecord)> {
     if matches!(rtype, Rtype::CNAME | Rtype::PTR) {
         values = values.iter().map(|value| full(value)).collect();
     }
-    let record = ListedRecord {
+    let record = ProviderRecord {
         ttl: listing::ttl(&item["rrset_ttl"]),
         values,
-        ..ListedRecord::default()
+        ..ProviderRecord::default()
     };
     Some(((name, rtype), record))
 }

@@ -5,34 +5,34 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata, Rrset, RrsetRef, Rtype};
-use portolan_table::ProviderSpecific;
+use portolan_table::ProviderProperties;
 use serde_json::Value;
 
 use crate::ownership;
-use crate::ownership::OwnershipNames;
-use crate::plan::{NameScope, ZoneContent};
+use crate::ownership::OwnershipNameScheme;
+use crate::plan::{PublishNameScope, ZoneContent};
 
 /// A zone as listed by an HTTP provider, in the form used to plan changes. Ownership is always
 /// represented as TXT records, even if it is really recorded in comments or in memory.
-pub struct ZoneListing {
+pub struct ProviderZoneListing {
     apex: Name,
     /// The RRsets in wire form, and whether Cloudflare proxies each. Data is stored only for
     /// publishable types and TXT.
     sets: BTreeMap<RrsetKey, (Vec<u8>, bool)>,
     /// The names that the provider's domain filter accepts.
-    pub(super) scope: NameScope,
+    pub(super) scope: PublishNameScope,
     /// The provider-specific properties that sources have set on the RRsets.
-    pub(super) given: BTreeMap<RrsetKey, Arc<ProviderSpecific>>,
+    pub(super) given: BTreeMap<RrsetKey, Arc<ProviderProperties>>,
 }
 
 pub(super) type RrsetKey = (Name, Rtype);
 
 /// The items of a provider's listing, grouped by name and type.
-pub(super) type ListedRecords = BTreeMap<RrsetKey, Vec<ListedRecord>>;
+pub(super) type ProviderRecordMap = BTreeMap<RrsetKey, Vec<ProviderRecord>>;
 
 /// One item of a provider's listing: an RRset, or a part of one.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ListedRecord {
+pub(super) struct ProviderRecord {
     pub(super) ttl: u32,
     /// The record values in text form, as the provider listed them.
     pub(super) values: Vec<String>,
@@ -40,7 +40,7 @@ pub(super) struct ListedRecord {
     pub(super) is_proxied: bool,
     pub(super) comment: String,
     /// The provider-specific properties that a webhook lists for the record.
-    pub(super) provider_specific: ProviderSpecific,
+    pub(super) provider_specific: ProviderProperties,
     /// The provider's identifier for the item: an id, or the item itself as JSON.
     pub(super) handle: String,
 }
@@ -51,16 +51,16 @@ const UNKNOWN_TYPE: Rtype = Rtype(65_280);
 /// Maximum length of an ownership record, in octets.
 const MAX_OWNERSHIP_LENGTH: usize = 4_096;
 
-impl ZoneListing {
-    pub(super) fn new(apex: &Name, records: &ListedRecords) -> Self {
-        let set = |(key, records): (&RrsetKey, &Vec<ListedRecord>)| {
+impl ProviderZoneListing {
+    pub(super) fn new(apex: &Name, records: &ProviderRecordMap) -> Self {
+        let set = |(key, records): (&RrsetKey, &Vec<ProviderRecord>)| {
             let is_proxied = records.iter().all(|record| record.is_proxied);
             (key.clone(), (wire(key.1, records), is_proxied))
         };
         Self {
             apex: apex.clone(),
             sets: records.iter().map(set).collect(),
-            scope: NameScope::default(),
+            scope: PublishNameScope::default(),
             given: BTreeMap::new(),
         }
     }
@@ -70,12 +70,12 @@ impl ZoneListing {
         &mut self,
         (name, rtype): &RrsetKey,
         owner: &str,
-        ownership_names: &OwnershipNames,
+        ownership_names: &OwnershipNameScheme,
     ) {
         if let Some(ownership_name) = ownership_names.name_for(name, *rtype) {
-            let record = ListedRecord {
+            let record = ProviderRecord {
                 values: vec![ownership::text(owner)],
-                ..ListedRecord::default()
+                ..ProviderRecord::default()
             };
             self.sets
                 .entry((ownership_name, Rtype::TXT))
@@ -87,8 +87,8 @@ impl ZoneListing {
     /// their comments.
     pub(super) fn record_owners_from_comments(
         &mut self,
-        records: &ListedRecords,
-        ownership_names: &OwnershipNames,
+        records: &ProviderRecordMap,
+        ownership_names: &OwnershipNameScheme,
     ) {
         for (key, records) in records {
             let mut owners = records
@@ -103,7 +103,7 @@ impl ZoneListing {
     }
 }
 
-impl ZoneContent for ZoneListing {
+impl ZoneContent for ProviderZoneListing {
     fn apex(&self) -> &Name {
         &self.apex
     }
@@ -122,7 +122,7 @@ impl ZoneContent for ZoneListing {
             .is_some_and(|(_, is_proxied)| *is_proxied)
     }
 
-    fn provider_specific(&self, name: &Name, rtype: Rtype) -> Option<Arc<ProviderSpecific>> {
+    fn provider_specific(&self, name: &Name, rtype: Rtype) -> Option<Arc<ProviderProperties>> {
         self.given.get(&(name.clone(), rtype)).cloned()
     }
 
@@ -138,7 +138,7 @@ pub(super) fn comment_owner(word: &str) -> Option<String> {
 }
 
 /// Encodes an RRset in wire form, with at least one record.
-fn wire(rtype: Rtype, records: &[ListedRecord]) -> Vec<u8> {
+fn wire(rtype: Rtype, records: &[ProviderRecord]) -> Vec<u8> {
     let mut all = BTreeSet::new();
     if ownership::PUBLISHED_TYPES.contains(&rtype) {
         for value in data(rtype, records) {
@@ -166,7 +166,7 @@ fn wire(rtype: Rtype, records: &[ListedRecord]) -> Vec<u8> {
 
 /// Parses the values of a publishable type. An unparsable value becomes a placeholder that is never
 /// desired, so that its name does not look free.
-pub(super) fn data(rtype: Rtype, records: &[ListedRecord]) -> BTreeSet<Rdata> {
+pub(super) fn data(rtype: Rtype, records: &[ProviderRecord]) -> BTreeSet<Rdata> {
     let value = |text: &str| match rtype {
         Rtype::A => Rdata::A(text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED)),
         Rtype::AAAA => Rdata::Aaaa(text.parse().unwrap_or(Ipv6Addr::UNSPECIFIED)),

@@ -7,22 +7,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_table::ProviderSpecific;
+use portolan_table::ProviderProperties;
 use serde_json::{Value, json};
 
-use super::listing::{ListedRecord, ListedRecords, RrsetKey, text};
-use crate::plan::{NameChange, ZonePlan};
+use super::listing::{ProviderRecord, ProviderRecordMap, RrsetKey, text};
+use crate::plan::{NameChange, ZoneChangePlan};
 
 /// The provider-specific properties that sources have set on the RRsets of a zone.
 #[derive(Debug, Default)]
-pub(super) struct SourceProperties(pub(super) BTreeMap<RrsetKey, Arc<ProviderSpecific>>);
+pub(super) struct SourceRrsetProperties(pub(super) BTreeMap<RrsetKey, Arc<ProviderProperties>>);
 
 const FIELD: &str = "providerSpecific";
 
-impl SourceProperties {
+impl SourceRrsetProperties {
     /// Treats the provider-specific properties in `plan` as already set if the provider lists the
     /// RRset with them, as happens after a restart.
-    pub(super) fn recognize(&mut self, plan: &mut ZonePlan, records: &ListedRecords) {
+    pub(super) fn recognize(&mut self, plan: &mut ZoneChangePlan, records: &ProviderRecordMap) {
         for change in &mut plan.changes {
             for part in &mut change.parts {
                 let wanted = part.after.as_ref();
@@ -54,7 +54,7 @@ impl SourceProperties {
 }
 
 /// Reads the provider-specific properties of an external-dns endpoint (an RRset in JSON).
-pub(super) fn read(endpoint: &Value) -> ProviderSpecific {
+pub(super) fn read(endpoint: &Value) -> ProviderProperties {
     let items = endpoint[FIELD].as_array().into_iter().flatten();
     items
         .map(|item| (text(&item["name"]), text(&item["value"])))
@@ -62,7 +62,7 @@ pub(super) fn read(endpoint: &Value) -> ProviderSpecific {
 }
 
 /// Adds to an external-dns endpoint those provider-specific `properties` that it does not have yet.
-pub(super) fn add(endpoint: &mut Value, properties: &ProviderSpecific) {
+pub(super) fn add(endpoint: &mut Value, properties: &ProviderProperties) {
     let known = read(endpoint);
     let missing = properties.iter();
     let missing = missing.filter(|(name, _)| get(&known, name).is_none());
@@ -78,23 +78,23 @@ pub(super) fn add(endpoint: &mut Value, properties: &ProviderSpecific) {
 /// Returns the provider-specific properties of listed records, except those that a record source
 /// has set (`given`).
 pub(super) fn not_given(
-    listed: &[ListedRecord],
-    given: Option<&ProviderSpecific>,
-) -> ProviderSpecific {
+    listed: &[ProviderRecord],
+    given: Option<&ProviderProperties>,
+) -> ProviderProperties {
     let all = listed.iter().flat_map(|record| &record.provider_specific);
     all.filter(|(name, _)| given.is_none_or(|given| get(given, name).is_none()))
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect()
 }
 
-fn has_all(record: &ListedRecord, wanted: &ProviderSpecific) -> bool {
+fn has_all(record: &ProviderRecord, wanted: &ProviderProperties) -> bool {
     let mut wanted = wanted.iter();
     wanted.all(|(name, value)| get(&record.provider_specific, name) == Some(value))
 }
 
 /// Looks up a provider-specific property by name, with or without the `webhook/` prefix that
 /// annotations give it.
-fn get<'p>(properties: &'p ProviderSpecific, name: &str) -> Option<&'p String> {
+fn get<'p>(properties: &'p ProviderProperties, name: &str) -> Option<&'p String> {
     let bare = name.strip_prefix("webhook/").unwrap_or(name);
     let prefixed = || properties.get(&format!("webhook/{bare}"));
     properties.get(bare).or_else(prefixed)

@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
-use portolan_table::ProviderSpecific;
+use portolan_table::ProviderProperties;
 
-use super::listing::{ListedRecord, ListedRecords, RrsetKey, data, unquoted};
+use super::listing::{ProviderRecord, ProviderRecordMap, RrsetKey, data, unquoted};
 use super::properties;
 use crate::ownership;
-use crate::ownership::OwnershipNames;
-use crate::plan::{NameChange, OwnershipMode, PlanSettings, RecordSet};
+use crate::ownership::OwnershipNameScheme;
+use crate::plan::{NameChange, PublishPlanSettings, PublishedRrset, RecordOwnershipMode};
 
 /// A write or deletion of one RRset at an HTTP provider.
 #[derive(Clone, Debug)]
-pub(super) struct WriteStep {
+pub(super) struct RrsetWriteStep {
     pub(super) key: RrsetKey,
     /// The RRset's records before the write, as the provider listed them.
-    pub(super) before: Vec<ListedRecord>,
+    pub(super) before: Vec<ProviderRecord>,
     /// The new values: names without their final dot, TXT data in quotes. An empty list deletes the
     /// RRset.
     pub(super) values: Vec<String>,
@@ -26,18 +26,18 @@ pub(super) struct WriteStep {
     /// Whether Cloudflare should proxy the RRset.
     pub(super) is_proxied: bool,
     /// The provider-specific properties that a record source sets on the RRset, if any.
-    pub(super) provider_specific: Option<Arc<ProviderSpecific>>,
+    pub(super) provider_specific: Option<Arc<ProviderProperties>>,
     /// The provider-specific properties that the RRset already has, which are preserved unless a
     /// record source overrides them.
-    pub(super) kept_properties: ProviderSpecific,
+    pub(super) kept_properties: ProviderProperties,
     /// The name whose ownership this step records, or `None` if the step does not write an
     /// ownership record.
     pub(super) owned_name: Option<Name>,
 }
 
-/// The extent to which a `WriteStep` has taken effect, judging by a later listing.
+/// The extent to which a `RrsetWriteStep` has taken effect, judging by a later listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StepProgress {
+pub(super) enum RrsetWriteProgress {
     /// The RRset still has the values that it had before the write.
     Untouched,
     /// Some old values are gone, but not all new ones are there.
@@ -48,14 +48,14 @@ pub(super) enum StepProgress {
     Overtaken,
 }
 
-impl WriteStep {
+impl RrsetWriteStep {
     /// Returns the RRset writes and deletions that carry out a name's change. An ownership record
     /// is written before its RRset and deleted after it, so that no RRset of ours is ever without
     /// one.
     pub(super) fn for_change(
         change: &NameChange,
-        records: &ListedRecords,
-        settings: &PlanSettings,
+        records: &ProviderRecordMap,
+        settings: &PublishPlanSettings,
     ) -> Vec<Self> {
         let [mut ownership_steps, mut deletions, mut writes, mut last] = [const { Vec::new() }; 4];
         for part in &change.parts {
@@ -70,15 +70,17 @@ impl WriteStep {
                 continue;
             };
             let needs = |ownership| !part.is_owned && settings.ownership == ownership;
-            ownership_steps.extend(ownership_step.filter(|_| needs(OwnershipMode::Txt)).map(
-                |ownership_step| Self {
-                    values: vec![format!("\"{}\"", ownership::text(&settings.owner))],
-                    ttl: after.ttl,
-                    owned_name: Some(change.name.clone()),
-                    ..ownership_step
-                },
-            ));
-            if part.before != part.after || needs(OwnershipMode::Comment) {
+            ownership_steps.extend(
+                ownership_step
+                    .filter(|_| needs(RecordOwnershipMode::Txt))
+                    .map(|ownership_step| Self {
+                        values: vec![format!("\"{}\"", ownership::text(&settings.owner))],
+                        ttl: after.ttl,
+                        owned_name: Some(change.name.clone()),
+                        ..ownership_step
+                    }),
+            );
+            if part.before != part.after || needs(RecordOwnershipMode::Comment) {
                 let mut step = Self::deletion(key, records).with_values(after);
                 let given = part.before.as_ref();
                 let given = given.and_then(|it| it.provider_specific.as_deref());
@@ -105,7 +107,7 @@ impl WriteStep {
     }
 
     /// Creates a step that deletes the listed records of a name and type.
-    pub(super) fn deletion(key: RrsetKey, records: &ListedRecords) -> Self {
+    pub(super) fn deletion(key: RrsetKey, records: &ProviderRecordMap) -> Self {
         let before = records.get(&key).cloned().unwrap_or_default();
         Self {
             key,
@@ -114,13 +116,13 @@ impl WriteStep {
             values: Vec::new(),
             is_proxied: false,
             provider_specific: None,
-            kept_properties: ProviderSpecific::new(),
+            kept_properties: ProviderProperties::new(),
             owned_name: None,
         }
     }
 
     /// Returns this step changed to write the values of the RRset `set`.
-    pub(super) fn with_values(self, set: &RecordSet) -> Self {
+    pub(super) fn with_values(self, set: &PublishedRrset) -> Self {
         let values = set
             .texts()
             .into_iter()
@@ -135,39 +137,39 @@ impl WriteStep {
     }
 
     /// Determines how far this write has taken effect, judging by the zone's current `records`.
-    pub(super) fn progress(&self, records: &ListedRecords) -> StepProgress {
+    pub(super) fn progress(&self, records: &ProviderRecordMap) -> RrsetWriteProgress {
         let found = records.get(&self.key).map_or(&[][..], Vec::as_slice);
-        let texts = |records: &[ListedRecord]| -> BTreeSet<String> {
+        let texts = |records: &[ProviderRecord]| -> BTreeSet<String> {
             records
                 .iter()
                 .flat_map(|it| &it.values)
                 .map(|it| unquoted(it))
                 .collect()
         };
-        let is_found = |records: &[ListedRecord]| match self.key.1 {
+        let is_found = |records: &[ProviderRecord]| match self.key.1 {
             Rtype::TXT => texts(records) == texts(found),
             rtype => {
                 texts(records).is_empty() == found.is_empty()
                     && data(rtype, records) == data(rtype, found)
             }
         };
-        let after = [ListedRecord {
+        let after = [ProviderRecord {
             values: self.values.clone(),
-            ..ListedRecord::default()
+            ..ProviderRecord::default()
         }];
         // A router stores each value separately, and may stop after any of them.
-        let is_part_of = |records: &[ListedRecord]| match self.key.1 {
+        let is_part_of = |records: &[ProviderRecord]| match self.key.1 {
             Rtype::TXT => texts(found).is_subset(&texts(records)),
             rtype => data(rtype, found).is_subset(&data(rtype, records)),
         };
         if is_found(&self.before) {
-            StepProgress::Untouched
+            RrsetWriteProgress::Untouched
         } else if is_found(&after) {
-            StepProgress::Applied
+            RrsetWriteProgress::Applied
         } else if found.is_empty() || is_part_of(&self.before) || is_part_of(&after) {
-            StepProgress::Partial
+            RrsetWriteProgress::Partial
         } else {
-            StepProgress::Overtaken
+            RrsetWriteProgress::Overtaken
         }
     }
 
@@ -177,18 +179,18 @@ impl WriteStep {
     pub(super) fn progress_among(
         &self,
         steps: &[Self],
-        records: &ListedRecords,
-        ownership_names: &OwnershipNames,
-    ) -> StepProgress {
+        records: &ProviderRecordMap,
+        ownership_names: &OwnershipNameScheme,
+    ) -> RrsetWriteProgress {
         let is_missing =
-            |ownership_step: &Self| ownership_step.progress(records) != StepProgress::Applied;
+            |ownership_step: &Self| ownership_step.progress(records) != RrsetWriteProgress::Applied;
         match self.progress(records) {
-            StepProgress::Applied | StepProgress::Partial
+            RrsetWriteProgress::Applied | RrsetWriteProgress::Partial
                 if self
                     .new_ownership_step(steps, ownership_names)
                     .is_some_and(is_missing) =>
             {
-                StepProgress::Overtaken
+                RrsetWriteProgress::Overtaken
             }
             progress => progress,
         }
@@ -199,7 +201,7 @@ impl WriteStep {
     pub(super) fn new_ownership_step<'s>(
         &self,
         steps: &'s [Self],
-        ownership_names: &OwnershipNames,
+        ownership_names: &OwnershipNameScheme,
     ) -> Option<&'s Self> {
         if !self.before.is_empty() || self.key.1 == Rtype::TXT {
             return None;
@@ -212,7 +214,7 @@ impl WriteStep {
 
     /// Returns a copy of this write whose `before` records are taken from a newer listing of the
     /// zone.
-    pub(super) fn rebased(&self, records: &ListedRecords) -> Self {
+    pub(super) fn rebased(&self, records: &ProviderRecordMap) -> Self {
         Self {
             before: records.get(&self.key).cloned().unwrap_or_default(),
             ..self.clone()
@@ -242,45 +244,48 @@ impl WriteStep {
 
 /// Returns the steps that undo the refused steps of one name, given the zone's current `records`.
 pub(super) fn rollback(
-    steps: &[WriteStep],
-    records: &ListedRecords,
-    ownership_names: &OwnershipNames,
-) -> Vec<WriteStep> {
-    let progress = |step: &WriteStep| step.progress_among(steps, records, ownership_names);
-    let undo = |step: &WriteStep| step.undone().rebased(records);
-    if steps.iter().all(|it| progress(it) == StepProgress::Applied) {
+    steps: &[RrsetWriteStep],
+    records: &ProviderRecordMap,
+    ownership_names: &OwnershipNameScheme,
+) -> Vec<RrsetWriteStep> {
+    let progress = |step: &RrsetWriteStep| step.progress_among(steps, records, ownership_names);
+    let undo = |step: &RrsetWriteStep| step.undone().rebased(records);
+    if steps
+        .iter()
+        .all(|it| progress(it) == RrsetWriteProgress::Applied)
+    {
         // Nothing is missing, so the refusal may have been for a record that already existed.
         let ownership_steps = steps
             .iter()
             .filter_map(|it| it.new_ownership_step(steps, ownership_names));
         return ownership_steps.map(undo).collect();
     }
-    let is_begun = |step: &&WriteStep| {
+    let is_begun = |step: &&RrsetWriteStep| {
         matches!(
             progress(step),
-            StepProgress::Partial | StepProgress::Applied
+            RrsetWriteProgress::Partial | RrsetWriteProgress::Applied
         )
     };
     steps.iter().rev().filter(is_begun).map(undo).collect()
 }
 
 /// Returns whether `steps` both delete or overwrite existing records and write new ones.
-pub(super) fn replaces(steps: &[WriteStep]) -> bool {
+pub(super) fn replaces(steps: &[RrsetWriteStep]) -> bool {
     steps.iter().any(|it| !it.before.is_empty()) && steps.iter().any(|it| !it.values.is_empty())
 }
 
 /// Divides changes into batches of at most `max_operations`. The steps of one change stay together,
 /// and a change that `goes_alone` gets its own batch.
 pub(super) fn batches<T>(
-    mut rest: &[(T, Vec<WriteStep>)],
+    mut rest: &[(T, Vec<RrsetWriteStep>)],
     max_operations: usize,
-    goes_alone: impl Fn(&T, &[WriteStep]) -> bool,
-) -> Vec<&[(T, Vec<WriteStep>)]> {
+    goes_alone: impl Fn(&T, &[RrsetWriteStep]) -> bool,
+) -> Vec<&[(T, Vec<RrsetWriteStep>)]> {
     let mut batches = Vec::new();
     while !rest.is_empty() {
         let mut sum = 0;
         let fitting = rest.iter().take_while(|(change, steps)| {
-            sum += steps.iter().map(WriteStep::operations).sum::<usize>();
+            sum += steps.iter().map(RrsetWriteStep::operations).sum::<usize>();
             sum <= max_operations && !goes_alone(change, steps)
         });
         let (batch, more) = rest.split_at(fitting.count().max(1));

@@ -12,13 +12,16 @@ use regex::Regex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::client::{ApiClient, ApiResponse};
-use super::listing::{ListedRecord, ListedRecords, RrsetKey, bare};
-use super::step::WriteStep;
+use super::client::{ProviderApiClient, ProviderApiResponse};
+use super::listing::{ProviderRecord, ProviderRecordMap, RrsetKey, bare};
+use super::step::RrsetWriteStep;
 use super::{listing, properties};
 use crate::error::PublishError;
-use crate::plan::{DomainFilter, NameScope, NameState, RrsetChange, SkipReason, ZonePlan};
-use crate::provider::ChangeOutcome;
+use crate::plan::{
+    DomainFilter, NamePublishStatusKind, NameSkipReason, PublishNameScope, RrsetChange,
+    ZoneChangePlan,
+};
+use crate::provider::RecordChangeOutcome;
 
 /// The client state for one external-dns webhook.
 pub struct WebhookApi {
@@ -26,9 +29,9 @@ pub struct WebhookApi {
     zones: Vec<Name>,
     /// The webhook's domain filter and the time at which it was fetched, or `None` before the first
     /// fetch.
-    filter: Option<(NameScope, Instant)>,
+    filter: Option<(PublishNameScope, Instant)>,
     /// The RRsets of the last planned changes, as the webhook normalized them.
-    adjusted: BTreeMap<RrsetKey, ListedRecord>,
+    adjusted: BTreeMap<RrsetKey, ProviderRecord>,
 }
 
 /// Maximum number of external-dns endpoints (RRsets) per webhook request.
@@ -54,7 +57,7 @@ impl WebhookApi {
     }
 
     /// Returns the names that the webhook's domain filter accepts.
-    pub(super) fn scope(&self) -> NameScope {
+    pub(super) fn scope(&self) -> PublishNameScope {
         self.filter
             .clone()
             .map(|(scope, _)| scope)
@@ -63,9 +66,9 @@ impl WebhookApi {
 
     pub(super) async fn list(
         &mut self,
-        client: &mut ApiClient,
+        client: &mut ProviderApiClient,
         apex: &Name,
-    ) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
+    ) -> Result<Vec<(RrsetKey, ProviderRecord)>, PublishError> {
         client.media_type = MEDIA_TYPE;
         client.refuses_with_500 = true;
         // After a failure the filter is fetched again, since the webhook may have been restarted
@@ -93,16 +96,18 @@ impl WebhookApi {
     /// effect.
     pub(super) async fn adjust(
         &mut self,
-        client: &mut ApiClient,
-        plan: &mut ZonePlan,
+        client: &mut ProviderApiClient,
+        plan: &mut ZoneChangePlan,
     ) -> Result<(), PublishError> {
         self.adjusted.clear();
         drop_noop_changes(plan);
         let mut wanted = Vec::new();
         for change in &plan.changes {
             wanted.extend(change.parts.iter().filter_map(|part| {
-                let step =
-                    WriteStep::deletion((change.name.clone(), part.rtype), &ListedRecords::new());
+                let step = RrsetWriteStep::deletion(
+                    (change.name.clone(), part.rtype),
+                    &ProviderRecordMap::new(),
+                );
                 Some(step.with_values(part.after.as_ref()?))
             }));
         }
@@ -152,8 +157,8 @@ impl WebhookApi {
                     );
                     dropped.insert(
                         change.name.clone(),
-                        SkipReason {
-                            state: NameState::Refused,
+                        NameSkipReason {
+                            state: NamePublishStatusKind::Refused,
                             why,
                         },
                     );
@@ -169,14 +174,14 @@ impl WebhookApi {
     /// `is_planned` is set, the RRsets are sent as the webhook normalized them during planning.
     pub(super) async fn write(
         &self,
-        client: &mut ApiClient,
-        steps: &[WriteStep],
+        client: &mut ProviderApiClient,
+        steps: &[RrsetWriteStep],
         owner: &str,
         is_planned: bool,
-    ) -> Result<ChangeOutcome, PublishError> {
+    ) -> Result<RecordChangeOutcome, PublishError> {
         let mut lists: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
         let mut add = |list, endpoint| lists.entry(list).or_default().push(endpoint);
-        let whole = |record: &ListedRecord| serde_json::from_str::<Value>(&record.handle).ok();
+        let whole = |record: &ProviderRecord| serde_json::from_str::<Value>(&record.handle).ok();
         for step in steps {
             let mut listed = step.before.iter().filter_map(whole);
             if !step.values.is_empty() {
@@ -205,15 +210,15 @@ impl WebhookApi {
             .send(Method::POST, "/records", Some(&json!(lists)))
             .await?;
         Ok(match answer.status {
-            status if status.is_success() => ChangeOutcome::Done,
-            StatusCode::INTERNAL_SERVER_ERROR => ChangeOutcome::Error(answer.message),
-            _ => ChangeOutcome::Refused(answer.message),
+            status if status.is_success() => RecordChangeOutcome::Done,
+            StatusCode::INTERNAL_SERVER_ERROR => RecordChangeOutcome::Error(answer.message),
+            _ => RecordChangeOutcome::Refused(answer.message),
         })
     }
 }
 
 /// Drops changes that have no effect. A TTL of 0 means the server's default, and matches any TTL.
-fn drop_noop_changes(plan: &mut ZonePlan) {
+fn drop_noop_changes(plan: &mut ZoneChangePlan) {
     for part in plan.changes.iter_mut().flat_map(|change| &mut change.parts) {
         if let (Some(before), Some(after)) = (&mut part.before, &part.after)
             && (before.ttl == 0 || after.ttl == 0)
@@ -227,7 +232,7 @@ fn drop_noop_changes(plan: &mut ZonePlan) {
 }
 
 /// Builds the external-dns endpoint (an RRset in JSON) that `step` writes.
-fn endpoint(step: &WriteStep) -> Value {
+fn endpoint(step: &RrsetWriteStep) -> Value {
     let mut endpoint = json!({
         "dnsName": bare(&step.key.0),
         "recordType": step.key.1.to_string(),
@@ -244,18 +249,20 @@ fn endpoint(step: &WriteStep) -> Value {
 }
 
 /// Parses the external-dns endpoints (RRsets in JSON) in a webhook's response.
-fn parse_endpoints(answer: &ApiResponse) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
+fn parse_endpoints(
+    answer: &ProviderApiResponse,
+) -> Result<Vec<(RrsetKey, ProviderRecord)>, PublishError> {
     let read = |item: &Value| {
         let key = (
             listing::name(item["dnsName"].as_str()?)?,
             listing::rtype(&item["recordType"]),
         );
-        let record = ListedRecord {
+        let record = ProviderRecord {
             ttl: listing::ttl(&item["recordTTL"]),
             values: listing::texts(&item["targets"]),
             handle: item.to_string(),
             provider_specific: properties::read(item),
-            ..ListedRecord::default()
+            ..ProviderRecord::default()
         };
         Some((key, record))
     };
@@ -270,7 +277,7 @@ fn parse_endpoints(answer: &ApiResponse) -> Result<Vec<(RrsetKey, ListedRecord)>
 }
 
 /// Parses the domain filter from the response to the negotiation request.
-fn parse_filter(answer: &ApiResponse) -> Result<NameScope, PublishError> {
+fn parse_filter(answer: &ProviderApiResponse) -> Result<PublishNameScope, PublishError> {
     let media_type = answer.header("content-type").unwrap_or_default();
     if !media_type.replace(' ', "").eq_ignore_ascii_case(MEDIA_TYPE) {
         return Err(PublishError::NoApi(format!(
@@ -296,7 +303,7 @@ fn parse_filter(answer: &ApiResponse) -> Result<NameScope, PublishError> {
             .transpose()
             .map_err(|_| PublishError::Malformed("its filter is not a valid regular expression"))
     };
-    Ok(NameScope {
+    Ok(PublishNameScope {
         domains: [domains("/include"), domains("/filters")].concat(),
         shared: Vec::new(),
         excluded: domains("/exclude"),

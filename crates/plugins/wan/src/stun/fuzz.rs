@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use super::{BindingRequest, HEADER_LEN};
+use super::{HEADER_LEN, StunBindingRequest};
 
 /// The STUN request to which the responses in the fuzzer's seed corpus belong.
-const REQUEST: BindingRequest = BindingRequest(*b"\0\x01\0\0\x21\x12\xa4\x42transaction1");
+const REQUEST: StunBindingRequest = StunBindingRequest(*b"\0\x01\0\0\x21\x12\xa4\x42transaction1");
 
 /// Fuzzes the STUN parser, treating the input both as a whole response and as the contents of one.
 /// Returns whether the response has an address.

@@ -3,17 +3,17 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use portolan_authority::dnssec::{DnssecKey, KeyFiles};
+use portolan_authority::dnssec::{DnssecKey, LoadedDnssecKey};
 use portolan_config::ValidatedConfig;
 use portolan_proto::Name;
-use portolan_target::{AddressSource, AddressTarget};
+use portolan_target::{AddressTarget, TargetAddressSource};
 use serde_json::Value;
 
 use crate::terminal::print_error;
 
 /// The flags of a-healthy-dns.
 #[derive(Debug, clap::Args)]
-pub(crate) struct AHealthyDnsArgs {
+pub(crate) struct ImportAHealthyDnsArgs {
     /// Name of the zone
     #[arg(long, value_name = "ZONE")]
     hosted_zone: String,
@@ -47,7 +47,7 @@ pub(crate) struct AHealthyDnsArgs {
 }
 
 /// Returns the Corefile equivalent to the flags, and prints its warnings to standard error.
-pub(super) fn corefile(flags: &AHealthyDnsArgs) -> anyhow::Result<String> {
+pub(super) fn corefile(flags: &ImportAHealthyDnsArgs) -> anyhow::Result<String> {
     let zone = name(&flags.hosted_zone).context("--hosted-zone")?;
     let aliases = parse_names(&flags.alias_zones).context("--alias-zones")?;
     let servers = parse_names(&flags.ns).context("--ns")?;
@@ -98,7 +98,7 @@ pub(super) fn corefile(flags: &AHealthyDnsArgs) -> anyhow::Result<String> {
     Ok(text)
 }
 
-impl AHealthyDnsArgs {
+impl ImportAHealthyDnsArgs {
     /// Returns the lines that sign the zone with the key of a-healthy-dns, if it has one.
     fn dnssec(&self, zone: &str) -> anyhow::Result<Vec<String>> {
         let Some(path) = self.priv_key_path.as_deref().filter(|it| !it.is_empty()) else {
@@ -184,7 +184,7 @@ fn check_key(config: &ValidatedConfig) {
         for error in dnssec
             .keys
             .iter()
-            .filter_map(|key| KeyFiles::read(key, dnssec).err())
+            .filter_map(|key| LoadedDnssecKey::read(key, dnssec).err())
         {
             print_error(&format!(
                 "the server will not start until it can use the key: {error}"
@@ -202,9 +202,11 @@ fn target(text: &str) -> Option<String> {
         return Some(IpAddr::from(octets).to_string());
     }
     match text.parse().ok()? {
-        AddressSource::Address(AddressTarget::Fixed(address)) => Some(address.to_string()),
+        TargetAddressSource::Address(AddressTarget::Fixed(address)) => Some(address.to_string()),
         // These words and `wan` have another meaning in a line of targets.
-        AddressSource::Host(host) if !matches!(&*host, "off" | "weight") => Some(host.to_string()),
+        TargetAddressSource::Host(host) if !matches!(&*host, "off" | "weight") => {
+            Some(host.to_string())
+        }
         _ => None,
     }
 }

@@ -26,7 +26,7 @@ const MAX_FILE_SIZE: u64 = 4 << 20;
 
 /// The arguments of `portolan import external-dns`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct ExternalDnsArgs {
+pub(crate) struct ImportExternalDnsArgs {
     /// A YAML file with Helm values, a Flux release or a Deployment; `-` reads standard input
     #[arg(short = 'f', long, value_name = "FILE")]
     values: Option<String>,
@@ -40,7 +40,7 @@ pub(crate) struct ExternalDnsArgs {
 }
 
 /// Returns the generated Corefile, and prints notes about untranslated settings to standard error.
-pub(super) fn corefile(args: &ExternalDnsArgs) -> anyhow::Result<String> {
+pub(super) fn corefile(args: &ImportExternalDnsArgs) -> anyhow::Result<String> {
     let (file, arguments) = match args.arguments.split_first() {
         Some((first, rest)) if args.values.is_none() && is_file(first) => (Some(first), rest),
         _ => (args.values.as_ref(), args.arguments.as_slice()),

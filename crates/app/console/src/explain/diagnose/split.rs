@@ -1,7 +1,7 @@
 //! Causes that arise where local names and public names share a domain.
 
-use super::{Diagnosis, MAX_VALUES};
-use crate::explain::facts::{BypassedLocalName, LocalData, QueryFacts};
+use super::{MAX_VALUES, QueryDiagnosis};
+use crate::explain::facts::{BypassedLocalName, LocalRecordPresence, QueryFacts};
 use crate::text::{join_abridged, join_list};
 
 /// Top-level domains that have no public zones below them.
@@ -24,7 +24,7 @@ const PRIVATE_DOMAINS: [&str; 13] = [
 impl QueryFacts {
     /// Diagnoses a forwarded answer whose CNAME chain contains a name for which this server has
     /// different records. Returns `None` if there is no such name.
-    pub(super) fn public_alias(&self) -> Option<Diagnosis> {
+    pub(super) fn public_alias(&self) -> Option<QueryDiagnosis> {
         let BypassedLocalName {
             name: target,
             values,
@@ -42,12 +42,12 @@ impl QueryFacts {
             "Make {name} a local name too: add it to the container label or the hosts file line \
              that defines {target}."
         );
-        Some(Diagnosis::new("public_alias", self.answer_title(), text).with_remedy(remedy))
+        Some(QueryDiagnosis::new("public_alias", self.answer_title(), text).with_remedy(remedy))
     }
 
     /// Extends a diagnosis to say that the local name hides public records of other types, if that
     /// may be the case.
-    pub(super) fn with_hidden_types(&self, found: Diagnosis) -> Diagnosis {
+    pub(super) fn with_hidden_types(&self, found: QueryDiagnosis) -> QueryDiagnosis {
         let (Some(hidden), Some(decider)) = (&self.hidden_types, &self.decider) else {
             return found;
         };
@@ -56,16 +56,18 @@ impl QueryFacts {
             "A" | "AAAA" | "PTR" | "HTTPS" | "SVCB" | "ANY"
         );
         let text = match &self.known {
-            LocalData::OtherTypes(types) if !is_address && !types.is_empty() => format!(
+            LocalRecordPresence::OtherTypes(types) if !is_address && !types.is_empty() => format!(
                 "The name has only {} records. Queries for a local name are not forwarded, so any {} record in the \
                  public zone is hidden.",
                 join_list(types),
                 self.rtype
             ),
-            LocalData::Records if self.is_bare_domain() && found.remedy.is_none() => format!(
-                "{} Any MX and TXT records of the public domain are hidden.",
-                found.text
-            ),
+            LocalRecordPresence::Records if self.is_bare_domain() && found.remedy.is_none() => {
+                format!(
+                    "{} Any MX and TXT records of the public domain are hidden.",
+                    found.text
+                )
+            }
             _ => return found,
         };
         let directive = decider.phrase();
@@ -75,7 +77,7 @@ impl QueryFacts {
                 "{directive} has no fallthrough_unsupported. Use hosts or a container label for this \
                  name, or serve the zone from a file with all of its records."
             );
-            return Diagnosis { text, ..found }.with_remedy(remedy);
+            return QueryDiagnosis { text, ..found }.with_remedy(remedy);
         }
         let mut changes = vec![format!("{} to {directive}", join_list(&missing))];
         let further = self.further_deciders.iter();
@@ -88,7 +90,7 @@ impl QueryFacts {
             "Add {} to have other types forwarded.",
             changes.join(", and ")
         );
-        Diagnosis { text, ..found }.with_remedy(remedy)
+        QueryDiagnosis { text, ..found }.with_remedy(remedy)
     }
 
     /// Returns whether the name looks like a registered domain. Without the public suffix list, a

@@ -12,53 +12,53 @@ fn facts() -> QueryFacts {
         rtype: "A".to_owned(),
         client: "192.0.2.50".to_owned(),
         block: Some(config_ref("example.org", Some("Corefile:20"))),
-        result: ClientResult::Upstreams,
+        result: ClientQueryOutcome::Upstreams,
         ..QueryFacts::default()
     }
 }
 
-fn config_ref(name: &str, written: Option<&str>) -> ConfigRef {
-    ConfigRef {
+fn config_ref(name: &str, written: Option<&str>) -> ConfigDirectiveRef {
+    ConfigDirectiveRef {
         name: name.to_owned(),
         written: written.map(str::to_owned),
     }
 }
 
 /// Returns a container on this host, or on the host `attic`.
-fn container(name: &str, here: bool) -> RecordOwner {
-    RecordOwner {
+fn container(name: &str, here: bool) -> RecordProvenance {
+    RecordProvenance {
         kind: "container".to_owned(),
         name: Some(name.to_owned()),
         host: if here { "nas" } else { "attic" }.to_owned(),
         here,
-        ..RecordOwner::default()
+        ..RecordProvenance::default()
     }
 }
 
 /// Returns a line of the hosts file as an owner.
-fn line(number: usize) -> RecordOwner {
-    RecordOwner {
+fn line(number: usize) -> RecordProvenance {
+    RecordProvenance {
         kind: "hosts".to_owned(),
         file: Some("/etc/hosts.d/hosts".to_owned()),
         line: Some(number),
         host: "nas".to_owned(),
         here: true,
-        ..RecordOwner::default()
+        ..RecordProvenance::default()
     }
 }
 
-fn response(code: &str, values: &[&str]) -> ClientResult {
-    ClientResult::Response {
+fn response(code: &str, values: &[&str]) -> ClientQueryOutcome {
+    ClientQueryOutcome::Response {
         code: code.to_owned(),
         values: values.iter().map(|&value| value.to_owned()).collect(),
     }
 }
 
 /// Returns the facts of a local name with these values and owners.
-fn known(values: &[&str], owners: Vec<RecordOwner>) -> QueryFacts {
+fn known(values: &[&str], owners: Vec<RecordProvenance>) -> QueryFacts {
     QueryFacts {
         result: response("NOERROR", values),
-        known: LocalData::Records,
+        known: LocalRecordPresence::Records,
         decider: Some(config_ref("docker-cluster", Some("Corefile:5"))),
         owners,
         ..facts()
@@ -80,11 +80,11 @@ fn check(facts: &QueryFacts, cause: &str, expected: &str) {
 #[test]
 fn local_answers_name_their_sources() {
     let web = || container("web", true);
-    let router = RecordOwner {
+    let router = RecordProvenance {
         kind: "traefik".to_owned(),
         file: Some("/etc/traefik/nas.yml".to_owned()),
         router: Some("nas".to_owned()),
-        ..RecordOwner::default()
+        ..RecordProvenance::default()
     };
     let both = vec![web(), container("app", false)];
     for (facts, cause, expected) in [
@@ -149,7 +149,7 @@ fn aliases_and_other_types_are_explained() {
         (
             QueryFacts {
                 result: response("SERVFAIL", &[]),
-                known: LocalData::Loop,
+                known: LocalRecordPresence::Loop,
                 aliases: aliases(&["b.example.org", NAME, "b.example.org"]),
                 ..known(&[], vec![web()])
             },
@@ -159,7 +159,7 @@ fn aliases_and_other_types_are_explained() {
         ),
         (
             QueryFacts {
-                result: ClientResult::Upstreams,
+                result: ClientQueryOutcome::Upstreams,
                 aliases: aliases(&["cdn.example.net"]),
                 ..known(&[], vec![web()])
             },
@@ -170,7 +170,7 @@ fn aliases_and_other_types_are_explained() {
         (
             QueryFacts {
                 rtype: "AAAA".to_owned(),
-                known: LocalData::OtherTypes(vec!["A".to_owned()]),
+                known: LocalRecordPresence::OtherTypes(vec!["A".to_owned()]),
                 ..known(&[], vec![web()])
             },
             "other_type",
@@ -188,20 +188,20 @@ fn near_misses_are_explained() {
     for (owner, why, cause, expected) in [
         (
             web(),
-            NearMissReason::Stopped,
+            UnservedNameReason::Stopped,
             "stopped",
             "Container web has this name, but is stopped. % -> Run docker start web",
         ),
         (
             web(),
-            NearMissReason::Unhealthy,
+            UnservedNameReason::Unhealthy,
             "unhealthy",
             "Container web has this name, but is not healthy. % -> Run docker inspect web to see \
              why.",
         ),
         (
             web(),
-            NearMissReason::WrongLabel {
+            UnservedNameReason::WrongLabel {
                 label: text("joyride.hostname"),
                 right: text("joyride.host.name"),
             },
@@ -211,7 +211,7 @@ fn near_misses_are_explained() {
         ),
         (
             web(),
-            NearMissReason::BadName {
+            UnservedNameReason::BadName {
                 text: format!("http://{NAME}/"),
             },
             "bad_name",
@@ -220,7 +220,7 @@ fn near_misses_are_explained() {
         ),
         (
             web(),
-            NearMissReason::RuleNotRead {
+            UnservedNameReason::RuleNotRead {
                 written: text("Corefile:5"),
             },
             "rule_not_read",
@@ -229,7 +229,7 @@ fn near_misses_are_explained() {
         ),
         (
             line(4),
-            NearMissReason::BadLine {
+            UnservedNameReason::BadLine {
                 error: text("does not begin with an IP address"),
             },
             "bad_line",
@@ -238,25 +238,28 @@ fn near_misses_are_explained() {
         ),
         (
             web(),
-            NearMissReason::NoAddress,
+            UnservedNameReason::NoAddress,
             "no_address",
             "Container web has this name, but the address of this host is unknown. % -> Set \
              HOSTIP to the address of this host.",
         ),
         (
             web(),
-            NearMissReason::OtherBlock(config_ref(".", Some("Corefile:1"))),
+            UnservedNameReason::OtherBlock(config_ref(".", Some("Corefile:1"))),
             "other_block",
             "Container web has this name in the server block \".\" (Corefile:1), but the query \
              goes to example.org (Corefile:20). % -> Add docker-cluster to example.org.",
         ),
     ] {
         for (result, effect) in [
-            (ClientResult::Upstreams, "The query is forwarded upstream."),
+            (
+                ClientQueryOutcome::Upstreams,
+                "The query is forwarded upstream.",
+            ),
             (response("NXDOMAIN", &[]), "Clients get NXDOMAIN."),
-            (ClientResult::NoResponse, "Clients get no answer."),
+            (ClientQueryOutcome::NoResponse, "Clients get no answer."),
         ] {
-            let near_miss = NearMiss {
+            let near_miss = UnservedNameSource {
                 owner: owner.clone(),
                 why: why.clone(),
             };
@@ -275,9 +278,9 @@ fn near_misses_are_explained() {
 fn the_root_block_is_named_in_a_remedy() {
     let facts = QueryFacts {
         block: Some(config_ref(".", None)),
-        near_misses: vec![NearMiss {
+        near_misses: vec![UnservedNameSource {
             owner: container("web", true),
-            why: NearMissReason::OtherBlock(config_ref("lan", None)),
+            why: UnservedNameReason::OtherBlock(config_ref("lan", None)),
         }],
         ..facts()
     };
@@ -289,7 +292,7 @@ fn the_root_block_is_named_in_a_remedy() {
 #[test]
 fn former_owners_unreachable_sources_and_typos_are_explained() {
     let gone = |owner, is_member_unreachable| QueryFacts {
-        former_owner: Some(FormerOwner {
+        former_owner: Some(FormerNameSource {
             owner,
             ago: Duration::from_mins(5),
             is_member_unreachable,
@@ -376,7 +379,7 @@ fn the_handling_of_unknown_names_is_explained() {
              Clients get SERVFAIL. -> Add forward to the server block, or remove fallthrough.",
         ),
         (
-            decided("docker-cluster", ClientResult::NoResponse),
+            decided("docker-cluster", ClientQueryOutcome::NoResponse),
             "dropped",
             "@ gets no answer. It is not a local name, and docker-cluster (Corefile:5) has no \
              fallthrough for this name. -> Add fallthrough to docker-cluster (Corefile:5) to \

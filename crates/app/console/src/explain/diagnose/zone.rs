@@ -1,22 +1,22 @@
 //! Diagnosis of answers from zones.
 
-use super::{Diagnosis, kind};
-use crate::api::RecordOwner;
+use super::{QueryDiagnosis, kind};
+use crate::api::RecordProvenance;
 use crate::explain::facts::{
-    ClientResult, DeeperName, LocalData, QueryFacts, ZoneFacts, ZoneState,
+    BlockingZoneName, ClientQueryOutcome, LocalRecordPresence, QueryFacts, ZoneFacts, ZoneState,
 };
 use crate::text::capitalize;
 
 impl QueryFacts {
     /// Diagnoses an answer from a zone. Returns `None` if no zone answers, or if the records come
     /// from another source, which is then the cause.
-    pub(super) fn diagnose_zone(&self) -> Option<Diagnosis> {
+    pub(super) fn diagnose_zone(&self) -> Option<QueryDiagnosis> {
         let zone = self.zone.as_ref()?;
         let (subject, effect) = (capitalize(&zone.phrase()), self.effect());
         if let Some(reason) = zone.state.unavailable_reason() {
             let text = format!("{subject} {reason}. {effect}");
             return Some(
-                Diagnosis::new("zone_missing", self.answer_title(), text)
+                QueryDiagnosis::new("zone_missing", self.answer_title(), text)
                     .with_remedy(zone.remedy()),
             );
         }
@@ -25,7 +25,7 @@ impl QueryFacts {
         }
         if let Some(cut) = self.cut(zone) {
             let effect = match &self.result {
-                ClientResult::Response { code, values }
+                ClientQueryOutcome::Response { code, values }
                     if code == "NOERROR" && values.is_empty() =>
                 {
                     "Clients are referred to them."
@@ -33,9 +33,13 @@ impl QueryFacts {
                 _ => &effect,
             };
             let text = format!("{subject} delegates {cut} to other servers. {effect}");
-            return Some(Diagnosis::new("delegated", self.zone_title(zone), text));
+            return Some(QueryDiagnosis::new(
+                "delegated",
+                self.zone_title(zone),
+                text,
+            ));
         }
-        if self.known != LocalData::Nothing {
+        if self.known != LocalRecordPresence::Nothing {
             return None;
         }
         if let Some(deeper) = self
@@ -47,7 +51,7 @@ impl QueryFacts {
         }
         if self.aliases.is_empty() && self.code() == Some("NXDOMAIN") {
             let text = format!("{subject} does not contain this name. {effect}");
-            let denied = Diagnosis::new("not_in_zone", self.answer_title(), text);
+            let denied = QueryDiagnosis::new("not_in_zone", self.answer_title(), text);
             if self.near_misses.is_empty() && zone.file_error.is_some() {
                 return Some(denied.with_file_error(zone));
             }
@@ -64,12 +68,12 @@ impl QueryFacts {
             true => format!("The answer comes from {}.", zone.phrase()),
             false => format!("The answer comes from {}. {effect}", zone.phrase()),
         };
-        Some(Diagnosis::new("zone", self.zone_title(zone), text).with_file_error(zone))
+        Some(QueryDiagnosis::new("zone", self.zone_title(zone), text).with_file_error(zone))
     }
 
     /// Explains a negative answer that is caused by the existence of another name in the zone (RFC
     /// 4592 §2.2).
-    fn blocked_by(&self, zone: &ZoneFacts, deeper: &DeeperName) -> Diagnosis {
+    fn blocked_by(&self, zone: &ZoneFacts, deeper: &BlockingZoneName) -> QueryDiagnosis {
         let (name, other, subject) = (&self.name, &deeper.name, capitalize(&zone.phrase()));
         let (title, effect) = (self.answer_title(), self.effect());
         let Some(wildcard) = &deeper.wildcard else {
@@ -77,19 +81,19 @@ impl QueryFacts {
                 "{subject} has no records for it. The name exists only because {other} is below \
                  it. {effect}"
             );
-            return Diagnosis::new("deeper_name", title, text);
+            return QueryDiagnosis::new("deeper_name", title, text);
         };
         let text = format!(
             "{subject} contains {other}, so the wildcard {wildcard} does not cover {name} \
              (RFC 4592). {effect}"
         );
-        Diagnosis::new("deeper_name", title, text).with_remedy(format!(
+        QueryDiagnosis::new("deeper_name", title, text).with_remedy(format!(
             "Add {name} to the label or the file that has {wildcard}."
         ))
     }
 
     /// Explains why a zone ignores the records of `owner`.
-    fn diagnose_hidden(&self, zone: &ZoneFacts, owner: &RecordOwner) -> Diagnosis {
+    fn diagnose_hidden(&self, zone: &ZoneFacts, owner: &RecordProvenance) -> QueryDiagnosis {
         let (why, remedy) = match &zone.state {
             ZoneState::Delegated(cut) => (
                 format!("delegates {cut} to other servers"),
@@ -109,7 +113,7 @@ impl QueryFacts {
         };
         let (owner, zone_phrase) = (capitalize(&owner.phrase()), zone.phrase());
         let text = format!("{owner} is ignored, because {zone_phrase} {why}.");
-        Diagnosis::new("hidden_by_zone", self.zone_title(zone), text).with_remedy(remedy)
+        QueryDiagnosis::new("hidden_by_zone", self.zone_title(zone), text).with_remedy(remedy)
     }
 
     /// Returns the zone cut that delegates the queried name. DS records at the cut itself are not
@@ -131,7 +135,7 @@ impl QueryFacts {
     }
 }
 
-impl Diagnosis {
+impl QueryDiagnosis {
     /// Adds a note that the zone file's last change is not in effect, if the file has an error.
     fn with_file_error(mut self, zone: &ZoneFacts) -> Self {
         let Some(error) = &zone.file_error else {

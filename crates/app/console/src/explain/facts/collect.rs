@@ -4,23 +4,26 @@
 use std::sync::Arc;
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_docker::{ContainerMatch, MatchReason};
+use portolan_docker::{ContainerMatchReason, ContainerNameMatch};
 use portolan_proto::{Name, Rtype};
-use portolan_publish::PublishState;
-use portolan_server::{LocalTraceResult, QueryTrace, TraceRequest, TraceResult};
-use portolan_table::{LayerId, RecordSource, RowExplanation, RowListing, TableStats};
+use portolan_publish::NamePublishState;
+use portolan_server::{QueryTrace, QueryTraceRequest, QueryTraceResult, TracedLookupResult};
+use portolan_table::{
+    RecordServingStatus, RecordSource, TableLayerId, TableRecordListing, TableStats,
+};
 
-use super::matches::SourceMatches;
-use super::rows::{AttributedRow, attributed};
+use super::matches::NameSearchMatches;
+use super::rows::{RecordWithProvenance, attributed};
 use super::{
-    CacheEntryFacts, ClientResult, ConfigRef, FormerOwner, LocalData, NearMiss, NearMissReason,
-    QueryFacts, UpstreamFacts, ZoneFacts, kubernetes, split,
+    CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence,
+    QueryFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts, kubernetes,
+    split,
 };
 use crate::ConsoleHandles;
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
-use crate::active::inspector::SourceInspector;
-use crate::api::{RecordOwner, SecondaryCause};
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
+use crate::active::inspector::RecordSourceInspector;
+use crate::api::{RecordProvenance, SecondaryAnswerCause};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::owner::owner;
 use crate::records::search::similar_names;
@@ -31,45 +34,45 @@ use crate::status::upstreams::failure;
 use crate::text::{display_name, elapsed_since};
 
 /// The data collected to explain one query.
-pub(crate) struct CollectedFacts {
+pub(crate) struct CollectedQueryFacts {
     /// The input of the diagnosis.
     pub(crate) facts: QueryFacts,
     /// The record table's rows for the queried name, or for the wildcard that matches it.
-    pub(crate) rows: Vec<AttributedRow>,
+    pub(crate) rows: Vec<RecordWithProvenance>,
     /// The size of each layer of the record table.
     pub(crate) stats: TableStats,
     /// The active configuration.
-    pub(crate) layout: Arc<ConfigLayout>,
+    pub(crate) layout: Arc<ActiveConfigSnapshot>,
     /// The state to report as the reason if no `publish` directive is asked to write the name to an
     /// external server.
-    pub(crate) unpublished_reason: PublishState,
+    pub(crate) unpublished_reason: NamePublishState,
     /// Whether a Docker engine or file source failed to reply in time.
     is_incomplete: bool,
 }
 
 /// The inputs from which the facts about one query are derived.
-struct FactCollector<'a> {
+struct QueryFactCollector<'a> {
     handles: &'a ConsoleHandles,
     /// The active configuration.
-    layout: &'a ConfigLayout,
+    layout: &'a ActiveConfigSnapshot,
     /// The server block that handles the query, if any.
-    block: Option<&'a ActiveBlock>,
-    trace_request: &'a TraceRequest,
+    block: Option<&'a ActiveServerBlock>,
+    trace_request: &'a QueryTraceRequest,
     /// The trace of the query through the server.
     trace: &'a QueryTrace,
     /// The table's rows for the name.
-    rows: &'a [AttributedRow],
+    rows: &'a [RecordWithProvenance],
     /// The containers and file lines that mention the name.
-    source_matches: &'a SourceMatches,
+    source_matches: &'a NameSearchMatches,
     host: &'a str,
 }
 
-impl CollectedFacts {
+impl CollectedQueryFacts {
     /// Collects the facts about a query that was answered as `trace` describes.
     pub(crate) async fn collect(
         handles: &ConsoleHandles,
         host: String,
-        trace_request: &TraceRequest,
+        trace_request: &QueryTraceRequest,
         trace: &QueryTrace,
     ) -> Self {
         let layout = Arc::clone(&handles.active_config.load());
@@ -78,11 +81,11 @@ impl CollectedFacts {
         let decider = trace.local.decider;
         let answering = rows.iter().find(|entry| Some(entry.row.layer) == decider);
         let name = answering.map_or(&trace.effective_name, |entry| &entry.name);
-        let source_matches = SourceMatches::search(name, &layout, &rows).await;
+        let source_matches = NameSearchMatches::search(name, &layout, &rows).await;
         for entry in &mut rows {
             source_matches.complete_owner(&entry.row, &mut entry.owner);
         }
-        let collector = FactCollector {
+        let collector = QueryFactCollector {
             handles,
             layout: &layout,
             block,
@@ -100,7 +103,7 @@ impl CollectedFacts {
             kubernetes::add_facts(&layout, block, trace, &mut facts);
         }
         let (_, stats) = handles.builder.counts().await;
-        if facts.known == LocalData::Nothing
+        if facts.known == LocalRecordPresence::Nothing
             && trace.block.is_some()
             && let Some(listing) = handles.builder.list_rows().await
         {
@@ -128,8 +131,8 @@ impl CollectedFacts {
     }
 
     /// Returns a note that the explanation may be incomplete, if a source did not reply in time.
-    pub(crate) fn incomplete_note(&self) -> Option<SecondaryCause> {
-        self.is_incomplete.then(|| SecondaryCause {
+    pub(crate) fn incomplete_note(&self) -> Option<SecondaryAnswerCause> {
+        self.is_incomplete.then(|| SecondaryAnswerCause {
             cause: "missing".to_owned(),
             text: "Docker has not answered in time, so stopped containers may be missing."
                 .to_owned(),
@@ -138,11 +141,11 @@ impl CollectedFacts {
     }
 }
 
-impl FactCollector<'_> {
+impl QueryFactCollector<'_> {
     /// Derives the facts that follow from the trace and the table's rows.
     fn facts(&self) -> QueryFacts {
         let trace = self.trace;
-        let config_ref = |name: &str| ConfigRef {
+        let config_ref = |name: &str| ConfigDirectiveRef {
             name: name.to_owned(),
             written: self.block.and_then(|block| block.directive_location(name)),
         };
@@ -154,7 +157,7 @@ impl FactCollector<'_> {
             name: display_name(&self.trace_request.qname),
             rtype: self.trace_request.qtype.to_string(),
             client: self.trace_request.client.to_string(),
-            block: trace.zone.as_ref().map(|zone| ConfigRef {
+            block: trace.zone.as_ref().map(|zone| ConfigDirectiveRef {
                 name: display_name(zone),
                 written: self.block.map(|block| block.written.clone()),
             }),
@@ -169,17 +172,19 @@ impl FactCollector<'_> {
                 .is_some_and(|block| block.stanza_location(0).is_none()),
             result: self.client_result(),
             aliases: match known {
-                LocalData::Nothing => Vec::new(),
+                LocalRecordPresence::Nothing => Vec::new(),
                 _ => trace.local.aliases.iter().map(display_name).collect(),
             },
             owners: match known {
-                LocalData::Nothing => Vec::new(),
+                LocalRecordPresence::Nothing => Vec::new(),
                 _ => self.owners(),
             },
-            shadowed: self.shadowed().filter(|_| known == LocalData::Records),
+            shadowed: self
+                .shadowed()
+                .filter(|_| known == LocalRecordPresence::Records),
             wildcard: self.wildcard(),
             near_misses: match known {
-                LocalData::Nothing => self.near_misses(),
+                LocalRecordPresence::Nothing => self.near_misses(),
                 _ => Vec::new(),
             },
             unread: self.source_matches.unread_hints(self.block),
@@ -220,7 +225,7 @@ impl FactCollector<'_> {
                 || layer.is_hosts && self.trace.effective_type == Rtype::PTR
                 || matches!(
                     self.layout.inspector(layer.layer),
-                    Some(SourceInspector::Pools(_))
+                    Some(RecordSourceInspector::Pools(_))
                 );
             let is_listed = layer.plugin == self.trace.plugin || plugins.contains(&layer.plugin);
             if covers(&layer.zones) && !passes && !is_listed {
@@ -241,7 +246,7 @@ impl FactCollector<'_> {
                 && self.matches_qtype(&entry.row)
         });
         let is_translated = self.trace.effective_type != self.trace_request.qtype;
-        let is_answered = |entry: &&AttributedRow| {
+        let is_answered = |entry: &&RecordWithProvenance| {
             let (_, value) = type_and_value(&entry.row.rdata);
             let mut own = answers.iter().filter(|it| it.owner == answers[0].owner);
             entry.reason.is_none()
@@ -249,7 +254,7 @@ impl FactCollector<'_> {
                     is_translated || it.value.trim_end_matches('.') == value.trim_end_matches('.')
                 })
         };
-        let served: Vec<&AttributedRow> = rows.clone().filter(is_answered).collect();
+        let served: Vec<&RecordWithProvenance> = rows.clone().filter(is_answered).collect();
         let mut hidden = rows.filter(|entry| entry.reason.is_some());
         let aliases = answers.iter().filter(|record| record.rtype == Rtype::CNAME);
         facts.aliases = aliases
@@ -268,7 +273,7 @@ impl FactCollector<'_> {
             facts.hidden_by_zone = hidden.map(|entry| entry.owner.clone());
             return;
         };
-        facts.known = LocalData::Records;
+        facts.known = LocalRecordPresence::Records;
         facts.near_misses.clear();
         for entry in &served {
             if !facts.owners.contains(&entry.owner) {
@@ -282,15 +287,15 @@ impl FactCollector<'_> {
     }
 
     /// Returns the result that the client receives.
-    fn client_result(&self) -> ClientResult {
+    fn client_result(&self) -> ClientQueryOutcome {
         let qtype = self.trace_request.qtype;
         match &self.trace.result {
-            TraceResult::NoResponse => ClientResult::NoResponse,
-            TraceResult::Upstreams => ClientResult::Upstreams,
-            TraceResult::Response(message) => {
+            QueryTraceResult::NoResponse => ClientQueryOutcome::NoResponse,
+            QueryTraceResult::Upstreams => ClientQueryOutcome::Upstreams,
+            QueryTraceResult::Response(message) => {
                 let records = self.trace.answers().into_iter();
                 let asked = records.filter(|it| it.rtype == qtype || qtype == Rtype::ANY);
-                ClientResult::Response {
+                ClientQueryOutcome::Response {
                     code: message.rcode().to_string(),
                     values: asked
                         .map(|record| record.value.trim_end_matches('.').to_owned())
@@ -301,7 +306,7 @@ impl FactCollector<'_> {
     }
 
     /// Classifies the local data that this server has for the name.
-    fn known(&self) -> LocalData {
+    fn known(&self) -> LocalRecordPresence {
         let local = &self.trace.local;
         // The layers did not answer if an earlier stage did, or if they passed the query to a later
         // one.
@@ -309,45 +314,47 @@ impl FactCollector<'_> {
         let deciding = layers.find(|layer| layer.plugin == self.trace.plugin);
         let inspector = deciding.and_then(|layer| self.layout.inspector(layer.layer));
         // `k8s_gateway` has both a layer and zones. Within its zones, the zone answers.
-        let is_in_zone = matches!(inspector, Some(SourceInspector::Kubernetes(_)))
+        let is_in_zone = matches!(inspector, Some(RecordSourceInspector::Kubernetes(_)))
             && self
                 .block
                 .and_then(|block| zones::answering(block, self.trace))
                 .is_some();
         match local.end.filter(|_| deciding.is_some() && !is_in_zone) {
-            None => LocalData::Nothing,
-            Some(LocalTraceResult::Loop) => LocalData::Loop,
-            Some(LocalTraceResult::Answer | LocalTraceResult::External) => LocalData::Records,
-            Some(LocalTraceResult::NoData) => {
+            None => LocalRecordPresence::Nothing,
+            Some(TracedLookupResult::Loop) => LocalRecordPresence::Loop,
+            Some(TracedLookupResult::Answer | TracedLookupResult::External) => {
+                LocalRecordPresence::Records
+            }
+            Some(TracedLookupResult::NoData) => {
                 let rows = self
                     .served()
                     .map(|entry| type_and_value(&entry.row.rdata).0.to_owned());
                 let mut types: Vec<String> = rows.collect();
                 types.sort_unstable();
                 types.dedup();
-                LocalData::OtherTypes(types)
+                LocalRecordPresence::OtherTypes(types)
             }
         }
     }
 
     /// Iterates over the served records for the queried name in the record table layer that
     /// answered.
-    fn served(&self) -> impl Iterator<Item = &AttributedRow> {
+    fn served(&self) -> impl Iterator<Item = &RecordWithProvenance> {
         let decider = self.trace.local.decider;
         let rows = self.rows.iter();
         rows.filter(move |entry| Some(entry.row.layer) == decider && entry.row.hidden.is_none())
     }
 
     /// Returns whether a row has the queried type or is a CNAME.
-    fn matches_qtype(&self, row: &RowExplanation) -> bool {
+    fn matches_qtype(&self, row: &RecordServingStatus) -> bool {
         let (rtype, _) = type_and_value(&row.rdata);
         let qtype = self.trace.effective_type;
         rtype == "CNAME" || qtype == Rtype::ANY || rtype == qtype.to_string()
     }
 
     /// Returns the distinct sources, such as containers or files, of the records in the answer.
-    fn owners(&self) -> Vec<RecordOwner> {
-        let mut owners: Vec<RecordOwner> = Vec::new();
+    fn owners(&self) -> Vec<RecordProvenance> {
+        let mut owners: Vec<RecordProvenance> = Vec::new();
         for entry in self.served().filter(|entry| self.matches_qtype(&entry.row)) {
             if !owners.contains(&entry.owner) {
                 owners.push(entry.owner.clone());
@@ -358,12 +365,12 @@ impl FactCollector<'_> {
 
     /// Returns the source of a different record for the name that the answer overrides, and the
     /// directive that takes precedence over it.
-    fn shadowed(&self) -> Option<(RecordOwner, String)> {
+    fn shadowed(&self) -> Option<(RecordProvenance, String)> {
         let answered: Vec<_> = self.served().map(|entry| &entry.row.rdata).collect();
         let decider = self.trace.local.decider?;
         let block = self.block?;
-        let is_shadowed = |entry: &&AttributedRow| {
-            let RowExplanation { layer, rdata, .. } = &entry.row;
+        let is_shadowed = |entry: &&RecordWithProvenance| {
+            let RecordServingStatus { layer, rdata, .. } = &entry.row;
             *layer != decider
                 && block.has_layer(*layer)
                 && self.matches_qtype(&entry.row)
@@ -385,20 +392,20 @@ impl FactCollector<'_> {
 
     /// Returns the containers, file lines and table records that mention the queried name but do
     /// not answer for it, each with the reason.
-    fn near_misses(&self) -> Vec<NearMiss> {
+    fn near_misses(&self) -> Vec<UnservedNameSource> {
         let mut near_misses = Vec::new();
         for (layer, container_match) in &self.source_matches.containers {
             if let Some(why) = self.near_miss_reason(*layer, container_match) {
                 let owner = self.owner_of(container_match);
-                near_misses.push(NearMiss { owner, why });
+                near_misses.push(UnservedNameSource { owner, why });
             }
         }
-        let is_mine = |layer: LayerId| self.block.is_some_and(|block| block.has_layer(layer));
+        let is_mine = |layer: TableLayerId| self.block.is_some_and(|block| block.has_layer(layer));
         for (layer, line) in &self.source_matches.lines {
             if let Some(error) = line.error.clone().filter(|_| is_mine(*layer)) {
-                near_misses.push(NearMiss {
+                near_misses.push(UnservedNameSource {
                     owner: self.source_matches.line_owner(*layer, line, self.host),
-                    why: NearMissReason::BadLine { error },
+                    why: UnservedNameReason::BadLine { error },
                 });
             }
         }
@@ -414,7 +421,7 @@ impl FactCollector<'_> {
                 && let Some(why) = self.other_block(entry.row.layer)
             {
                 let owner = entry.owner.clone();
-                near_misses.push(NearMiss { owner, why });
+                near_misses.push(UnservedNameSource { owner, why });
             }
         }
         near_misses.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
@@ -423,13 +430,13 @@ impl FactCollector<'_> {
 
     /// Returns the reason to report for a source whose record table layer belongs to another server
     /// block, or `None` if that separation is deliberate.
-    fn other_block(&self, layer: LayerId) -> Option<NearMissReason> {
+    fn other_block(&self, layer: TableLayerId) -> Option<UnservedNameReason> {
         let other = self
             .layout
             .blocks
             .iter()
             .find(|block| block.has_layer(layer))?;
-        let config_ref = ConfigRef {
+        let config_ref = ConfigDirectiveRef {
             name: display_name(&other.zone),
             written: Some(other.written.clone()),
         };
@@ -441,12 +448,12 @@ impl FactCollector<'_> {
                 .rows
                 .iter()
                 .any(|entry| other.has_layer(entry.row.layer) && entry.name == *asked);
-        (!is_exempt).then_some(NearMissReason::OtherBlock(config_ref))
+        (!is_exempt).then_some(UnservedNameReason::OtherBlock(config_ref))
     }
 
     /// Describes a container or service that matches the queried name as a record source for the
     /// API.
-    fn owner_of(&self, container_match: &ContainerMatch) -> RecordOwner {
+    fn owner_of(&self, container_match: &ContainerNameMatch) -> RecordProvenance {
         let (id, name) = (
             Arc::clone(&container_match.id),
             container_match.container.as_str(),
@@ -459,7 +466,7 @@ impl FactCollector<'_> {
 
     /// Returns the state to report as the reason if no `publish` directive is asked to write the
     /// name to an external server.
-    fn unpublished_reason(&self) -> PublishState {
+    fn unpublished_reason(&self) -> NamePublishState {
         let mislabeled = self
             .source_matches
             .containers
@@ -467,12 +474,12 @@ impl FactCollector<'_> {
             .find_map(|(_, container_match)| {
                 let why = container_match.unpublished.clone()?;
                 let owner = self.owner_of(container_match).phrase();
-                Some(PublishState::Mislabeled { owner, why })
+                Some(NamePublishState::Mislabeled { owner, why })
             });
         match mislabeled {
             Some(state) => state,
-            None if kubernetes::replaces_docker(self.layout) => PublishState::Unannotated,
-            None => PublishState::Unwanted,
+            None if kubernetes::replaces_docker(self.layout) => NamePublishState::Unannotated,
+            None => NamePublishState::Unwanted,
         }
     }
 
@@ -480,50 +487,54 @@ impl FactCollector<'_> {
     /// there is nothing to report. `layer` is the record table layer of its source.
     fn near_miss_reason(
         &self,
-        layer: LayerId,
-        container_match: &ContainerMatch,
-    ) -> Option<NearMissReason> {
+        layer: TableLayerId,
+        container_match: &ContainerNameMatch,
+    ) -> Option<UnservedNameReason> {
         let is_mine = self.block.is_some_and(|block| block.has_layer(layer));
         let docker = || {
             self.block
                 .and_then(|block| block.directive_location(self.layout.plugin(layer)))
         };
         Some(match &container_match.reason {
-            MatchReason::Served(_) if !is_mine => self.other_block(layer)?,
+            ContainerMatchReason::Served(_) if !is_mine => self.other_block(layer)?,
             _ if !is_mine => return None,
-            MatchReason::Served(_)
-            | MatchReason::VariablesNotRead
-            | MatchReason::ServicesNotRead => return None,
-            MatchReason::Stopped => NearMissReason::Stopped,
-            MatchReason::Unhealthy => NearMissReason::Unhealthy,
-            MatchReason::NoAddress => NearMissReason::NoAddress,
-            MatchReason::RuleNotRead => NearMissReason::RuleNotRead { written: docker()? },
-            MatchReason::NotSelected(labels) => NearMissReason::NotSelected {
+            ContainerMatchReason::Served(_)
+            | ContainerMatchReason::VariablesNotRead
+            | ContainerMatchReason::ServicesNotRead => return None,
+            ContainerMatchReason::Stopped => UnservedNameReason::Stopped,
+            ContainerMatchReason::Unhealthy => UnservedNameReason::Unhealthy,
+            ContainerMatchReason::NoAddress => UnservedNameReason::NoAddress,
+            ContainerMatchReason::RuleNotRead => {
+                UnservedNameReason::RuleNotRead { written: docker()? }
+            }
+            ContainerMatchReason::NotSelected(labels) => UnservedNameReason::NotSelected {
                 written: docker()?,
                 labels: labels.clone(),
             },
-            MatchReason::NotAllowed { why, remedy } => NearMissReason::LeftOut {
+            ContainerMatchReason::NotAllowed { why, remedy } => UnservedNameReason::LeftOut {
                 cause: "not_allowed",
                 why: why.clone(),
                 remedy,
             },
-            MatchReason::BadName(text) => NearMissReason::BadName { text: text.clone() },
-            MatchReason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => {
-                NearMissReason::LeftOut {
+            ContainerMatchReason::BadName(text) => {
+                UnservedNameReason::BadName { text: text.clone() }
+            }
+            ContainerMatchReason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => {
+                UnservedNameReason::LeftOut {
                     cause: "wrong_label",
                     why: "its VIRTUAL_HOST is a label".to_owned(),
                     remedy: "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
                          reads.",
                 }
             }
-            MatchReason::WrongLabel(label, right)
+            ContainerMatchReason::WrongLabel(label, right)
                 if label.starts_with("external-dns.io/hostname") =>
             {
-                NearMissReason::OnlyPublished {
+                UnservedNameReason::OnlyPublished {
                     right: right.clone(),
                 }
             }
-            MatchReason::WrongLabel(label, right) => NearMissReason::WrongLabel {
+            ContainerMatchReason::WrongLabel(label, right) => UnservedNameReason::WrongLabel {
                 label: label.clone(),
                 right: right.clone(),
             },
@@ -532,7 +543,11 @@ impl FactCollector<'_> {
 
     /// Adds to `facts` the source that provided the queried name until recently, and existing names
     /// that are similar to it.
-    async fn add_history_and_similar_names(&self, listing: RowListing, facts: &mut QueryFacts) {
+    async fn add_history_and_similar_names(
+        &self,
+        listing: TableRecordListing,
+        facts: &mut QueryFacts,
+    ) {
         let name = self.trace.effective_name.clone();
         facts.former_owner = self
             .handles
@@ -541,7 +556,7 @@ impl FactCollector<'_> {
             .last_removal(&name)
             .map(|entry| {
                 let source = &entry.change.source;
-                FormerOwner {
+                FormerNameSource {
                     owner: owner(source, self.host),
                     ago: elapsed_since(entry.time),
                     is_member_unreachable: is_member_unreachable(self.handles, source),

@@ -1,20 +1,22 @@
 //! Collects the facts about Kubernetes objects that are skipped or have lost their addresses.
 
-use portolan_kubernetes::{K8sGateway, KubernetesHandle, OmissionReason};
+use portolan_kubernetes::{K8sGateway, KubernetesHandle, SkippedNameReason};
 use portolan_proto::Rcode;
 use portolan_server::QueryTrace;
 
-use super::{ClientResult, LocalData, NearMiss, NearMissReason, QueryFacts};
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
+use super::{
+    ClientQueryOutcome, LocalRecordPresence, QueryFacts, UnservedNameReason, UnservedNameSource,
+};
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
 use crate::records::owner::owner;
 use crate::sources::kubernetes::{errors_of, handles};
 
 /// Adds facts about the Kubernetes objects that match the queried name but produce no record for
 /// it.
 pub(super) fn add_facts(
-    layout: &ConfigLayout,
-    block: &ActiveBlock,
+    layout: &ActiveConfigSnapshot,
+    block: &ActiveServerBlock,
     trace: &QueryTrace,
     facts: &mut QueryFacts,
 ) {
@@ -37,17 +39,19 @@ pub(super) fn add_facts(
         for (source, omission) in handle.omissions_for(name) {
             let (cause, remedy) = (omission.reason.label(), omission.remedy);
             let (list, why) = match omission.reason {
-                OmissionReason::OnlyPublished if facts.known != LocalData::Nothing => continue,
-                OmissionReason::OnlyPublished => (&mut published, omission.why.into_owned()),
+                SkippedNameReason::OnlyPublished if facts.known != LocalRecordPresence::Nothing => {
+                    continue;
+                }
+                SkippedNameReason::OnlyPublished => (&mut published, omission.why.into_owned()),
                 _ if config.publish_only => (
                     &mut published,
                     format!("it is not published: {}", omission.why),
                 ),
                 _ => (&mut facts.near_misses, omission.why.into_owned()),
             };
-            list.push(NearMiss {
+            list.push(UnservedNameSource {
                 owner: owner(&source, ""),
-                why: NearMissReason::LeftOut { cause, why, remedy },
+                why: UnservedNameReason::LeftOut { cause, why, remedy },
             });
         }
     }
@@ -55,7 +59,7 @@ pub(super) fn add_facts(
 }
 
 /// Returns whether the configuration has Kubernetes sources and no Docker source.
-pub(super) fn replaces_docker(layout: &ConfigLayout) -> bool {
+pub(super) fn replaces_docker(layout: &ActiveConfigSnapshot) -> bool {
     !layout.has_docker() && handles(layout).next().is_some()
 }
 
@@ -63,7 +67,7 @@ pub(super) fn replaces_docker(layout: &ConfigLayout) -> bool {
 /// served only for a limited time.
 fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
     let mut values = facts.aliases.clone();
-    if let ClientResult::Response {
+    if let ClientQueryOutcome::Response {
         values: answered, ..
     } = &facts.result
     {

@@ -3,45 +3,45 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_docker::{ContainerMatch, MatchReason};
-use portolan_files::Hosts;
+use portolan_docker::{ContainerMatchReason, ContainerNameMatch};
+use portolan_files::HostsFileConfig;
 use portolan_files::hosts::{HostsLineMatch, lines_with};
 use portolan_files::traefik::router_with;
 use portolan_proto::Name;
-use portolan_table::{LayerId, RecordSource, RowExplanation};
+use portolan_table::{RecordServingStatus, RecordSource, TableLayerId};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::rows::AttributedRow;
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
-use crate::active::inspector::SourceInspector;
-use crate::api::RecordOwner;
+use super::rows::RecordWithProvenance;
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
+use crate::active::inspector::RecordSourceInspector;
+use crate::api::RecordProvenance;
 
 /// The containers, hosts file lines and Traefik routers that mention a name.
 #[derive(Default)]
-pub(crate) struct SourceMatches {
+pub(crate) struct NameSearchMatches {
     /// The containers that provide or mention the queried name, each with the record table layer of
     /// its source.
-    pub(crate) containers: Vec<(LayerId, ContainerMatch)>,
+    pub(crate) containers: Vec<(TableLayerId, ContainerNameMatch)>,
     /// The hosts file lines that provide or mention the queried name, each with the record table
     /// layer of its source.
-    pub(crate) lines: Vec<(LayerId, HostsLineMatch)>,
+    pub(crate) lines: Vec<(TableLayerId, HostsLineMatch)>,
     /// Whether a source failed to reply within `REPLY_TIMEOUT`.
     pub(crate) is_incomplete: bool,
     /// The Traefik routers that match the name, each with the path of its file.
     routers: Vec<(Arc<str>, String)>,
     /// The inspection handle of the source of each record table layer, used to map a matching file
     /// to its directive.
-    inspectors: Vec<(LayerId, SourceInspector)>,
+    inspectors: Vec<(TableLayerId, RecordSourceInspector)>,
 }
 
 /// The reply of one source to a search for a name.
-enum SourceReply {
+enum NameSearchReply {
     /// The matching containers of an engine, or `None` if the engine is unreachable.
-    Containers(LayerId, Option<Vec<ContainerMatch>>),
+    Containers(TableLayerId, Option<Vec<ContainerNameMatch>>),
     /// The matching lines of hosts files.
-    Lines(LayerId, Vec<HostsLineMatch>),
+    Lines(TableLayerId, Vec<HostsLineMatch>),
     /// The path of a Traefik file and its matching router, if any.
     Router(Arc<str>, Option<String>),
 }
@@ -49,28 +49,33 @@ enum SourceReply {
 /// The time to wait for all engines and files to reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl SourceMatches {
+impl NameSearchMatches {
     /// Searches all sources concurrently for mentions of `name`. A Traefik file is read only if it
     /// provides one of the records in `rows`.
-    pub(crate) async fn search(name: &Name, layout: &ConfigLayout, rows: &[AttributedRow]) -> Self {
+    pub(crate) async fn search(
+        name: &Name,
+        layout: &ActiveConfigSnapshot,
+        rows: &[RecordWithProvenance],
+    ) -> Self {
         let mut searches = JoinSet::new();
         for source in &layout.sources {
             let layer = source.layer;
             match &source.inspector {
-                SourceInspector::Engines(engines) => {
+                RecordSourceInspector::Engines(engines) => {
                     for engine in engines {
                         let (explainer, name) = (engine.explainer.clone(), name.clone());
                         let reply = async move { explainer.find_matches(&name).await };
-                        searches.spawn(async move { SourceReply::Containers(layer, reply.await) });
+                        searches
+                            .spawn(async move { NameSearchReply::Containers(layer, reply.await) });
                     }
                 }
-                SourceInspector::Hosts(config) => {
+                RecordSourceInspector::Hosts(config) => {
                     let (config, name) = (Arc::clone(config), name.clone());
                     searches.spawn_blocking(move || {
-                        SourceReply::Lines(layer, lines_with(&config, &name))
+                        NameSearchReply::Lines(layer, lines_with(&config, &name))
                     });
                 }
-                SourceInspector::Traefik(config, _) => {
+                RecordSourceInspector::Traefik(config, _) => {
                     let files = rows.iter().filter_map(|entry| match &entry.row.source {
                         RecordSource::TraefikFile(path) if source.owns_layer(entry.row.layer) => {
                             Some(path)
@@ -82,13 +87,13 @@ impl SourceMatches {
                         let path = Arc::clone(path);
                         searches.spawn_blocking(move || {
                             let router = router_with(&config, &path, &name);
-                            SourceReply::Router(path, router)
+                            NameSearchReply::Router(path, router)
                         });
                     }
                 }
-                SourceInspector::None
-                | SourceInspector::Pools(_)
-                | SourceInspector::Kubernetes(_) => {}
+                RecordSourceInspector::None
+                | RecordSourceInspector::Pools(_)
+                | RecordSourceInspector::Kubernetes(_) => {}
             }
         }
         let inspectors = layout.sources.iter();
@@ -101,19 +106,19 @@ impl SourceMatches {
         let all = async {
             while let Some(reply) = searches.join_next().await {
                 match reply {
-                    Ok(SourceReply::Containers(layer, Some(containers))) => {
+                    Ok(NameSearchReply::Containers(layer, Some(containers))) => {
                         let containers = containers.into_iter().map(|it| (layer, it));
                         matches.containers.extend(containers);
                     }
-                    Ok(SourceReply::Lines(layer, lines)) => {
+                    Ok(NameSearchReply::Lines(layer, lines)) => {
                         let lines = lines.into_iter().map(|it| (layer, it));
                         matches.lines.extend(lines);
                     }
-                    Ok(SourceReply::Router(path, router)) => {
+                    Ok(NameSearchReply::Router(path, router)) => {
                         matches.routers.extend(router.map(|router| (path, router)));
                     }
                     // An unreachable engine is reported separately.
-                    Ok(SourceReply::Containers(_, None)) | Err(_) => {}
+                    Ok(NameSearchReply::Containers(_, None)) | Err(_) => {}
                 }
             }
         };
@@ -124,12 +129,12 @@ impl SourceMatches {
 
     /// Adds the details to `owner` that only the container or file knows: the label, the line or
     /// the router.
-    pub(crate) fn complete_owner(&self, row: &RowExplanation, owner: &mut RecordOwner) {
+    pub(crate) fn complete_owner(&self, row: &RecordServingStatus, owner: &mut RecordProvenance) {
         match &row.source {
             RecordSource::Container { id, .. } | RecordSource::Service { id, .. } => {
                 let mut containers = self.containers.iter();
                 let found = containers.find(|(_, container_match)| container_match.id == *id);
-                if let Some(MatchReason::Served(label)) =
+                if let Some(ContainerMatchReason::Served(label)) =
                     found.map(|(_, container_match)| &container_match.reason)
                 {
                     owner.label.clone_from(label);
@@ -144,7 +149,7 @@ impl SourceMatches {
             }
             RecordSource::Inline => {
                 // Several directives may have lines with the name.
-                let is_match = |(layer, line): &&(LayerId, HostsLineMatch)| {
+                let is_match = |(layer, line): &&(TableLayerId, HostsLineMatch)| {
                     *layer == row.layer && line.file.is_none() && line.error.is_none()
                 };
                 if let Some((layer, line)) = self.lines.iter().find(is_match) {
@@ -161,14 +166,14 @@ impl SourceMatches {
 
     /// Returns hints about places in which the server block's Docker engines may define names, but
     /// which it is not configured to read.
-    pub(crate) fn unread_hints(&self, block: Option<&ActiveBlock>) -> Vec<String> {
-        let hint = |(layer, container_match): &(LayerId, ContainerMatch)| {
+    pub(crate) fn unread_hints(&self, block: Option<&ActiveServerBlock>) -> Vec<String> {
+        let hint = |(layer, container_match): &(TableLayerId, ContainerNameMatch)| {
             let text = match container_match.reason {
-                MatchReason::VariablesNotRead => {
+                ContainerMatchReason::VariablesNotRead => {
                     "nginx-proxy runs here. VIRTUAL_HOST is read only with \
                      \"names_of nginx-proxy\" in docker-cluster."
                 }
-                MatchReason::ServicesNotRead => {
+                ContainerMatchReason::ServicesNotRead => {
                     "Swarm tasks run here. Labels of services are read only on a manager, with \
                      \"swarm\" in docker-cluster."
                 }
@@ -183,17 +188,17 @@ impl SourceMatches {
     /// layer of its `hosts` directive.
     pub(crate) fn line_owner(
         &self,
-        layer: LayerId,
+        layer: TableLayerId,
         line: &HostsLineMatch,
         host: &str,
-    ) -> RecordOwner {
-        let mut owner = RecordOwner {
+    ) -> RecordProvenance {
+        let mut owner = RecordProvenance {
             kind: "hosts".to_owned(),
             file: line.file.clone(),
             line: Some(line.number),
             host: host.to_owned(),
             here: true,
-            ..RecordOwner::default()
+            ..RecordProvenance::default()
         };
         if line.file.is_none() {
             self.locate_inline_entry(layer, line, &mut owner);
@@ -202,15 +207,20 @@ impl SourceMatches {
     }
 
     /// Sets `owner` to the file and line of a hosts entry that is written in the configuration.
-    fn locate_inline_entry(&self, layer: LayerId, line: &HostsLineMatch, owner: &mut RecordOwner) {
+    fn locate_inline_entry(
+        &self,
+        layer: TableLayerId,
+        line: &HostsLineMatch,
+        owner: &mut RecordProvenance,
+    ) {
         let config = self
             .inspectors
             .iter()
             .find_map(|(it, inspectors)| match inspectors {
-                SourceInspector::Hosts(config) if *it == layer => Some(config),
+                RecordSourceInspector::Hosts(config) if *it == layer => Some(config),
                 _ => None,
             });
-        let inline = |config: &Arc<Hosts>| {
+        let inline = |config: &Arc<HostsFileConfig>| {
             let line = config.inline.get(line.number.checked_sub(1)?)?;
             Some((line.position.file.to_string(), line.position.line as usize))
         };

@@ -2,22 +2,22 @@
 
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
-use portolan_table::RowExplanation;
+use portolan_table::RecordServingStatus;
 
 use crate::ConsoleHandles;
-use crate::active::block::ActiveBlock;
-use crate::api::RecordOwner;
-use crate::records::hidden::RowsOfName;
+use crate::active::block::ActiveServerBlock;
+use crate::api::RecordProvenance;
+use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::owner;
 
 /// One record from the record table, with its source and, if it is not served, the reason.
 #[derive(Clone, Debug)]
-pub(crate) struct AttributedRow {
+pub(crate) struct RecordWithProvenance {
     /// The domain name of the row, which may be a wildcard.
     pub(crate) name: Name,
-    pub(crate) row: RowExplanation,
+    pub(crate) row: RecordServingStatus,
     /// The container, file or other source that provides the row.
-    pub(crate) owner: RecordOwner,
+    pub(crate) owner: RecordProvenance,
     /// The reason why the server block does not answer with this record, or `None` if it does.
     pub(crate) reason: Option<&'static str>,
 }
@@ -26,19 +26,19 @@ pub(crate) struct AttributedRow {
 pub(crate) async fn attributed(
     handles: &ConsoleHandles,
     trace: &QueryTrace,
-    block: Option<&ActiveBlock>,
+    block: Option<&ActiveServerBlock>,
     host: &str,
-) -> Vec<AttributedRow> {
-    let all = async |name: &Name| -> Vec<AttributedRow> {
+) -> Vec<RecordWithProvenance> {
+    let all = async |name: &Name| -> Vec<RecordWithProvenance> {
         let rows = handles.builder.explain(name.clone()).await;
         let rows = rows.unwrap_or_default();
-        let of_name = RowsOfName {
+        let of_name = TableRecordsOfName {
             snapshot: &handles.server.table().load_full(),
             owner: name,
             all: &rows,
         };
         rows.iter()
-            .map(|row| AttributedRow {
+            .map(|row| RecordWithProvenance {
                 name: name.clone(),
                 owner: owner(&row.source, host),
                 reason: block

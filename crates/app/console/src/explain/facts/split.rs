@@ -4,22 +4,22 @@ use std::collections::BTreeSet;
 
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_proto::{Name, Rcode, Rtype};
-use portolan_server::{AnswerRecord, QueryTrace, Server, TraceRequest};
+use portolan_server::{AnswerRecord, QueryTrace, QueryTraceRequest, Server};
 use portolan_table::MAX_CHAIN;
 
-use super::{BypassedLocalName, HiddenTypes};
-use crate::active::ConfigLayout;
-use crate::active::block::ActiveBlock;
-use crate::active::inspector::SourceInspector;
+use super::{BypassedLocalName, HiddenRecordTypes};
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
+use crate::active::inspector::RecordSourceInspector;
 use crate::text::display_name;
 
 /// Returns details of the directive that keeps queries for other types of a local name, such as MX,
 /// from being forwarded, or `None` if none does.
 pub(crate) fn hidden_types(
-    layout: &ConfigLayout,
-    block: &ActiveBlock,
+    layout: &ActiveConfigSnapshot,
+    block: &ActiveServerBlock,
     trace: &QueryTrace,
-) -> Option<HiddenTypes> {
+) -> Option<HiddenRecordTypes> {
     let mut layers = block.layers.iter();
     let layer = layers.find(|it| Some(it.layer) == trace.local.decider)?;
     let is_forwarded_elsewhere = block.resolver.is_some() && trace.stanza.is_none();
@@ -33,10 +33,10 @@ pub(crate) fn hidden_types(
     }
     let is_docker = matches!(
         layout.inspector(layer.layer),
-        Some(SourceInspector::Engines(_))
+        Some(RecordSourceInspector::Engines(_))
     );
     if !layer.is_hosts && !is_docker {
-        return Some(HiddenTypes {
+        return Some(HiddenRecordTypes {
             missing: Vec::new(),
         });
     }
@@ -47,14 +47,14 @@ pub(crate) fn hidden_types(
         (!layer.fallthrough_unsupported).then_some("fallthrough_unsupported"),
     ];
     let missing: Vec<_> = missing.into_iter().flatten().collect();
-    (!missing.is_empty()).then_some(HiddenTypes { missing })
+    (!missing.is_empty()).then_some(HiddenRecordTypes { missing })
 }
 
 /// Returns the first name in the CNAME chain of a forwarded answer for which this server has other
 /// records than the upstream.
 pub(crate) fn bypassed(
     server: &Server,
-    trace_request: &TraceRequest,
+    trace_request: &QueryTraceRequest,
     trace: &QueryTrace,
 ) -> Option<BypassedLocalName> {
     if !is_forwarded(trace) || trace_request.qtype == Rtype::CNAME {
@@ -69,7 +69,7 @@ pub(crate) fn bypassed(
     };
     let aliases = answers.iter().filter(|it| it.rtype == Rtype::CNAME);
     aliases.take(MAX_CHAIN).find_map(|alias| {
-        let target = TraceRequest {
+        let target = QueryTraceRequest {
             qname: alias.value.parse::<Name>().ok()?,
             ..trace_request.clone()
         };

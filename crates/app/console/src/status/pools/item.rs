@@ -7,7 +7,7 @@ use crate::text::join_abridged;
 
 /// A pool, or a container whose health check fails, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PoolItem {
+pub struct AddressPoolItem {
     /// The pool's first name, or `container NAME`.
     pub name: String,
     /// Whether this entry describes a container rather than a pool. A container lists only the
@@ -56,7 +56,7 @@ pub struct PoolTargetItem {
 /// The maximum number of targets named in one sentence.
 pub(crate) const MAX_NAMED: usize = 3;
 
-impl PoolItem {
+impl AddressPoolItem {
     /// Returns whether a target is down or cannot be resolved, or the pool has no address.
     pub fn is_degraded(&self) -> bool {
         self.all_down
@@ -111,7 +111,7 @@ impl PoolItem {
 }
 
 /// Formats pools as a table with one line per address.
-pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
+pub fn show_pools(pools: &[AddressPoolItem]) -> Vec<String> {
     if pools.is_empty() {
         return vec!["No pools are configured.".to_owned()];
     }

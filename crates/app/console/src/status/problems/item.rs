@@ -10,7 +10,7 @@ const MAX_PER_CODE: usize = 10;
 
 /// A current problem of the server, as listed in the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProblemItem {
+pub struct ServerProblemItem {
     /// The stable identifier of the problem's kind.
     pub code: String,
     /// The problem's severity: `critical`, `warning`, `notice` or `info`.
@@ -28,7 +28,7 @@ pub struct ProblemItem {
     pub since: Option<String>,
 }
 
-impl ProblemItem {
+impl ServerProblemItem {
     /// Keeps the first few problems of each code, so that one kind cannot bury the others.
     pub fn abridged(mut problems: Vec<Self>) -> Vec<Self> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();

@@ -2,25 +2,25 @@
 
 use std::sync::Arc;
 
-use portolan_console::EngineHandle;
+use portolan_console::ContainerEngineHandle;
 use portolan_docker as docker;
 use portolan_docker::InitialSyncState;
 use tokio::sync::watch;
 
-use super::super::context::SourceContext;
-use super::super::directive::LoadProgress;
+use super::super::context::RecordSourceContext;
+use super::super::directive::SourceLoadProgress;
 
 /// Watches a Docker engine for the lifetime of the source. If the host's addresses are
 /// auto-detected, also checks whether they are really those of a container.
 pub(super) fn start(
     config: docker::DockerConfig,
     families: &docker::DockerMetrics,
-    context: &SourceContext<'_>,
-) -> (LoadProgress, EngineHandle) {
+    context: &RecordSourceContext<'_>,
+) -> (SourceLoadProgress, ContainerEngineHandle) {
     let (tasks, stop) = (&context.parts.tasks, &context.stop);
     let (name, endpoint) = (Arc::clone(&config.member), config.endpoint.clone());
     let detects_host = config.settings.host.detect;
-    let report = docker::AddressReporter::new(config.host_users.subscribe());
+    let report = docker::HostAddressReporter::new(config.host_users.subscribe());
     let failing = config.failing.subscribe();
     let engine = docker::DockerTask::spawn(
         config,
@@ -39,7 +39,7 @@ pub(super) fn start(
     let (complete, is_complete) = watch::channel(false);
     let first = note_first_sync(engine.ready, finished, complete);
     tasks.spawn(stop.clone().run_until_cancelled_owned(first));
-    let handle = EngineHandle::new(
+    let handle = ContainerEngineHandle::new(
         name,
         engine.explainer,
         failing,
@@ -47,7 +47,7 @@ pub(super) fn start(
         tasks,
         stop,
     );
-    let load = LoadProgress {
+    let load = SourceLoadProgress {
         is_finished,
         is_complete,
         reachable: Some(engine.connected),

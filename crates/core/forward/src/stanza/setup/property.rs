@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentFallback, ArgumentForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, PropertySyntax, TomlArgumentFallback};
 use portolan_corefile::token::Token;
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
@@ -13,7 +13,7 @@ use portolan_proto::{Name, Rcode};
 
 use crate::clients::AllowFrom;
 use crate::config::{
-    DohMethod, ForwardConfig, HealthCheckConfig, SelectionPolicy, UpstreamTlsConfig,
+    DohMethod, ForwardConfig, HealthCheckConfig, UpstreamSelectionPolicy, UpstreamTlsConfig,
 };
 
 /// Parses one property of a `forward` directive. Relative paths are resolved against `root`.
@@ -158,13 +158,13 @@ fn read_health_check(words: &mut ArgumentCursor<'_>) -> Result<HealthCheckConfig
     Ok(check)
 }
 
-fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<SelectionPolicy, ConfigError> {
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<UpstreamSelectionPolicy, ConfigError> {
     let token = words.expect()?;
     Ok(match token.text.as_str() {
-        "random" => SelectionPolicy::Random,
-        "round_robin" => SelectionPolicy::RoundRobin,
-        "sequential" => SelectionPolicy::Sequential,
-        "fastest" => SelectionPolicy::Fastest,
+        "random" => UpstreamSelectionPolicy::Random,
+        "round_robin" => UpstreamSelectionPolicy::RoundRobin,
+        "sequential" => UpstreamSelectionPolicy::Sequential,
+        "fastest" => UpstreamSelectionPolicy::Fastest,
         other => {
             return Err(words.error(format!(
                 "unknown policy '{other}' (valid: random, round_robin, sequential, fastest)"
@@ -277,44 +277,44 @@ fn suggest_clients(words: &ArgumentCursor<'_>, token: &Token, error: ConfigError
 }
 
 /// The syntax of the properties of `forward`.
-pub(super) const PROPERTIES: &[PropertyForm] = &[
-    PropertyForm::words("except NAME..."),
-    PropertyForm::word("policy random|round_robin|sequential|fastest"),
-    PropertyForm::flag("case_randomization"),
-    PropertyForm::flag("forward_special_names"),
-    PropertyForm::flag("force_tcp"),
-    PropertyForm::flag("prefer_udp"),
-    PropertyForm::word("expire DURATION"),
-    PropertyForm::word("max_age DURATION"),
-    PropertyForm::word("max_idle_conns COUNT"),
-    PropertyForm::table(
+pub(super) const PROPERTIES: &[PropertySyntax] = &[
+    PropertySyntax::words("except NAME..."),
+    PropertySyntax::word("policy random|round_robin|sequential|fastest"),
+    PropertySyntax::flag("case_randomization"),
+    PropertySyntax::flag("forward_special_names"),
+    PropertySyntax::flag("force_tcp"),
+    PropertySyntax::flag("prefer_udp"),
+    PropertySyntax::word("expire DURATION"),
+    PropertySyntax::word("max_age DURATION"),
+    PropertySyntax::word("max_idle_conns COUNT"),
+    PropertySyntax::table(
         "tls [CERTIFICATE KEY] [AUTHORITY]",
         &[
-            ArgumentForm::word("cert"),
-            ArgumentForm::word("key"),
-            ArgumentForm::word("ca"),
+            ArgumentSyntax::word("cert"),
+            ArgumentSyntax::word("key"),
+            ArgumentSyntax::word("ca"),
         ],
     ),
-    PropertyForm::word("tls_servername NAME"),
-    PropertyForm::word("doh_method POST|GET"),
-    PropertyForm::word("read_timeout DURATION"),
-    PropertyForm::word("max_fails COUNT"),
-    PropertyForm::word("max_connect_attempts COUNT"),
-    PropertyForm::word("max_concurrent COUNT"),
-    PropertyForm::table(
+    PropertySyntax::word("tls_servername NAME"),
+    PropertySyntax::word("doh_method POST|GET"),
+    PropertySyntax::word("read_timeout DURATION"),
+    PropertySyntax::word("max_fails COUNT"),
+    PropertySyntax::word("max_connect_attempts COUNT"),
+    PropertySyntax::word("max_concurrent COUNT"),
+    PropertySyntax::table(
         "health_check DURATION [no_rec] [domain NAME] [strict]",
         &[
-            ArgumentForm::word("interval").or(ArgumentFallback::Always("500ms")),
-            ArgumentForm::flag("no-rec"),
-            ArgumentForm::named("domain"),
-            ArgumentForm::flag("strict"),
+            ArgumentSyntax::word("interval").or(TomlArgumentFallback::Always("500ms")),
+            ArgumentSyntax::flag("no-rec"),
+            ArgumentSyntax::named("domain"),
+            ArgumentSyntax::flag("strict"),
         ],
     ),
-    PropertyForm::words("failover RCODE..."),
-    PropertyForm::words("next RCODE..."),
-    PropertyForm::flag("next_on_nodata"),
-    PropertyForm::flag("failfast_all_unhealthy_upstreams"),
-    PropertyForm::word("source_address ADDRESS"),
-    PropertyForm::words("resolver ADDRESS[:PORT]..."),
-    PropertyForm::words("allow_from any | [local] RANGE..."),
+    PropertySyntax::words("failover RCODE..."),
+    PropertySyntax::words("next RCODE..."),
+    PropertySyntax::flag("next_on_nodata"),
+    PropertySyntax::flag("failfast_all_unhealthy_upstreams"),
+    PropertySyntax::word("source_address ADDRESS"),
+    PropertySyntax::words("resolver ADDRESS[:PORT]..."),
+    PropertySyntax::words("allow_from any | [local] RANGE..."),
 ];

@@ -25,7 +25,7 @@ use tokio::io::{
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
-use crate::upstream::error::{ExchangeErrorKind, ExchangeStep, StepError};
+use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
 use crate::upstream::stream::dial::DialedStream;
 use crate::upstream::stream::large_responses::{
     LARGE_RESPONSES, LARGE_THRESHOLD, MemoryReservation, ResponseMemoryBudget,
@@ -69,8 +69,8 @@ pub(crate) struct PipelinedConnection {
 /// A query that has been queued on a connection and awaits its response.
 pub(crate) struct PipelinedQuery {
     /// Removes the query from the connection when dropped.
-    guard: WaiterGuard,
-    response: oneshot::Receiver<ResponseResult>,
+    guard: ResponseWaiterGuard,
+    response: oneshot::Receiver<PipelinedQueryResult>,
     /// Whether other queries were already pending on the connection.
     pub(crate) is_behind: bool,
 }
@@ -78,7 +78,7 @@ pub(crate) struct PipelinedQuery {
 /// A connection's entry for one pending query.
 #[derive(Debug)]
 struct ResponseWaiter {
-    response: oneshot::Sender<ResponseResult>,
+    response: oneshot::Sender<PipelinedQueryResult>,
     /// The query's sequence number on this connection, starting at 1.
     number: u64,
     /// The time since which the query has been waiting for the upstream.
@@ -86,7 +86,7 @@ struct ResponseWaiter {
 }
 
 /// The response to a query on a connection, or the error that ended the wait.
-type ResponseResult = Result<RawMessage, StepError>;
+type PipelinedQueryResult = Result<RawMessage, ExchangeStepError>;
 
 /// An unparsed DNS message that was read from a connection.
 #[derive(Debug)]
@@ -133,11 +133,11 @@ enum ConnectionPhase {
     /// The connection is open, with this local address.
     Open(Option<SocketAddr>),
     /// The connection was closed with this error.
-    Closed(StepError),
+    Closed(ExchangeStepError),
 }
 
 /// A guard that removes a pending query from its connection when dropped.
-struct WaiterGuard {
+struct ResponseWaiterGuard {
     state: Arc<Mutex<ConnectionState>>,
     id: u16,
 }
@@ -161,7 +161,7 @@ impl PipelinedConnection {
     /// Returns a connection that `dial` establishes, and the future that drives it. The connection
     /// is closed after being idle for `expire`.
     pub(crate) fn new(
-        dial: impl Future<Output = Result<DialedStream, StepError>> + Send + 'static,
+        dial: impl Future<Output = Result<DialedStream, ExchangeStepError>> + Send + 'static,
         expire: Duration,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (outbox, frames) = mpsc::channel(MAX_WAITING);
@@ -194,7 +194,7 @@ impl PipelinedConnection {
     pub(crate) async fn query(
         &self,
         frame: impl FnOnce(u16) -> Vec<u8>,
-    ) -> Result<(u16, Vec<u8>), StepError> {
+    ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
         self.send(frame)?.answer().await
     }
 
@@ -202,11 +202,13 @@ impl PipelinedConnection {
     pub(crate) fn send(
         &self,
         frame: impl FnOnce(u16) -> Vec<u8>,
-    ) -> Result<PipelinedQuery, StepError> {
+    ) -> Result<PipelinedQuery, ExchangeStepError> {
         let sent_query = self.register_query()?;
         self.outbox
             .try_send(frame(sent_query.guard.id))
-            .map_err(|_| StepError::new(ExchangeStep::Write, ExchangeErrorKind::Closed))?;
+            .map_err(|_| {
+                ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Closed)
+            })?;
         Ok(sent_query)
     }
 
@@ -256,14 +258,14 @@ impl PipelinedConnection {
     }
 
     /// Registers a pending query under an unused random id.
-    fn register_query(&self) -> Result<PipelinedQuery, StepError> {
+    fn register_query(&self) -> Result<PipelinedQuery, ExchangeStepError> {
         let mut state = lock(&self.state);
         if let ConnectionPhase::Closed(error) = &state.phase {
             return Err(error.clone());
         }
         if state.waiting.len() >= MAX_WAITING {
-            return Err(StepError::new(
-                ExchangeStep::Write,
+            return Err(ExchangeStepError::new(
+                UpstreamExchangeStep::Write,
                 ExchangeErrorKind::Closed,
             ));
         }
@@ -288,7 +290,7 @@ impl PipelinedConnection {
         };
         state.waiting.insert(id, waiter);
         Ok(PipelinedQuery {
-            guard: WaiterGuard {
+            guard: ResponseWaiterGuard {
                 state: Arc::clone(&self.state),
                 id,
             },
@@ -300,7 +302,7 @@ impl PipelinedConnection {
 
 impl PipelinedQuery {
     /// Waits for the response with this query's id. Cancel safe.
-    pub(crate) async fn answer(&mut self) -> Result<(u16, Vec<u8>), StepError> {
+    pub(crate) async fn answer(&mut self) -> Result<(u16, Vec<u8>), ExchangeStepError> {
         match (&mut self.response).await {
             Ok(result) => result.map(|RawMessage { octets, memory }| {
                 // From here on the message is processed without waiting, so the reservation can be
@@ -308,8 +310,8 @@ impl PipelinedQuery {
                 drop(memory);
                 (self.guard.id, octets)
             }),
-            Err(_) => Err(StepError::new(
-                ExchangeStep::Read,
+            Err(_) => Err(ExchangeStepError::new(
+                UpstreamExchangeStep::Read,
                 ExchangeErrorKind::Closed,
             )),
         }
@@ -360,7 +362,7 @@ impl ConnectionState {
     }
 
     /// Closes the connection and fails all pending queries.
-    fn close(&mut self, error: &StepError) {
+    fn close(&mut self, error: &ExchangeStepError) {
         self.phase = ConnectionPhase::Closed(error.clone());
         while let Some((_, waiter)) = self.waiting.pop_first() {
             waiter.response.send(Err(error.clone())).ok();
@@ -384,7 +386,7 @@ impl IdleTimeouts {
     }
 }
 
-impl Drop for WaiterGuard {
+impl Drop for ResponseWaiterGuard {
     fn drop(&mut self) {
         lock(&self.state).waiting.remove(&self.id);
     }
@@ -396,7 +398,7 @@ fn lock(state: &Mutex<ConnectionState>) -> MutexGuard<'_, ConnectionState> {
 
 /// Establishes the connection and transfers messages until it is closed.
 async fn drive(
-    dial: impl Future<Output = Result<DialedStream, StepError>> + Send,
+    dial: impl Future<Output = Result<DialedStream, ExchangeStepError>> + Send,
     state: Arc<Mutex<ConnectionState>>,
     frames: mpsc::Receiver<Vec<u8>>,
     changed: Arc<Notify>,
@@ -405,8 +407,8 @@ async fn drive(
         Ok(Ok(dialed)) => dialed,
         Ok(Err(error)) => return lock(&state).close(&error),
         Err(_) => {
-            return lock(&state).close(&StepError::new(
-                ExchangeStep::Dial,
+            return lock(&state).close(&ExchangeStepError::new(
+                UpstreamExchangeStep::Dial,
                 ExchangeErrorKind::Timeout,
             ));
         }
@@ -416,21 +418,24 @@ async fn drive(
     let error = tokio::select! {
         error = read(reader, &state) => error,
         error = write(writer, frames) => error,
-        () = idle(&state, &changed) => StepError::new(ExchangeStep::Read, ExchangeErrorKind::Closed),
+        () = idle(&state, &changed) => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed),
     };
     lock(&state).close(&error);
 }
 
 /// Reads messages until the connection ends.
-async fn read(reader: impl AsyncRead + Unpin, state: &Mutex<ConnectionState>) -> StepError {
+async fn read(reader: impl AsyncRead + Unpin, state: &Mutex<ConnectionState>) -> ExchangeStepError {
     let mut reader = BufReader::new(reader);
     loop {
         match read_message(&mut reader, &LARGE_RESPONSES).await {
             Ok(message) => lock(state).dispatch(message, Instant::now()),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                return StepError::new(ExchangeStep::Read, ExchangeErrorKind::Closed);
+                return ExchangeStepError::new(
+                    UpstreamExchangeStep::Read,
+                    ExchangeErrorKind::Closed,
+                );
             }
-            Err(error) => return StepError::new(ExchangeStep::Read, error.into()),
+            Err(error) => return ExchangeStepError::new(UpstreamExchangeStep::Read, error.into()),
         }
     }
 }
@@ -463,7 +468,7 @@ async fn read_message(
 async fn write(
     mut writer: impl AsyncWrite + Unpin,
     mut frames: mpsc::Receiver<Vec<u8>>,
-) -> StepError {
+) -> ExchangeStepError {
     while let Some(mut octets) = frames.recv().await {
         // Queries that have been queued meanwhile go into the same segment.
         while octets.len() < WRITE_BATCH_SIZE
@@ -476,10 +481,10 @@ async fn write(
             writer.flush().await
         };
         if let Err(error) = written.await {
-            return StepError::new(ExchangeStep::Write, error.into());
+            return ExchangeStepError::new(UpstreamExchangeStep::Write, error.into());
         }
     }
-    StepError::new(ExchangeStep::Write, ExchangeErrorKind::Closed)
+    ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Closed)
 }
 
 /// Completes when the idle timeout expires.
@@ -537,8 +542,8 @@ mod tests {
     async fn queries_wait_for_the_connection_and_share_its_error() {
         let refused = async {
             tokio::task::yield_now().await;
-            Err(StepError::new(
-                ExchangeStep::Dial,
+            Err(ExchangeStepError::new(
+                UpstreamExchangeStep::Dial,
                 ExchangeErrorKind::Timeout,
             ))
         };
@@ -753,7 +758,7 @@ mod tests {
     }
 
     /// Returns a dial future that is already complete.
-    fn dialed(stream: DuplexStream) -> std::future::Ready<Result<DialedStream, StepError>> {
+    fn dialed(stream: DuplexStream) -> std::future::Ready<Result<DialedStream, ExchangeStepError>> {
         std::future::ready(Ok(DialedStream {
             stream: Box::new(stream),
             local: None,

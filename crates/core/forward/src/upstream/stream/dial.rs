@@ -11,7 +11,7 @@ use tokio_rustls::rustls;
 use tokio_rustls::rustls::HandshakeKind;
 
 use crate::metrics::HandshakeMetrics;
-use crate::upstream::error::{ExchangeErrorKind, ExchangeStep, StepError};
+use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
 use crate::upstream::exchange::UpstreamEndpoints;
 use crate::upstream::target::TlsPeer;
 
@@ -38,7 +38,7 @@ pub(crate) struct DialedStream {
 }
 
 impl UpstreamDialer {
-    pub(crate) async fn dial(&self) -> Result<DialedStream, StepError> {
+    pub(crate) async fn dial(&self) -> Result<DialedStream, ExchangeStepError> {
         let stream = self.tcp().await.map_err(dial_error)?;
         let local = stream.local_addr().ok();
         let stream: Box<dyn ByteStream> = match &self.handshake {
@@ -49,18 +49,18 @@ impl UpstreamDialer {
     }
 
     /// Opens a TLS connection that has negotiated HTTP/2.
-    pub(crate) async fn dial_http(&self) -> Result<TlsStream<TcpStream>, StepError> {
+    pub(crate) async fn dial_http(&self) -> Result<TlsStream<TcpStream>, ExchangeStepError> {
         let stream = self.tcp().await.map_err(dial_error)?;
         let Some(handshake) = &self.handshake else {
-            return Err(StepError::new(
-                ExchangeStep::Dial,
+            return Err(ExchangeStepError::new(
+                UpstreamExchangeStep::Dial,
                 ExchangeErrorKind::Http("no TLS".into()),
             ));
         };
         let stream = handshake.run(stream).await?;
         if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
             let cause = ExchangeErrorKind::Http("upstream does not support HTTP/2".into());
-            return Err(StepError::new(ExchangeStep::Dial, cause));
+            return Err(ExchangeStepError::new(UpstreamExchangeStep::Dial, cause));
         }
         Ok(stream)
     }
@@ -82,7 +82,7 @@ impl UpstreamDialer {
 
 impl TlsHandshaker {
     /// Performs the handshake. If it fails, no query has been sent.
-    async fn run(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, StepError> {
+    async fn run(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, ExchangeStepError> {
         let name = self.proof.server_name.clone();
         let stream = self
             .proof
@@ -96,12 +96,12 @@ impl TlsHandshaker {
     }
 }
 
-fn dial_error(error: io::Error) -> StepError {
-    StepError::new(ExchangeStep::Dial, error.into())
+fn dial_error(error: io::Error) -> ExchangeStepError {
+    ExchangeStepError::new(UpstreamExchangeStep::Dial, error.into())
 }
 
 /// Converts a failed handshake into an error, extracting the TLS cause if there is one.
-fn tls_error(error: io::Error) -> StepError {
+fn tls_error(error: io::Error) -> ExchangeStepError {
     let refused = error
         .get_ref()
         .and_then(|inner| inner.downcast_ref::<rustls::Error>())
@@ -111,5 +111,5 @@ fn tls_error(error: io::Error) -> StepError {
         None if error.kind() == io::ErrorKind::UnexpectedEof => ExchangeErrorKind::Closed,
         None => error.into(),
     };
-    StepError::new(ExchangeStep::Dial, cause)
+    ExchangeStepError::new(UpstreamExchangeStep::Dial, cause)
 }

@@ -26,8 +26,10 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::question::{UpstreamHop, response_rcode};
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep, StepError};
+use crate::question::{UpstreamProtocol, response_rcode};
+use crate::upstream::error::{
+    ExchangeError, ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep,
+};
 use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
 use crate::upstream::stream::connection::{DIAL_TIMEOUT, SILENCE_TIMEOUT};
 use crate::upstream::stream::connections::ConnectionLimits;
@@ -73,7 +75,7 @@ pub(crate) struct HttpsTransport {
 struct HttpConnection {
     /// The connection's phase. The connection is closed when the last clone is dropped.
     phase: watch::Receiver<HttpConnectionPhase>,
-    usage: Arc<Mutex<ConnectionUsage>>,
+    usage: Arc<Mutex<HttpConnectionActivity>>,
     /// The time at which dialing started.
     created: Instant,
 }
@@ -86,12 +88,12 @@ enum HttpConnectionPhase {
     /// The connection accepts requests.
     Open(http2::SendRequest<Full<Bytes>>),
     /// The connection was closed with this error.
-    Closed(StepError),
+    Closed(ExchangeStepError),
 }
 
 /// The activity on an HTTP/2 connection, used to detect idleness and silence.
 #[derive(Debug)]
-struct ConnectionUsage {
+struct HttpConnectionActivity {
     /// The number of pending queries.
     waiting: usize,
     /// The time since which a query has been pending without any response arriving.
@@ -109,7 +111,7 @@ struct DohResponse {
 }
 
 /// A guard that counts a query as pending on a connection until it is dropped.
-struct PendingRequestGuard(Arc<Mutex<ConnectionUsage>>);
+struct PendingRequestGuard(Arc<Mutex<HttpConnectionActivity>>);
 
 /// A spawner of connection tasks that are cancelled when their `forward` directive is dropped. It
 /// is also hyper's executor.
@@ -169,7 +171,7 @@ impl HttpsTransport {
                     message.map_ttls(|ttl| ttl.saturating_sub(age));
                     Ok(message)
                 }),
-                Err(_) => Err(StepError::new(
+                Err(_) => Err(ExchangeStepError::new(
                     connection.step(),
                     ExchangeErrorKind::Timeout,
                 )),
@@ -207,10 +209,12 @@ impl HttpsTransport {
                     *self.current() = Some(connection);
                     return Ok(rcode);
                 }
-                None => StepError::new(ExchangeStep::Read, ExchangeErrorKind::Mismatch),
+                None => {
+                    ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Mismatch)
+                }
             },
             Ok(Err(error)) => error,
-            Err(_) => StepError::new(connection.step(), ExchangeErrorKind::Timeout),
+            Err(_) => ExchangeStepError::new(connection.step(), ExchangeErrorKind::Timeout),
         };
         Err(self.error(error))
     }
@@ -239,7 +243,7 @@ impl HttpsTransport {
     fn open(&self) -> HttpConnection {
         let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
         let now = Instant::now();
-        let usage = Arc::new(Mutex::new(ConnectionUsage {
+        let usage = Arc::new(Mutex::new(HttpConnectionActivity {
             waiting: 0,
             silent_since: None,
             used: now,
@@ -261,7 +265,7 @@ impl HttpsTransport {
         connection: &HttpConnection,
         question: &Question,
         edns: bool,
-    ) -> Result<DohResponse, StepError> {
+    ) -> Result<DohResponse, ExchangeStepError> {
         let waiting = PendingRequestGuard::begin(&connection.usage);
         let mut sender = connection.opened().await?;
         let request = self.request(question, edns)?;
@@ -275,10 +279,14 @@ impl HttpsTransport {
     }
 
     /// Builds the HTTP request for a query.
-    fn request(&self, question: &Question, edns: bool) -> Result<Request<Full<Bytes>>, StepError> {
+    fn request(
+        &self,
+        question: &Question,
+        edns: bool,
+    ) -> Result<Request<Full<Bytes>>, ExchangeStepError> {
         let mut query = Vec::with_capacity(512);
         let edns = edns.then_some(UDP_PAYLOAD);
-        question.write_query(&mut query, ID, edns, UpstreamHop::Https);
+        question.write_query(&mut query, ID, edns, UpstreamProtocol::Https);
         let request = Request::builder().header(header::ACCEPT, MEDIA_TYPE);
         let request = match self.method {
             DohMethod::Post => request
@@ -295,7 +303,7 @@ impl HttpsTransport {
     }
 
     /// Adds this transport's name and address to an error.
-    fn error(&self, error: StepError) -> ExchangeError {
+    fn error(&self, error: ExchangeStepError) -> ExchangeError {
         ExchangeError {
             step: error.step,
             network: "https",
@@ -329,18 +337,20 @@ impl HttpConnection {
     }
 
     /// Waits until the connection accepts requests.
-    async fn opened(&self) -> Result<http2::SendRequest<Full<Bytes>>, StepError> {
+    async fn opened(&self) -> Result<http2::SendRequest<Full<Bytes>>, ExchangeStepError> {
         let mut phase = self.phase.clone();
         let phase = phase
             .wait_for(|phase| !matches!(phase, HttpConnectionPhase::Dialing))
             .await
-            .map_err(|_| StepError::new(ExchangeStep::Dial, ExchangeErrorKind::Closed))?
+            .map_err(|_| {
+                ExchangeStepError::new(UpstreamExchangeStep::Dial, ExchangeErrorKind::Closed)
+            })?
             .clone();
         match phase {
             HttpConnectionPhase::Open(sender) => Ok(sender),
             HttpConnectionPhase::Closed(error) => Err(error),
-            HttpConnectionPhase::Dialing => Err(StepError::new(
-                ExchangeStep::Dial,
+            HttpConnectionPhase::Dialing => Err(ExchangeStepError::new(
+                UpstreamExchangeStep::Dial,
                 ExchangeErrorKind::Closed,
             )),
         }
@@ -348,17 +358,19 @@ impl HttpConnection {
 
     /// Returns the step of the exchange, such as dialing or reading, to report for a query that
     /// timed out on this connection.
-    fn step(&self) -> ExchangeStep {
+    fn step(&self) -> UpstreamExchangeStep {
         match *self.phase.borrow() {
-            HttpConnectionPhase::Dialing => ExchangeStep::Dial,
-            HttpConnectionPhase::Open(_) | HttpConnectionPhase::Closed(_) => ExchangeStep::Read,
+            HttpConnectionPhase::Dialing => UpstreamExchangeStep::Dial,
+            HttpConnectionPhase::Open(_) | HttpConnectionPhase::Closed(_) => {
+                UpstreamExchangeStep::Read
+            }
         }
     }
 }
 
 impl PendingRequestGuard {
     /// Counts a query as pending until the guard is dropped.
-    fn begin(usage: &Arc<Mutex<ConnectionUsage>>) -> Self {
+    fn begin(usage: &Arc<Mutex<HttpConnectionActivity>>) -> Self {
         let mut held = lock(usage);
         let now = Instant::now();
         held.waiting += 1;
@@ -412,7 +424,7 @@ async fn drive(
     dialer: UpstreamDialer,
     spawner: TaskSpawner,
     phase: watch::Sender<HttpConnectionPhase>,
-    usage: Arc<Mutex<ConnectionUsage>>,
+    usage: Arc<Mutex<HttpConnectionActivity>>,
     expire: Duration,
 ) {
     let connecting = async {
@@ -423,8 +435,8 @@ async fn drive(
             .handshake(TokioIo::new(stream))
             .await
             .map_err(|error| {
-                StepError::new(
-                    ExchangeStep::Dial,
+                ExchangeStepError::new(
+                    UpstreamExchangeStep::Dial,
                     ExchangeErrorKind::Http(error_chain(&error).into()),
                 )
             })
@@ -435,21 +447,21 @@ async fn drive(
             tokio::select! {
                 // A query that gets this error has not been sent.
                 result = connection => result.err().map_or_else(
-                    || StepError::new(ExchangeStep::Read, ExchangeErrorKind::Declined),
+                    || ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined),
                     |error| http_error(error_chain(&error)),
                 ),
-                () = idle(&usage, expire) => StepError::new(ExchangeStep::Read, ExchangeErrorKind::Declined),
+                () = idle(&usage, expire) => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined),
                 () = phase.closed() => return,
             }
         }
         Ok(Err(error)) => error,
-        Err(_) => StepError::new(ExchangeStep::Dial, ExchangeErrorKind::Timeout),
+        Err(_) => ExchangeStepError::new(UpstreamExchangeStep::Dial, ExchangeErrorKind::Timeout),
     };
     phase.send_replace(HttpConnectionPhase::Closed(error));
 }
 
 /// Completes when the connection has been idle for `expire`.
-async fn idle(usage: &Mutex<ConnectionUsage>, expire: Duration) {
+async fn idle(usage: &Mutex<HttpConnectionActivity>, expire: Duration) {
     loop {
         let due = {
             let usage = lock(usage);
@@ -463,18 +475,18 @@ async fn idle(usage: &Mutex<ConnectionUsage>, expire: Duration) {
     }
 }
 
-fn lock(usage: &Mutex<ConnectionUsage>) -> MutexGuard<'_, ConnectionUsage> {
+fn lock(usage: &Mutex<HttpConnectionActivity>) -> MutexGuard<'_, HttpConnectionActivity> {
     usage.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Classifies the error of a request that got no response.
-fn request_error(error: hyper::Error) -> StepError {
+fn request_error(error: hyper::Error) -> ExchangeStepError {
     let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
     // A request that is canceled, or meets a closing connection, has not been sent.
     if cause.is_some_and(is_declined) || error.is_canceled() || error.is_closed() {
-        StepError::new(ExchangeStep::Write, ExchangeErrorKind::Declined)
+        ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Declined)
     } else if error.is_incomplete_message() {
-        StepError::new(ExchangeStep::Write, ExchangeErrorKind::Closed)
+        ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Closed)
     } else {
         http_error(error_chain(&error))
     }

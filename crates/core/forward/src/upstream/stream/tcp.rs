@@ -13,9 +13,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Question;
-use crate::question::{UpstreamHop, is_header_error, response_rcode};
+use crate::question::{UpstreamProtocol, is_header_error, response_rcode};
 use crate::upstream::edns::is_refusal;
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep, StepError};
+use crate::upstream::error::{
+    ExchangeError, ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep,
+};
 use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
 use crate::upstream::stream::connection::PipelinedConnection;
 use crate::upstream::stream::connections::{ChosenConnection, ConnectionPool};
@@ -68,12 +70,12 @@ impl TcpTransport {
             let ChosenConnection { connection, reused } = chosen;
             let result = match pending {
                 Ok(result) => result.and_then(|(id, octets)| read(octets, question, id, edns)),
-                Err(_) if connection.local().is_none() => Err(StepError::new(
-                    ExchangeStep::Dial,
+                Err(_) if connection.local().is_none() => Err(ExchangeStepError::new(
+                    UpstreamExchangeStep::Dial,
                     ExchangeErrorKind::Timeout,
                 )),
-                Err(_) => Err(StepError::new(
-                    ExchangeStep::Read,
+                Err(_) => Err(ExchangeStepError::new(
+                    UpstreamExchangeStep::Read,
                     ExchangeErrorKind::Timeout,
                 )),
             };
@@ -107,7 +109,7 @@ impl TcpTransport {
         chosen: &mut ChosenConnection,
         frame: impl Fn(u16) -> Vec<u8>,
         stall_timeout: Duration,
-    ) -> Result<(u16, Vec<u8>), StepError> {
+    ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
         let mut pending = chosen.connection.send(&frame)?;
         while pending.is_behind {
             if let Ok(answer) = timeout(stall_timeout, pending.answer()).await {
@@ -123,7 +125,7 @@ impl TcpTransport {
                         *chosen = other;
                         Ok(answer)
                     }
-                    else => Err(StepError::new(ExchangeStep::Read, ExchangeErrorKind::Closed)),
+                    else => Err(ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed)),
                 };
             }
         }
@@ -140,11 +142,12 @@ impl TcpTransport {
         let connection = self.open();
         let pending = connection.query(|id| self.frame(question, id, false));
         let result = match timeout_at(deadline, pending).await {
-            Ok(Ok((id, octets))) => response_rcode(&octets, id)
-                .ok_or_else(|| StepError::new(ExchangeStep::Read, ExchangeErrorKind::Mismatch)),
+            Ok(Ok((id, octets))) => response_rcode(&octets, id).ok_or_else(|| {
+                ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Mismatch)
+            }),
             Ok(Err(error)) => Err(error),
-            Err(_) => Err(StepError::new(
-                ExchangeStep::Read,
+            Err(_) => Err(ExchangeStepError::new(
+                UpstreamExchangeStep::Read,
                 ExchangeErrorKind::Timeout,
             )),
         };
@@ -176,8 +179,8 @@ impl TcpTransport {
     /// Encodes a query with its length prefix.
     fn frame(&self, question: &Question, id: u16, edns: bool) -> Vec<u8> {
         let hop = match self.dialer.handshake {
-            Some(_) => UpstreamHop::Tls,
-            None => UpstreamHop::Tcp,
+            Some(_) => UpstreamProtocol::Tls,
+            None => UpstreamProtocol::Tcp,
         };
         let mut query = Vec::with_capacity(512);
         question.write_query(&mut query, id, edns.then_some(UDP_PAYLOAD), hop);
@@ -189,7 +192,7 @@ impl TcpTransport {
     }
 
     /// Adds this transport's name and addresses to an error.
-    fn error(&self, error: StepError, connection: &PipelinedConnection) -> ExchangeError {
+    fn error(&self, error: ExchangeStepError, connection: &PipelinedConnection) -> ExchangeError {
         ExchangeError {
             step: error.step,
             network: match self.dialer.handshake {
@@ -210,8 +213,8 @@ pub(crate) fn read(
     question: &Question,
     id: u16,
     edns: bool,
-) -> Result<Message, StepError> {
-    let read_error = |cause| StepError::new(ExchangeStep::Read, cause);
+) -> Result<Message, ExchangeStepError> {
+    let read_error = |cause| ExchangeStepError::new(UpstreamExchangeStep::Read, cause);
     if edns && is_header_error(&octets, id) {
         return Err(read_error(ExchangeErrorKind::NoEdns));
     }

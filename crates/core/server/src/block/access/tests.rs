@@ -1,10 +1,10 @@
-use portolan_proto::{Ede, Rcode};
+use portolan_proto::{ExtendedDnsError, Rcode};
 use proptest::prelude::*;
 
 use super::*;
 use crate::testing::{a, block, cname, layer, name, run_query, shared, table};
-use crate::tsig::{Tsig, TsigRequirement};
-use crate::{BlockComponents, FilterVerdict, ListenerRouting, QueryFilter, TsigPolicy};
+use crate::tsig::{TsigDirective, TsigRequirement};
+use crate::{ListenerRouting, QueryFilter, QueryFilterVerdict, ServerBlockComponents, TsigPolicy};
 
 /// Names in two zones, which may have a server block each.
 const NAMES: [&str; 6] = ["a.one", "b.one", "c.one", "a.two", "b.two", "c.two"];
@@ -40,21 +40,21 @@ impl QueryFilter for TestAccessFilter {
     }
 
     fn permits(&self, request: &DnsRequest<'_>) -> bool {
-        matches!(self.check(request), FilterVerdict::Pass)
+        matches!(self.check(request), QueryFilterVerdict::Pass)
     }
 
-    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+    fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let rule = self.0.iter().find(|rule| {
             rule.is_for_client == request.client.ip().is_loopback()
                 && request.query.qname.is_within(&name(rule.zone))
                 && rule.qtype.is_none_or(|qtype| qtype == request.query.qtype)
         });
-        let deny = |rcode, ede| FilterVerdict::Deny { rcode, ede };
+        let deny = |rcode, ede| QueryFilterVerdict::Deny { rcode, ede };
         match rule.and_then(|rule| rule.action) {
-            None | Some(TestAction::Allow) => FilterVerdict::Pass,
-            Some(TestAction::Block) => deny(Rcode::REFUSED, Ede::BLOCKED),
-            Some(TestAction::Filter) => deny(Rcode::NOERROR, Ede::FILTERED),
-            Some(TestAction::Drop) => FilterVerdict::Drop,
+            None | Some(TestAction::Allow) => QueryFilterVerdict::Pass,
+            Some(TestAction::Block) => deny(Rcode::REFUSED, ExtendedDnsError::BLOCKED),
+            Some(TestAction::Filter) => deny(Rcode::NOERROR, ExtendedDnsError::FILTERED),
+            Some(TestAction::Drop) => QueryFilterVerdict::Drop,
         }
     }
 }
@@ -76,7 +76,7 @@ fn rules() -> impl Strategy<Value = Vec<TestAccessRule>> {
     prop::collection::vec(rule, 0..3)
 }
 
-fn block_with(rules: &[TestAccessRule]) -> Arc<RuntimeBlock> {
+fn block_with(rules: &[TestAccessRule]) -> Arc<RuntimeServerBlock> {
     let acl: Vec<_> = rules
         .iter()
         .filter(|rule| rule.action.is_some())
@@ -88,14 +88,14 @@ fn block_with(rules: &[TestAccessRule]) -> Arc<RuntimeBlock> {
         .find(|rule| rule.action.is_none())
         .map(|rule| TsigPolicy {
             keys: Arc::default(),
-            settings: Tsig {
+            settings: TsigDirective {
                 require: rule.qtype.map_or(TsigRequirement::All, |qtype| {
                     TsigRequirement::Only(vec![qtype])
                 }),
-                ..Tsig::optional(vec![name(rule.zone)])
+                ..TsigDirective::optional(vec![name(rule.zone)])
             },
         });
-    Arc::new(RuntimeBlock::new(BlockComponents {
+    Arc::new(RuntimeServerBlock::new(ServerBlockComponents {
         query_filters: filter.into_iter().collect(),
         tsig: tsig.map(Arc::new),
         ..block(vec![layer(0)])

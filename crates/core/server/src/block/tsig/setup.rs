@@ -1,10 +1,10 @@
 //! The `tsig` directive: TSIG keys, and the queries that must be signed with one.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::mnemonic;
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::list;
@@ -13,25 +13,25 @@ use portolan_tsig::key_file::{decode_secret, parse_key_name};
 use portolan_tsig::{TsigAlgorithm, TsigKey, key_file};
 
 /// The syntax of the `tsig` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("tsig [ZONES...]")
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::tables(
+        PropertySyntax::tables(
             "secret NAME SECRET [ALGORITHM]",
             &[
-                ArgumentForm::word("name"),
-                ArgumentForm::word("secret"),
-                ArgumentForm::word("algorithm"),
+                ArgumentSyntax::word("name"),
+                ArgumentSyntax::word("secret"),
+                ArgumentSyntax::word("algorithm"),
             ],
         ),
-        PropertyForm::word("secrets FILE"),
-        PropertyForm::words("require TYPE..."),
-        PropertyForm::words("require_opcode OPCODE..."),
+        PropertySyntax::word("secrets FILE"),
+        PropertySyntax::words("require TYPE..."),
+        PropertySyntax::words("require_opcode OPCODE..."),
     ]);
 
 /// The settings of the `tsig` directive: keys and signature requirements.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tsig {
+pub struct TsigDirective {
     /// The zones in which queries are checked. Defaults to the server block's zones.
     pub zones: Vec<Name>,
     /// The keys, which are available to every server block.
@@ -51,7 +51,7 @@ pub enum TsigRequirement<T> {
     Only(Vec<T>),
 }
 
-impl Tsig {
+impl TsigDirective {
     /// Creates settings that verify signed messages within `zones`, but require no signatures.
     pub fn optional(zones: Vec<Name>) -> Self {
         Self {
@@ -74,7 +74,7 @@ impl<T: PartialEq> TsigRequirement<T> {
 }
 
 /// Returns a one-line description of the `tsig` directive's effect on queries.
-pub fn note(tsig: &Tsig) -> String {
+pub fn note(tsig: &TsigDirective) -> String {
     let what = match (&tsig.require, &tsig.require_opcode) {
         (TsigRequirement::Only(types), TsigRequirement::Only(opcodes))
             if types.is_empty() && opcodes.is_empty() =>
@@ -88,12 +88,15 @@ pub fn note(tsig: &Tsig) -> String {
 }
 
 /// Parses the `tsig` directive of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<Tsig>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<TsigDirective>> {
     let directive = scope.once(written)?;
     let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
     let tokens = words.rest();
     let zones = scope.zones_or_own(words, tokens);
-    let mut tsig = Tsig::optional(scope.sink.ok_or_record(zones).unwrap_or_default());
+    let mut tsig = TsigDirective::optional(scope.sink.ok_or_record(zones).unwrap_or_default());
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "secret" => tsig.keys.push(read_secret(words)?),

@@ -1,9 +1,9 @@
 //! The `view` directive: restricts a server block to the queries that match conditions.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
+use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_expression::Expression;
@@ -11,13 +11,13 @@ use portolan_expression::Expression;
 use super::ViewConditions;
 
 /// The syntax of the `view` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("view NAME")
-    .arguments(&[ArgumentForm::word("name")])
-    .properties(&[PropertyForm::words("expr CONDITION")]);
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("view NAME")
+    .arguments(&[ArgumentSyntax::word("name")])
+    .properties(&[PropertySyntax::words("expr CONDITION")]);
 
 /// The settings of the `view` directive, which restricts a server block to matching queries.
 #[derive(Clone, Debug)]
-pub struct View {
+pub struct ViewDirective {
     /// The view's name, as used in metrics and templates.
     pub name: String,
     /// Validated expressions that must all be true for a query.
@@ -27,16 +27,16 @@ pub struct View {
 }
 
 /// Views are compared as written, because compiled expressions cannot be compared.
-impl PartialEq for View {
+impl PartialEq for ViewDirective {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name && self.conditions == other.conditions
     }
 }
 
-impl Eq for View {}
+impl Eq for ViewDirective {}
 
 /// Returns a one-line description of the `view` directive's effect on queries.
-pub fn note(view: &View) -> String {
+pub fn note(view: &ViewDirective) -> String {
     match &*view.conditions {
         [] => "selects this block for every query".to_owned(),
         conditions => format!(
@@ -47,7 +47,10 @@ pub fn note(view: &View) -> String {
 }
 
 /// Parses the `view` directive of a server block.
-pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<View>> {
+pub fn setup(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ViewDirective>> {
     let directive = scope.once(written)?;
     let name = read_name(&mut ArgumentCursor::arguments(scope.plugin, directive));
     let (mut conditions, mut compiled) = (Vec::new(), ViewConditions::default());
@@ -64,7 +67,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Optio
         Ok(())
     });
     let name = scope.sink.ok_or_record(name).unwrap_or_default();
-    let view = View {
+    let view = ViewDirective {
         name,
         conditions,
         compiled,
@@ -82,7 +85,7 @@ fn read_name(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
 /// Joins the remaining tokens into one expression and compiles it.
 fn read_condition(
     words: &mut ArgumentCursor<'_>,
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
 ) -> Result<(String, Expression), ConfigError> {
     let mut text = String::new();
     // The character offset of each token in `text`.

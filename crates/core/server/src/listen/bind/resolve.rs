@@ -6,17 +6,17 @@ use std::net::IpAddr;
 use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::if_nametoindex;
 use nix::sys::socket::SockaddrStorage;
-use portolan_corefile::key::Scheme;
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
 use portolan_forward::HostInterfaceAddress;
 
-use super::{Bind, BindTarget};
+use super::{BindDirective, BindTarget};
 use crate::{ListenAddr, ListenScheme};
 
 /// An error resolving `bind` directives to listen addresses.
 #[derive(Debug, thiserror::Error)]
-pub enum ResolveError {
+pub enum BindResolutionError {
     /// The kernel did not list the host's interfaces.
     #[error("cannot list the interfaces of this host")]
     Interfaces(#[source] nix::Error),
@@ -28,10 +28,10 @@ pub enum ResolveError {
 
 /// Returns the [listeners](listeners_among) for the addresses that the host has now.
 pub fn listeners(
-    bind: &[Located<Bind>],
-    scheme: Scheme,
+    bind: &[Located<BindDirective>],
+    scheme: ServerBlockScheme,
     port: u16,
-) -> Result<BTreeMap<ListenAddr, Option<ConfigLocation>>, ResolveError> {
+) -> Result<BTreeMap<ListenAddr, Option<ConfigLocation>>, BindResolutionError> {
     let interfaces = if bind.is_empty() {
         Vec::new()
     } else {
@@ -44,11 +44,11 @@ pub fn listeners(
 /// `bind` that names it. Without `bind`, that is the wildcard address. The result is empty while
 /// the named interfaces have no addresses, and an error if `except` removes them all.
 pub fn listeners_among(
-    bind: &[Located<Bind>],
-    scheme: Scheme,
+    bind: &[Located<BindDirective>],
+    scheme: ServerBlockScheme,
     port: u16,
     interfaces: &[HostInterfaceAddress],
-) -> Result<BTreeMap<ListenAddr, Option<ConfigLocation>>, ResolveError> {
+) -> Result<BTreeMap<ListenAddr, Option<ConfigLocation>>, BindResolutionError> {
     let scheme = ListenScheme::from(scheme);
     if bind.is_empty() {
         let all = ListenAddr {
@@ -82,13 +82,13 @@ pub fn listeners_among(
     }
     match bind.first() {
         Some(first) if found.is_empty() && is_complete => {
-            Err(ResolveError::NoAddressLeft(bind_location(first)))
+            Err(BindResolutionError::NoAddressLeft(bind_location(first)))
         }
         _ => Ok(found),
     }
 }
 
-fn bind_location(directive: &Located<Bind>) -> ConfigLocation {
+fn bind_location(directive: &Located<BindDirective>) -> ConfigLocation {
     ConfigLocation::directive("bind", directive)
 }
 
@@ -131,8 +131,8 @@ pub fn interface_index(name: &str) -> Option<u32> {
 }
 
 /// Returns every address of every network interface.
-pub fn interfaces() -> Result<Vec<HostInterfaceAddress>, ResolveError> {
-    let all = getifaddrs().map_err(ResolveError::Interfaces)?;
+pub fn interfaces() -> Result<Vec<HostInterfaceAddress>, BindResolutionError> {
+    let all = getifaddrs().map_err(BindResolutionError::Interfaces)?;
     let own = |interface: InterfaceAddress| {
         let address = ip(&interface.address?)?;
         let prefix = match interface.netmask.as_ref().and_then(ip) {
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn without_bind_every_address_is_served() {
-        let all = listeners(&[], Scheme::Dns, 54).unwrap();
+        let all = listeners(&[], ServerBlockScheme::Dns, 54).unwrap();
         assert_eq!(
             all.keys().map(ToString::to_string).collect::<Vec<_>>(),
             [":54"]
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn an_interface_resolves_to_its_addresses() {
-        let all = listeners(&[bind("lo", &[])], Scheme::Dns, 54).unwrap();
+        let all = listeners(&[bind("lo", &[])], ServerBlockScheme::Dns, 54).unwrap();
         assert!(
             all.keys()
                 .any(|a| a.ip == Some("127.0.0.1".parse().unwrap())),
@@ -189,21 +189,21 @@ mod tests {
 
     #[test]
     fn excluding_all_addresses_is_an_error_that_names_the_bind() {
-        let error = listeners(&[bind("lo", &["lo"])], Scheme::Dns, 54).unwrap_err();
+        let error = listeners(&[bind("lo", &["lo"])], ServerBlockScheme::Dns, 54).unwrap_err();
         let expected = "plugin/bind: Corefile:1:1: no address is left to listen on";
         assert_eq!(format!("{error:#}"), expected);
     }
 
     #[test]
     fn an_interface_that_is_missing_has_no_listeners() {
-        let all = listeners(&[bind("eth99", &[])], Scheme::Dns, 54).unwrap();
+        let all = listeners(&[bind("eth99", &[])], ServerBlockScheme::Dns, 54).unwrap();
         assert!(all.is_empty(), "{all:?}");
     }
 
     /// Returns a `bind` directive for one interface, with the interfaces in `except` excluded.
-    fn bind(name: &str, except: &[&str]) -> Located<Bind> {
+    fn bind(name: &str, except: &[&str]) -> Located<BindDirective> {
         let interface = |name: &&str| BindTarget::Interface((*name).to_owned());
-        let bind = Bind {
+        let bind = BindDirective {
             addresses: vec![interface(&name)],
             except: except.iter().map(interface).collect(),
         };

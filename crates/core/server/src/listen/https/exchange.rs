@@ -12,11 +12,11 @@ use tokio::time::timeout;
 
 use super::request;
 use crate::listen::connection::{ClientConnection, ListenerContext, padded};
-use crate::listen::connections::{BufferKind, BufferReservation};
-use crate::pipeline::handle::HandleResult;
+use crate::listen::connections::{BufferReservation, ConnectionBufferKind};
+use crate::pipeline::handle::MessageDisposition;
 
 /// An HTTP response body that counts toward its connection's unsent bytes until hyper drops it.
-struct UnsentBody {
+struct UnsentResponseBody {
     octets: Vec<u8>,
     _reservation: BufferReservation,
 }
@@ -38,7 +38,7 @@ pub(super) async fn respond(
     response
 }
 
-impl AsRef<[u8]> for UnsentBody {
+impl AsRef<[u8]> for UnsentResponseBody {
     fn as_ref(&self) -> &[u8] {
         &self.octets
     }
@@ -56,7 +56,7 @@ async fn answer(
     // upstream.
     drop(head);
     let in_url_octets = in_url.iter().flatten().map(Vec::len).sum();
-    let reservation = connection.reserve(BufferKind::Unfinished, in_url_octets);
+    let reservation = connection.reserve(ConnectionBufferKind::Unfinished, in_url_octets);
     // Read the body before rejecting the request, because some clients treat a reset stream as a
     // failure.
     let body = timeout(connection.limits.read, read_body(connection, body)).await;
@@ -78,9 +78,9 @@ async fn answer(
     let handled = connection.handle(&message, client);
     drop((message, reservation));
     let response = match handled {
-        (HandleResult::Respond, response) => Some(response),
-        (HandleResult::Resolve(pending), _) => connection.resolve(pending).await,
-        (HandleResult::NoResponse | HandleResult::Transfer(_), _) => None,
+        (MessageDisposition::Respond, response) => Some(response),
+        (MessageDisposition::Resolve(pending), _) => connection.resolve(pending).await,
+        (MessageDisposition::NoResponse | MessageDisposition::Transfer(_), _) => None,
     };
     let response = response.ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
     Ok(padded(response, is_padded))
@@ -115,7 +115,7 @@ async fn read_body(
     connection: &ClientConnection,
     mut body: Incoming,
 ) -> Result<Vec<u8>, StatusCode> {
-    let mut reservation = connection.reserve(BufferKind::Unfinished, STREAM_OVERHEAD);
+    let mut reservation = connection.reserve(ConnectionBufferKind::Unfinished, STREAM_OVERHEAD);
     let mut message = Vec::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| StatusCode::BAD_REQUEST)?;
@@ -162,8 +162,11 @@ fn failure(connection: &ClientConnection, status: StatusCode) -> Response<Full<B
 
 /// Builds an HTTP response whose body counts toward the connection's buffer limit until it is sent.
 fn tracked_response(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
-    let _reservation = connection.reserve(BufferKind::Unsent, STREAM_OVERHEAD + octets.capacity());
-    Response::new(Full::new(Bytes::from_owner(UnsentBody {
+    let _reservation = connection.reserve(
+        ConnectionBufferKind::Unsent,
+        STREAM_OVERHEAD + octets.capacity(),
+    );
+    Response::new(Full::new(Bytes::from_owner(UnsentResponseBody {
         octets,
         _reservation,
     })))

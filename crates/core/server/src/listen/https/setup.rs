@@ -2,14 +2,14 @@
 
 use std::num::NonZeroU32;
 
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 
 /// The syntax of the `https` directive.
-pub const FORM: DirectiveForm =
-    DirectiveForm::new("https").properties(&[PropertyForm::word("max_connections NUMBER")]);
+pub const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("https").properties(&[PropertySyntax::word("max_connections NUMBER")]);
 
 /// The limits of a DNS over HTTPS listener. If several blocks share an address, the first one with
 /// the directive sets them.
@@ -21,7 +21,7 @@ pub struct HttpsLimits {
 
 /// Parses the `https` directive of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<HttpsLimits>> {
     let directive = scope.once(written)?;

@@ -1,18 +1,18 @@
 //! The `proxyproto` directive: the proxies whose PROXY protocol headers are trusted.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::networks;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_forward::AllowedClients;
 
 /// The syntax of the `proxyproto` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("proxyproto").properties(&[
-    PropertyForm::words("allow RANGE..."),
-    PropertyForm::word("default use|ignore|reject|skip"),
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("proxyproto").properties(&[
+    PropertySyntax::words("allow RANGE..."),
+    PropertySyntax::word("default use|ignore|reject|skip"),
 ]);
 
 /// The settings of the `proxyproto` directive. If several server blocks share an address, the first
@@ -22,12 +22,12 @@ pub struct TrustedProxies {
     /// The networks of the trusted proxies. If `None`, all private networks are trusted.
     pub allowed: Option<AllowedClients>,
     /// The policy for headers from senders outside `allowed`.
-    pub others: ProxyPolicy,
+    pub others: ProxyHeaderPolicy,
 }
 
 /// The way to handle a PROXY protocol header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ProxyPolicy {
+pub enum ProxyHeaderPolicy {
     /// Trust the client address in the header.
     Use,
     /// Strip the header and use the sender's address.
@@ -41,7 +41,7 @@ pub enum ProxyPolicy {
 
 /// Parses and merges the `proxyproto` directives of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<TrustedProxies>> {
     let directive = written.first()?;
@@ -65,7 +65,7 @@ pub fn setup(
             words.end()
         });
     }
-    if proxies.others == ProxyPolicy::Use {
+    if proxies.others == ProxyHeaderPolicy::Use {
         scope
             .sink
             .warn(&directive.name.position, DEFAULT_USE_WARNING.to_owned());
@@ -77,12 +77,12 @@ pub fn setup(
     Some(Located::new(proxies, &directive.name.position))
 }
 
-fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ProxyPolicy, ConfigError> {
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ProxyHeaderPolicy, ConfigError> {
     match words.expect()?.text.to_ascii_lowercase().as_str() {
-        "use" => Ok(ProxyPolicy::Use),
-        "ignore" => Ok(ProxyPolicy::Ignore),
-        "reject" => Ok(ProxyPolicy::Reject),
-        "skip" => Ok(ProxyPolicy::Skip),
+        "use" => Ok(ProxyHeaderPolicy::Use),
+        "ignore" => Ok(ProxyHeaderPolicy::Ignore),
+        "reject" => Ok(ProxyHeaderPolicy::Reject),
+        "skip" => Ok(ProxyHeaderPolicy::Skip),
         other => Err(words.error(format!(
             "unknown default '{other}': use, ignore, reject or skip"
         ))),

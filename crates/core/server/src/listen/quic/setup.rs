@@ -2,15 +2,15 @@
 
 use std::num::NonZeroU32;
 
-use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 
 /// The syntax of the `quic` directive.
-pub const FORM: DirectiveForm = DirectiveForm::new("quic").properties(&[
-    PropertyForm::word("max_streams NUMBER"),
-    PropertyForm::word("worker_pool_size NUMBER"),
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("quic").properties(&[
+    PropertySyntax::word("max_streams NUMBER"),
+    PropertySyntax::word("worker_pool_size NUMBER"),
 ]);
 
 /// The limits of a DNS-over-QUIC listener. If several server blocks share an address, the first one
@@ -24,7 +24,7 @@ pub struct QuicLimits {
 
 /// Parses the `quic` directive of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<QuicLimits>> {
     let directive = scope.once(written)?;

@@ -13,7 +13,7 @@ use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime as _, TokioRuntime, UdpPoller};
 
 use crate::listen::connection::ListenerContext;
-use crate::listen::proxyproto::ProxyCheck;
+use crate::listen::proxyproto::ProxyHeaderVerdict;
 use crate::proxyproto::TrustedProxies;
 
 /// A QUIC listener's UDP socket. It strips PROXY protocol headers and remembers the client
@@ -50,7 +50,7 @@ impl ProxyAwareSocket {
     /// if the datagram is rejected.
     fn strip(&self, proxies: &TrustedProxies, sender: SocketAddr, datagram: &mut [u8]) -> usize {
         let checked = proxies.check(sender.ip(), datagram, &self.listener.shared.families);
-        let ProxyCheck::Accepted { length, client } = checked else {
+        let ProxyHeaderVerdict::Accepted { length, client } = checked else {
             return 0;
         };
         let [current, previous] = &mut *self.lock_clients();

@@ -7,8 +7,8 @@ use quinn::{RecvStream, SendStream, VarInt};
 use tokio::time::timeout;
 
 use crate::listen::connection::{ClientConnection, ListenerContext, framed, has_option, padded};
-use crate::listen::connections::BufferKind;
-use crate::pipeline::handle::HandleResult;
+use crate::listen::connections::ConnectionBufferKind;
+use crate::pipeline::handle::MessageDisposition;
 
 /// The error code with which a DNS-over-QUIC stream or connection is closed (RFC 9250 §4.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,13 +71,13 @@ async fn answer(
     let handled = connection.handle(&message, connection.client);
     drop(message);
     let response = match handled {
-        (HandleResult::NoResponse, _) => return Err(DoqErrorCode::InternalError),
-        (HandleResult::Respond, response) => response,
-        (HandleResult::Resolve(pending), _) => connection
+        (MessageDisposition::NoResponse, _) => return Err(DoqErrorCode::InternalError),
+        (MessageDisposition::Respond, response) => response,
+        (MessageDisposition::Resolve(pending), _) => connection
             .resolve(pending)
             .await
             .ok_or(DoqErrorCode::InternalError)?,
-        (HandleResult::Transfer(sending), first) => {
+        (MessageDisposition::Transfer(sending), first) => {
             for message in sending
                 .begin(first)
                 .await
@@ -89,7 +89,10 @@ async fn answer(
         }
     };
     let response = framed(&padded(response, is_padded));
-    let _reservation = connection.reserve(BufferKind::Unsent, STREAM_OVERHEAD + response.len());
+    let _reservation = connection.reserve(
+        ConnectionBufferKind::Unsent,
+        STREAM_OVERHEAD + response.len(),
+    );
     write(connection, send, response).await?;
     finish(connection, send).await
 }
@@ -99,7 +102,7 @@ async fn read_query(
     connection: &ClientConnection,
     mut receive: RecvStream,
 ) -> Result<Vec<u8>, DoqErrorCode> {
-    let mut reservation = connection.reserve(BufferKind::Unfinished, STREAM_OVERHEAD);
+    let mut reservation = connection.reserve(ConnectionBufferKind::Unfinished, STREAM_OVERHEAD);
     let mut octets = Vec::new();
     let cancelled = |_| DoqErrorCode::RequestCancelled;
     while let Some(chunk) = receive

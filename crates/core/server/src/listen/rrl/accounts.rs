@@ -15,7 +15,7 @@ const BURST: Duration = Duration::from_secs(1);
 /// used up. Keys with the same hash share an account, so a flood of new keys cannot evict one that
 /// is over its limit.
 #[derive(Debug)]
-pub(super) struct RateAccounts {
+pub(super) struct RateLimitAccounts {
     hasher: RandomState,
     epoch: Instant,
     size: usize,
@@ -23,7 +23,7 @@ pub(super) struct RateAccounts {
     table: OnceLock<Box<[AtomicU64]>>,
 }
 
-impl RateAccounts {
+impl RateLimitAccounts {
     pub(super) fn new(size: usize, epoch: Instant) -> Self {
         Self {
             hasher: RandomState::new(),
@@ -71,7 +71,11 @@ mod tests {
     const WINDOW: Duration = Duration::from_secs(15);
 
     /// Sends `count` responses, `every` milliseconds from `start` on. Returns how many pass.
-    fn passed(accounts: &RateAccounts, cost: u64, (start, every, count): (u64, u64, u64)) -> usize {
+    fn passed(
+        accounts: &RateLimitAccounts,
+        cost: u64,
+        (start, every, count): (u64, u64, u64),
+    ) -> usize {
         let passes = |number: &u64| {
             let now = accounts.epoch + Duration::from_millis(start + number * every);
             accounts.debit(&"key", Duration::from_millis(cost), WINDOW, now)
@@ -79,8 +83,8 @@ mod tests {
         (0..count).filter(passes).count()
     }
 
-    fn accounts() -> RateAccounts {
-        RateAccounts::new(1_000, crate::clock::now())
+    fn accounts() -> RateLimitAccounts {
+        RateLimitAccounts::new(1_000, crate::clock::now())
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::setup::RateLimits;
 
 /// The kinds of response that each have their own rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum ResponseCategory {
+pub(super) enum RrlResponseCategory {
     Answer,
     NoData,
     NxDomain,
@@ -20,14 +20,14 @@ pub(super) enum ResponseCategory {
 /// The part of a response that identifies its rate-limit account, together with the client's
 /// network and the category.
 #[derive(Debug, Hash)]
-pub(super) enum AccountKey<'a> {
+pub(super) enum RateLimitKey<'a> {
     Zone(Option<&'a Name>),
     Question(Name, u16),
     /// A digest of the data in the answer section.
     Data(u64),
 }
 
-impl ResponseCategory {
+impl RrlResponseCategory {
     pub(super) fn from_response(response: &Message) -> Self {
         let first = response.records().next().map(|it| (it.section, it.rtype));
         match (response.rcode(), first) {
@@ -58,16 +58,16 @@ impl ResponseCategory {
         self,
         response: Option<&Message>,
         zone: Option<&'a Name>,
-    ) -> impl Iterator<Item = AccountKey<'a>> {
+    ) -> impl Iterator<Item = RateLimitKey<'a>> {
         let keys = match (self, response) {
             (Self::Answer, Some(response)) => {
                 let question = response.question();
-                let question =
-                    question.map(|(name, qtype, _)| AccountKey::Question(name.to_name(), qtype.0));
-                [question, Some(AccountKey::Data(digest(response)))]
+                let question = question
+                    .map(|(name, qtype, _)| RateLimitKey::Question(name.to_name(), qtype.0));
+                [question, Some(RateLimitKey::Data(digest(response)))]
             }
-            (Self::Error, _) => [Some(AccountKey::Zone(None)), None],
-            _ => [Some(AccountKey::Zone(zone)), None],
+            (Self::Error, _) => [Some(RateLimitKey::Zone(None)), None],
+            _ => [Some(RateLimitKey::Zone(zone)), None],
         };
         keys.into_iter().flatten()
     }

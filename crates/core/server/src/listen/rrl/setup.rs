@@ -6,30 +6,32 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use portolan_corefile::form::{
+    ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
+};
 use portolan_corefile::position::Located;
-use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
 /// The syntax of the `rrl` directive, which is that of CoreDNS's external plugin.
-pub const FORM: DirectiveForm = DirectiveForm::new("rrl [ZONES...]")
-    .shaped(TomlShape::Tables)
-    .arguments(&[ArgumentForm::words("zones")])
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new("rrl [ZONES...]")
+    .shaped(DirectiveTomlShape::Tables)
+    .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
-        PropertyForm::word("responses-per-second ALLOWANCE"),
-        PropertyForm::word("nodata-per-second ALLOWANCE"),
-        PropertyForm::word("nxdomains-per-second ALLOWANCE"),
-        PropertyForm::word("referrals-per-second ALLOWANCE"),
-        PropertyForm::word("errors-per-second ALLOWANCE"),
-        PropertyForm::word("requests-per-second ALLOWANCE"),
-        PropertyForm::word("slip-ratio N"),
-        PropertyForm::word("window SECONDS"),
-        PropertyForm::word("ipv4-prefix-length LENGTH"),
-        PropertyForm::word("ipv6-prefix-length LENGTH"),
-        PropertyForm::word("max-table-size SIZE"),
-        PropertyForm::flag("report-only"),
+        PropertySyntax::word("responses-per-second ALLOWANCE"),
+        PropertySyntax::word("nodata-per-second ALLOWANCE"),
+        PropertySyntax::word("nxdomains-per-second ALLOWANCE"),
+        PropertySyntax::word("referrals-per-second ALLOWANCE"),
+        PropertySyntax::word("errors-per-second ALLOWANCE"),
+        PropertySyntax::word("requests-per-second ALLOWANCE"),
+        PropertySyntax::word("slip-ratio N"),
+        PropertySyntax::word("window SECONDS"),
+        PropertySyntax::word("ipv4-prefix-length LENGTH"),
+        PropertySyntax::word("ipv6-prefix-length LENGTH"),
+        PropertySyntax::word("max-table-size SIZE"),
+        PropertySyntax::flag("report-only"),
     ]);
 
 const MAX_RATE: u32 = 1_000_000;
@@ -37,7 +39,7 @@ const MAX_WINDOW: u64 = 3_600;
 const MAX_TABLE_SIZE: usize = 4_000_000;
 
 /// A rate, as the time between two responses. `None` means unlimited.
-pub type Rate = Option<Duration>;
+pub type RateLimitInterval = Option<Duration>;
 
 /// The settings of one `rrl` directive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,18 +48,18 @@ pub struct RateLimits {
     pub zones: Vec<Name>,
     /// The rate limit for positive responses, and the default for `nodata`, `nxdomains`,
     /// `referrals` and `errors`.
-    pub responses: Rate,
+    pub responses: RateLimitInterval,
     /// The rate limit for NODATA responses, or `None` to use `responses`.
-    pub nodata: Option<Rate>,
+    pub nodata: Option<RateLimitInterval>,
     /// The rate limit for NXDOMAIN responses, or `None` to use `responses`.
-    pub nxdomains: Option<Rate>,
+    pub nxdomains: Option<RateLimitInterval>,
     /// The rate limit for referrals, or `None` to use `responses`.
-    pub referrals: Option<Rate>,
+    pub referrals: Option<RateLimitInterval>,
     /// The rate limit for error responses and any others without a limit of their own, or `None` to
     /// use `responses`.
-    pub errors: Option<Rate>,
+    pub errors: Option<RateLimitInterval>,
     /// The rate of queries, whatever their response.
-    pub requests: Rate,
+    pub requests: RateLimitInterval,
     /// One in this many limited responses is sent truncated. Zero drops them all.
     pub slip_ratio: u32,
     /// The longest time for which responses over the rate limit count against a client.
@@ -95,13 +97,13 @@ impl Default for RateLimits {
 
 /// Parses the `rrl` directives of a server block.
 pub fn setup(
-    scope: &mut DirectiveScope<'_>,
+    scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<RateLimits>> {
     written.iter().map(|it| read(scope, it)).collect()
 }
 
-fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Located<RateLimits> {
+fn read(scope: &mut DirectiveParseContext<'_>, directive: &RawDirective) -> Located<RateLimits> {
     let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     let arguments = words.rest();
     let zones = scope.zones_or_own(&words, arguments);
@@ -131,7 +133,7 @@ fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Located<Rat
 }
 
 /// Reads a rate, which may have a fraction, as in CoreDNS.
-fn rate(words: &mut ArgumentCursor<'_>) -> Result<Rate, ConfigError> {
+fn rate(words: &mut ArgumentCursor<'_>) -> Result<RateLimitInterval, ConfigError> {
     let property = &words.current().text;
     let rate = words.expect()?.text.parse::<f64>().ok();
     match rate {

@@ -13,9 +13,9 @@ use tokio::time::timeout;
 use super::frames::FrameReader;
 use crate::listen::connection::{ClientConnection, ListenerContext, framed, padded};
 use crate::listen::connections::{
-    BufferKind, BufferReservation, BufferedBytes, ConnectionRegistry,
+    BufferReservation, BufferedByteCounters, ConnectionBufferKind, ConnectionRegistry,
 };
-use crate::pipeline::handle::HandleResult;
+use crate::pipeline::handle::MessageDisposition;
 use crate::zones::transfer::OutgoingTransfer;
 
 /// A handle that queues responses for the writer of one TCP connection.
@@ -24,7 +24,7 @@ struct ResponseSender {
     /// The queue to the writer. Entries are boxed because the channel preallocates many slots.
     responses: mpsc::Sender<Box<QueuedResponse>>,
     /// The counters of the connection's buffered bytes.
-    buffered: Arc<BufferedBytes>,
+    buffered: Arc<BufferedByteCounters>,
     connections: Arc<ConnectionRegistry>,
 }
 
@@ -83,8 +83,11 @@ impl ResponseSender {
         permit_tx: Option<oneshot::Sender<OwnedSemaphorePermit>>,
     ) {
         let framed = framed(response);
-        let mut reservation =
-            BufferReservation::new(BufferKind::Unsent, &self.buffered, &self.connections);
+        let mut reservation = BufferReservation::new(
+            ConnectionBufferKind::Unsent,
+            &self.buffered,
+            &self.connections,
+        );
         reservation.set(framed.len());
         let outgoing = Box::new(QueuedResponse {
             framed,
@@ -119,7 +122,10 @@ async fn read_all(
     stream: impl AsyncRead + Unpin,
     sender: ResponseSender,
 ) {
-    let mut frames = FrameReader::new(stream, connection.reserve(BufferKind::Unfinished, 0));
+    let mut frames = FrameReader::new(
+        stream,
+        connection.reserve(ConnectionBufferKind::Unfinished, 0),
+    );
     let limits = connection.limits;
     let permits = Arc::new(Semaphore::new(limits.pipelined));
     let mut closed = pin!(connection.close.cancelled());
@@ -169,14 +175,14 @@ fn answer(
     let is_padded = connection.should_pad(message);
     let (step, out) = connection.handle(message, connection.client);
     match step {
-        HandleResult::NoResponse => {}
-        HandleResult::Respond => sender.send(&out, is_padded, permit),
-        HandleResult::Transfer(sending) => {
+        MessageDisposition::NoResponse => {}
+        MessageDisposition::Respond => sender.send(&out, is_padded, permit),
+        MessageDisposition::Transfer(sending) => {
             queries
                 .tasks()
                 .spawn(sender.clone().transfer(sending, out, permit));
         }
-        HandleResult::Resolve(pending) => {
+        MessageDisposition::Resolve(pending) => {
             let later = sender.clone();
             queries.spawn(shared, pending, None, move |response| {
                 later.send(response, is_padded, permit);

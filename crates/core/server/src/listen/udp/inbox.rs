@@ -6,14 +6,14 @@
 use std::net::UdpSocket;
 
 use nix::errno::Errno;
-use portolan_datagram::{BatchReceiver, LocalAddress, MAX_RECEIVE_BATCH, ReceivedDatagram};
+use portolan_datagram::{DatagramBatchReceiver, LocalAddress, MAX_RECEIVE_BATCH, ReceivedDatagram};
 use portolan_proto::HEADER_LEN;
 
 use super::peer::PeerAddr;
 
 /// The receive buffer of a UDP worker, with the batch of queries that it last received.
-pub(super) struct ReceiveBatch<P> {
-    receiver: BatchReceiver<P>,
+pub(super) struct UdpReceiveBatch<P> {
+    receiver: DatagramBatchReceiver<P>,
     queries: Vec<QueryDatagram<P>>,
 }
 
@@ -30,12 +30,12 @@ pub(super) struct QueryDatagram<P> {
     pub(super) local: Option<LocalAddress>,
 }
 
-impl<P: PeerAddr> ReceiveBatch<P> {
+impl<P: PeerAddr> UdpReceiveBatch<P> {
     /// Allocates the buffer for one batch. With `coalesced`, the kernel may deliver several
     /// datagrams of one client as one.
     pub(super) fn new(coalesced: bool) -> Self {
         Self {
-            receiver: BatchReceiver::new(if coalesced {
+            receiver: DatagramBatchReceiver::new(if coalesced {
                 MAX_COALESCED_SIZE
             } else {
                 MAX_QUERY_SIZE
@@ -117,7 +117,7 @@ mod tests {
         for octets in [&b"first"[..], b"", b"third"] {
             client.send(octets).unwrap();
         }
-        let mut inbox = ReceiveBatch::<SockaddrIn>::new(false);
+        let mut inbox = UdpReceiveBatch::<SockaddrIn>::new(false);
         inbox.receive(&server, true).unwrap();
         assert_eq!(texts(&inbox), ["first", "", "third"]);
         client.send(b"later").unwrap();
@@ -135,7 +135,7 @@ mod tests {
         for _ in 0..MAX_RECEIVE_BATCH + 1 {
             client.send(b"q").unwrap();
         }
-        let mut inbox = ReceiveBatch::<SockaddrIn>::new(true);
+        let mut inbox = UdpReceiveBatch::<SockaddrIn>::new(true);
         inbox.receive(&server, true).unwrap();
         assert_eq!(inbox.queries().len(), MAX_RECEIVE_BATCH);
         inbox.receive(&server, true).unwrap();
@@ -153,7 +153,7 @@ mod tests {
             client.send(&octets).unwrap();
             expected.push(octets);
         }
-        let mut inbox = ReceiveBatch::<SockaddrIn>::new(true);
+        let mut inbox = UdpReceiveBatch::<SockaddrIn>::new(true);
         let mut received = Vec::new();
         while received.len() < expected.len() {
             inbox.receive(&server, true).unwrap();
@@ -169,7 +169,7 @@ mod tests {
             let (server, client) = pair();
             client.send(&[b'a'; MAX_QUERY_SIZE + 1]).unwrap();
             client.send(b"next").unwrap();
-            let mut inbox = ReceiveBatch::<SockaddrIn>::new(coalesced);
+            let mut inbox = UdpReceiveBatch::<SockaddrIn>::new(coalesced);
             inbox.receive(&server, true).unwrap();
             assert_eq!(texts(&inbox), ["aaaaaaaaaaaa", "next"]);
         }
@@ -183,7 +183,7 @@ mod tests {
         client.send(b"abcdefghij").unwrap();
         setsockopt(&client, sockopt::UdpGsoSegment, &0).unwrap();
         client.send(b"alone").unwrap();
-        let mut inbox = ReceiveBatch::<SockaddrIn>::new(true);
+        let mut inbox = UdpReceiveBatch::<SockaddrIn>::new(true);
         inbox.receive(&server, true).unwrap();
         assert_eq!(texts(&inbox), ["abcd", "efgh", "ij", "alone"]);
     }
@@ -197,7 +197,7 @@ mod tests {
         (server, client)
     }
 
-    fn texts(inbox: &ReceiveBatch<SockaddrIn>) -> Vec<&str> {
+    fn texts(inbox: &UdpReceiveBatch<SockaddrIn>) -> Vec<&str> {
         let octets = inbox.queries().iter().map(|query| inbox.octets(query));
         octets.map(|o| std::str::from_utf8(o).unwrap()).collect()
     }

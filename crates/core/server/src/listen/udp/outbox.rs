@@ -10,13 +10,13 @@ use std::net::UdpSocket;
 use std::ops::Range;
 
 use nix::errno::Errno;
-use portolan_datagram::{BatchSender, LocalAddress, SendControl};
+use portolan_datagram::{DatagramBatchSender, LocalAddress, SendControlMessages};
 
 use super::peer::PeerAddr;
 use crate::pipeline::writer::UDP_PAYLOAD;
 
 /// The send buffer of a UDP worker, which collects responses and sends them as one batch.
-pub(super) struct SendBatch<P> {
+pub(super) struct UdpSendBatch<P> {
     /// The contents of all queued responses, back to back.
     octets: Vec<u8>,
     /// The position and destination of each queued response.
@@ -24,7 +24,7 @@ pub(super) struct SendBatch<P> {
     /// The messages for the next `sendmmsg` call, each one response or a run of responses that the
     /// kernel segments (UDP GSO).
     messages: Vec<OutgoingDatagram<P>>,
-    sender: BatchSender<P>,
+    sender: DatagramBatchSender<P>,
     /// The maximum number of responses in one segmented message; 1 if segmentation is disabled.
     segments: usize,
     /// The number of responses that the kernel rejected in the current flush.
@@ -46,14 +46,14 @@ struct OutgoingDatagram<P> {
     segment: u16,
 }
 
-impl<P: PeerAddr> SendBatch<P> {
+impl<P: PeerAddr> UdpSendBatch<P> {
     /// Allocates the buffer. With `segments`, runs of responses use UDP segmentation offload.
     pub(super) fn new(segments: bool) -> Self {
         Self {
             octets: Vec::with_capacity(BUFFER_SIZE),
             responses: Vec::with_capacity(MAX_RESPONSES),
             messages: Vec::with_capacity(MAX_RESPONSES),
-            sender: BatchSender::new(),
+            sender: DatagramBatchSender::new(),
             segments: if segments { MAX_SEGMENTS } else { 1 },
             lost: 0,
         }
@@ -124,7 +124,7 @@ impl<P: PeerAddr> SendBatch<P> {
         let mut at = 0;
         while let Some(message) = self.messages.get(at) {
             let rest = self.messages.get(at..).unwrap_or_default();
-            let control = SendControl {
+            let control = SendControlMessages {
                 local: message.local,
                 segment: message.segment,
             };
@@ -147,7 +147,7 @@ impl<P: PeerAddr> SendBatch<P> {
     /// Sends the responses in `run` one by one, after sending them as one segmented message (UDP
     /// GSO) failed with `error`.
     fn send_separately(&mut self, socket: &UdpSocket, run: &OutgoingDatagram<P>, error: Errno) {
-        let control = SendControl {
+        let control = SendControlMessages {
             local: run.local,
             segment: 0,
         };
@@ -175,10 +175,10 @@ impl<P: PeerAddr> SendBatch<P> {
 /// Passes messages to the kernel, and returns the number that it accepted.
 fn submit<P: PeerAddr>(
     socket: &UdpSocket,
-    sender: &mut BatchSender<P>,
+    sender: &mut DatagramBatchSender<P>,
     octets: &[u8],
     messages: &[OutgoingDatagram<P>],
-    control: SendControl,
+    control: SendControlMessages,
 ) -> Result<usize, Errno> {
     let messages = messages.iter().map(|message| {
         let octets = octets.get(message.range.clone());
@@ -257,7 +257,7 @@ mod tests {
     fn responses_of_all_lengths_reach_their_clients() {
         for segments in [false, true] {
             let (server, clients) = (bind(), [bind(), bind()]);
-            let mut outbox = SendBatch::<SockaddrIn>::new(segments);
+            let mut outbox = UdpSendBatch::<SockaddrIn>::new(segments);
             let plan: [(usize, &[u8]); 9] = [
                 (0, b"aaaa"),
                 (0, b"bbbb"),
@@ -285,7 +285,7 @@ mod tests {
     fn a_run_is_one_message() {
         let (server, client) = (bind(), bind());
         setsockopt(&client, sockopt::UdpGroSegment, &true).unwrap();
-        let mut outbox = SendBatch::<SockaddrIn>::new(true);
+        let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         for octets in [&b"aaaa"[..], b"bbbb", b"cc", b"dddd"] {
             outbox.push(octets, peer(&client), None);
         }
@@ -298,7 +298,7 @@ mod tests {
     fn a_rejected_run_is_sent_as_separate_datagrams() {
         let (server, client) = (bind(), bind());
         setsockopt(&client, sockopt::RcvBuf, &(4 << 20)).unwrap();
-        let mut outbox = SendBatch::<SockaddrIn>::new(true);
+        let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         // More segments than any kernel accepts.
         outbox.segments = 1000;
         let count = 600;
@@ -317,7 +317,7 @@ mod tests {
     fn a_client_that_cannot_be_reached_does_not_stop_the_others() {
         let (server, client) = (bind(), bind());
         let nowhere = SockaddrIn::new(127, 0, 0, 1, 0);
-        let mut outbox = SendBatch::<SockaddrIn>::new(true);
+        let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         for to in [nowhere, nowhere, peer(&client), nowhere, peer(&client)] {
             outbox.push(b"text", to, None);
         }
@@ -330,7 +330,7 @@ mod tests {
     fn responses_are_sent_from_the_address_that_was_queried() {
         let server = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
         let client = bind();
-        let mut outbox = SendBatch::<SockaddrIn>::new(true);
+        let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         let local = |last| {
             Some(LocalAddress {
                 ip: Ipv4Addr::new(127, 0, 0, last).into(),
@@ -362,7 +362,7 @@ mod tests {
             };
             SockaddrIn6::from(SocketAddrV6::new(ip, address.port(), 0, 0))
         };
-        let mut outbox = SendBatch::<SockaddrIn6>::new(true);
+        let mut outbox = UdpSendBatch::<SockaddrIn6>::new(true);
         let local = |ip: Ipv6Addr| {
             Some(LocalAddress {
                 ip: ip.into(),
@@ -385,7 +385,7 @@ mod tests {
         let (server, client) = (bind(), bind());
         setsockopt(&client, sockopt::RcvBuf, &(4 << 20)).unwrap();
         setsockopt(&server, sockopt::SndBuf, &(4 << 20)).unwrap();
-        let mut outbox = SendBatch::<SockaddrIn>::new(true);
+        let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         let mut count = 0;
         while !outbox.is_full() {
             outbox.push(&[7; 1232], peer(&client), None);

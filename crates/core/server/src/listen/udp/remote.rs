@@ -7,18 +7,18 @@ use portolan_proto::{Query as DnsQuery, Rcode, ResponseWriter};
 
 use super::inbox::QueryDatagram;
 use super::peer::PeerAddr;
-use super::{UdpWorker, WorkerOutput};
+use super::{UdpWorker, UdpWorkerSender};
 use crate::clock::now;
 use crate::fast::{FastPathContext, FastPathResult, ParsedQuery};
 use crate::listen::rrl::RateLimiter;
 use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline::handle::{
-    HandleResult, {self},
+    MessageDisposition, {self},
 };
 use crate::pipeline::received::ReceivedMessage;
 
 /// A UDP query from a client outside the local networks, to which rate limits apply.
-pub(super) struct RemoteQuery<'a, 'm, 's, P> {
+pub(super) struct RemoteClientQuery<'a, 'm, 's, P> {
     /// The received datagram. The response goes to its sender, which may be a proxy rather than the
     /// client.
     pub(super) datagram: &'a QueryDatagram<P>,
@@ -34,11 +34,11 @@ impl UdpWorker {
         &self,
         batch: &FastPathContext<'_>,
         limiter: &Arc<RateLimiter>,
-        query: RemoteQuery<'_, '_, '_, P>,
+        query: RemoteClientQuery<'_, '_, '_, P>,
         (response, tallies): (&mut Vec<u8>, &mut WorkerMetrics),
-        outgoing: &mut WorkerOutput<P>,
+        outgoing: &mut UdpWorkerSender<P>,
     ) {
-        let RemoteQuery {
+        let RemoteClientQuery {
             datagram,
             received,
             read,
@@ -53,7 +53,7 @@ impl UdpWorker {
         {
             self.shared.families.malformed.inc();
             ResponseWriter::header_only(response, query.id, query.flags, Rcode::FORMERR);
-            HandleResult::Respond
+            MessageDisposition::Respond
         } else {
             let (size, client) = (received.message.len(), received.client.ip());
             let fast_path = read.map_or(FastPathResult::Fallback, |read| {
@@ -69,12 +69,12 @@ impl UdpWorker {
             )
         };
         match step {
-            HandleResult::Respond => {
+            MessageDisposition::Respond => {
                 if admission.finish(response, received.now) {
                     outgoing.outbox.push(response, peer, local);
                 }
             }
-            HandleResult::Resolve(pending) => {
+            MessageDisposition::Resolve(pending) => {
                 let send = self.sender(peer.to_std(), local);
                 self.queries
                     .spawn(&self.shared, pending, None, move |response| {
@@ -84,7 +84,7 @@ impl UdpWorker {
                         }
                     });
             }
-            HandleResult::NoResponse | HandleResult::Transfer(_) => {}
+            MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
         }
     }
 }

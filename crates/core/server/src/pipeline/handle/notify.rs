@@ -3,7 +3,7 @@
 use portolan_proto::{Query, Rcode};
 
 use crate::ListenerRouting;
-use crate::pipeline::handle::{HandleResult, signed};
+use crate::pipeline::handle::{MessageDisposition, signed};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
@@ -14,7 +14,7 @@ pub(super) fn answer(
     routing: &ListenerRouting,
     received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
-) -> Option<HandleResult> {
+) -> Option<MessageDisposition> {
     let query = Query::read_notify(received.message).ok()?;
     let (_, block) = routing.find(&received.request(&query))?;
     let notified = block.notify_handler()?;
@@ -37,5 +37,5 @@ pub(super) fn answer(
     if let Some(mut signing) = signing {
         signing.sign(out);
     }
-    Some(HandleResult::Respond)
+    Some(MessageDisposition::Respond)
 }

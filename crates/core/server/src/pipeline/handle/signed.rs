@@ -3,8 +3,8 @@
 use portolan_proto::{Query, Rcode};
 use portolan_tsig::unix_seconds;
 
-use crate::RuntimeBlock;
-use crate::block::tsig::{ResponseSigner, TsigRejection};
+use crate::RuntimeServerBlock;
+use crate::block::tsig::{TsigRejection, TsigResponseSigner};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
@@ -12,11 +12,11 @@ use crate::pipeline::writer;
 /// Verifies a message against the TSIG policy of `block`. Returns the signer for the response if
 /// the message was signed. On error, the response for the client is already in `out`.
 pub(super) fn verify(
-    block: &RuntimeBlock,
+    block: &RuntimeServerBlock,
     query: &Query<'_>,
     received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
-) -> Result<Option<ResponseSigner>, QueryOutcome> {
+) -> Result<Option<TsigResponseSigner>, QueryOutcome> {
     let Some(tsig) = block.tsig() else {
         return Ok(None);
     };

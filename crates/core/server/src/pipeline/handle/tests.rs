@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Class, Flags, Message, Name, Rdata, Rtype, Section};
 
 use super::*;
@@ -14,8 +14,8 @@ use crate::testing::{
     received, routing, run_query, shared, table,
 };
 use crate::{
-    BlockComponents, BlockHooks, LocalLayer, QueryEvent, QueryLog, RuntimeBlock, StartupProgress,
-    Transport,
+    LocalRecordLayer, QueryEvent, QueryLog, RuntimeServerBlock, ServerBlockComponents,
+    ServerBlockTelemetry, SourceStartupProgress, Transport,
 };
 
 /// A query log that records the answering directive, response code and size of each query.
@@ -95,7 +95,7 @@ fn a_name_outside_all_zones_is_refused() {
     let shared = shared(table(&[]));
     let zones = [(
         name("test"),
-        Arc::new(RuntimeBlock::new(block(vec![layer(0)]))),
+        Arc::new(RuntimeServerBlock::new(block(vec![layer(0)]))),
     )];
     let metrics = shared.families.block("dns://:54", "dropped", "");
     let routing = ListenerRouting::new(zones, Some(metrics));
@@ -117,17 +117,17 @@ fn a_block_without_handlers_refuses() {
 fn a_name_that_no_stage_answers_fails_and_is_logged() {
     let shared = shared(table(&[]));
     let errors = Arc::new(RecordingErrorLog::default());
-    let passing = LocalLayer {
+    let passing = LocalRecordLayer {
         fallthrough: Some(Fallthrough {
             zones: vec![Name::root()],
         }),
         ..layer(0)
     };
-    let hooks = BlockHooks {
+    let hooks = ServerBlockTelemetry {
         errors: Some(Arc::clone(&errors) as Arc<_>),
-        ..BlockHooks::default()
+        ..ServerBlockTelemetry::default()
     };
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         hooks,
         ..block(vec![passing])
     });
@@ -149,22 +149,28 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
     let unknown = "99.2.0.192.in-addr.arpa";
     for (action, has_fallthrough, qname, rcode, error) in [
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             false,
             reverse,
             Rcode::NOERROR,
             false,
         ),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             false,
             unknown,
             Rcode::NXDOMAIN,
             false,
         ),
-        (UnknownAction::NoData, false, unknown, Rcode::NOERROR, false),
         (
-            UnknownAction::Refused,
+            UnknownNameAction::NoData,
+            false,
+            unknown,
+            Rcode::NOERROR,
+            false,
+        ),
+        (
+            UnknownNameAction::Refused,
             false,
             unknown,
             Rcode::REFUSED,
@@ -172,21 +178,21 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
         ),
         // RFC 8020 section 2: there are names below it.
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             false,
             "192.in-addr.arpa",
             Rcode::NOERROR,
             false,
         ),
         (
-            UnknownAction::ServFail,
+            UnknownNameAction::ServFail,
             false,
             unknown,
             Rcode::SERVFAIL,
             true,
         ),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             true,
             unknown,
             Rcode::SERVFAIL,
@@ -194,7 +200,7 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
         ),
     ] {
         let errors = Arc::new(RecordingErrorLog::default());
-        let hosts = LocalLayer {
+        let hosts = LocalRecordLayer {
             // `hosts` handles PTR queries regardless of its zones.
             zones: vec![name("test")],
             unknown: action,
@@ -207,11 +213,11 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
             },
             ..layer(0)
         };
-        let hooks = BlockHooks {
+        let hooks = ServerBlockTelemetry {
             errors: Some(Arc::clone(&errors) as Arc<_>),
-            ..BlockHooks::default()
+            ..ServerBlockTelemetry::default()
         };
-        let routing = routing(BlockComponents {
+        let routing = routing(ServerBlockComponents {
             hooks,
             ..block(vec![hosts])
         });
@@ -224,7 +230,7 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
 #[test]
 fn another_version_of_edns_is_refused_before_anything_else() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
-    let block = Arc::new(RuntimeBlock::new(block(vec![layer(0)])));
+    let block = Arc::new(RuntimeServerBlock::new(block(vec![layer(0)])));
     let routing = ListenerRouting::new([(name("test"), block)], None);
     for (qname, qtype, class) in [
         ("x.test", Rtype::A, Class::IN),
@@ -267,7 +273,7 @@ fn the_question_is_echoed_octet_by_octet() {
 #[test]
 fn unknown_chaos_names_fail_and_other_classes_are_refused() {
     let shared = shared(table(&[]));
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         early_stages: vec![Arc::new(EmptyAnswerStage(|query| {
             query.qname.to_name() == name("version.bind")
         }))],
@@ -287,7 +293,7 @@ fn unknown_chaos_names_fail_and_other_classes_are_refused() {
 #[test]
 fn zone_transfers_and_other_classes_are_refused() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         late_stages: vec![Arc::new(EmptyAnswerStage(|_| true))],
         ..block(vec![layer(0)])
     });
@@ -356,7 +362,7 @@ fn a_type_that_a_known_name_lacks_is_nodata_with_a_soa() {
         (vec![Name::root()], "x.test."),
         (vec![name("test")], "test."),
     ] {
-        let routing = routing(block(vec![LocalLayer { zones, ..layer(0) }]));
+        let routing = routing(block(vec![LocalRecordLayer { zones, ..layer(0) }]));
         for qtype in [Rtype::AAAA, Rtype::TXT, Rtype::SOA, Rtype(65280)] {
             let response = run_query(&shared, &routing, "x.test", qtype).unwrap();
             assert_eq!(response.rcode(), Rcode::NOERROR);
@@ -381,42 +387,42 @@ fn an_unknown_name_is_treated_as_configured() {
     let shared = shared(table(&[(0, "a.b.test", a(1))]));
     let log = Arc::new(RecordingQueryLog::default());
     for (action, qname, expected) in [
-        (UnknownAction::Drop, "x.test", None),
+        (UnknownNameAction::Drop, "x.test", None),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             "x.test",
             Some((Rcode::NXDOMAIN, true)),
         ),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             "b.test",
             Some((Rcode::NOERROR, true)),
         ),
         (
-            UnknownAction::NoData,
+            UnknownNameAction::NoData,
             "x.test",
             Some((Rcode::NOERROR, true)),
         ),
         (
-            UnknownAction::Refused,
+            UnknownNameAction::Refused,
             "x.test",
             Some((Rcode::REFUSED, false)),
         ),
         (
-            UnknownAction::ServFail,
+            UnknownNameAction::ServFail,
             "x.test",
             Some((Rcode::SERVFAIL, false)),
         ),
     ] {
-        let local = vec![LocalLayer {
+        let local = vec![LocalRecordLayer {
             unknown: action,
             ..layer(0)
         }];
-        let hooks = BlockHooks {
+        let hooks = ServerBlockTelemetry {
             log: Some(Arc::clone(&log) as Arc<_>),
-            ..BlockHooks::default()
+            ..ServerBlockTelemetry::default()
         };
-        let routing = routing(BlockComponents {
+        let routing = routing(ServerBlockComponents {
             hooks,
             ..block(local)
         });
@@ -484,7 +490,7 @@ fn the_soa_after_a_cname_belongs_to_its_target() {
             "b.example.",
         ),
     ] {
-        let routing = routing(block(vec![LocalLayer { zones, ..layer(0) }]));
+        let routing = routing(block(vec![LocalRecordLayer { zones, ..layer(0) }]));
         let response = run_query(&shared, &routing, "www.test", Rtype::AAAA).unwrap();
         assert_eq!(soa(&response), (apex.to_owned(), 30, Some(30)));
         assert_eq!(response.records().count(), 2);
@@ -534,7 +540,7 @@ fn responses_fit_the_transport() {
             &mut None,
             None,
         );
-        assert!(matches!(step, HandleResult::Respond));
+        assert!(matches!(step, MessageDisposition::Respond));
         let whole = transport == Transport::Tcp;
         assert!(
             out.len() <= limit && (whole || out.len() + 16 > limit),
@@ -581,8 +587,8 @@ fn keepalive_is_returned_only_over_tcp_and_on_request() {
 fn a_query_with_a_snapshot_older_than_startup_is_retried() {
     let shared = shared(table(&[]));
     let now = tokio::time::Instant::now();
-    let startup = StartupProgress::begin(now + Duration::from_mins(1));
-    let routing = routing(BlockComponents {
+    let startup = SourceStartupProgress::begin(now + Duration::from_mins(1));
+    let routing = routing(ServerBlockComponents {
         startup: startup.clone(),
         ..block(vec![layer(0)])
     });
@@ -596,7 +602,7 @@ fn a_query_with_a_snapshot_older_than_startup_is_retried() {
     let before = received(&message, Transport::Udp);
     // All sources have finished loading, but their records are not in this query's snapshot.
     startup.finish();
-    assert!(matches!(ask(before), HandleResult::Resolve(_)));
+    assert!(matches!(ask(before), MessageDisposition::Resolve(_)));
     let after = received(&message, Transport::Udp);
-    assert!(matches!(ask(after), HandleResult::Respond));
+    assert!(matches!(ask(after), MessageDisposition::Respond));
 }

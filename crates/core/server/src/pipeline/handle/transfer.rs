@@ -4,27 +4,27 @@ use std::sync::Arc;
 
 use portolan_proto::{Query, Rcode};
 
-use crate::block::tsig::ResponseSigner;
-use crate::pipeline::handle::HandleResult;
+use crate::block::tsig::TsigResponseSigner;
+use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
 use crate::zones::transfer::{OutgoingTransfer, TransferDecision, TransferHandler};
-use crate::{RuntimeBlock, pipeline};
+use crate::{RuntimeServerBlock, pipeline};
 
 /// Starts a zone transfer by writing its first message to `out`, or writes the error response.
 pub(super) fn begin(
-    block: &RuntimeBlock,
+    block: &RuntimeServerBlock,
     transfers: &Arc<TransferHandler>,
     query: &Query<'_>,
     received: &ReceivedMessage<'_>,
-    mut signing: Option<ResponseSigner>,
+    mut signing: Option<TsigResponseSigner>,
     out: &mut Vec<u8>,
-) -> (QueryOutcome, HandleResult) {
+) -> (QueryOutcome, MessageDisposition) {
     let plugin = "transfer";
     let passed = pipeline::check_query_filters(block, query, received, out);
     let decision = passed.map(|()| {
-        let key = signing.as_ref().map(ResponseSigner::key);
+        let key = signing.as_ref().map(TsigResponseSigner::key);
         let serial = query.serial(received.message);
         transfers.decide(&received.request(query), key, serial)
     });
@@ -34,8 +34,8 @@ pub(super) fn begin(
             let mut sending = OutgoingTransfer::new(transfers, query, grant, client, signing);
             sending.next(out);
             let step = match received.transport.carries_transfers() {
-                false => HandleResult::Respond,
-                true => HandleResult::Transfer(Box::new(sending)),
+                false => MessageDisposition::Respond,
+                true => MessageDisposition::Transfer(Box::new(sending)),
             };
             return (QueryOutcome::answered(plugin, Rcode::NOERROR), step);
         }
@@ -44,11 +44,13 @@ pub(super) fn begin(
             writer::empty(out, query, &frame, rcode, false);
             QueryOutcome::answered(plugin, rcode)
         }
-        Err(outcome) if outcome.rcode.is_none() => return (outcome, HandleResult::NoResponse),
+        Err(outcome) if outcome.rcode.is_none() => {
+            return (outcome, MessageDisposition::NoResponse);
+        }
         Err(outcome) => outcome,
     };
     if let Some(signing) = &mut signing {
         signing.sign(out);
     }
-    (outcome, HandleResult::Respond)
+    (outcome, MessageDisposition::Respond)
 }

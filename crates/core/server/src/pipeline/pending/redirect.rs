@@ -11,7 +11,7 @@ use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::{CnameChain, MAX_ALIASES};
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::{QueryContext, aliases};
-use crate::{Chase, ResponseRewriter, pipeline};
+use crate::{PartialResponse, ResponseRewriter, pipeline};
 
 impl PendingQuery {
     /// Returns whether any rewrite rule may change a CNAME target in the upstream's answer.
@@ -32,7 +32,7 @@ impl PendingQuery {
         answer: ForwardAnswer,
         out: &mut Vec<u8>,
     ) -> Option<Result<ForwardAnswer, ForwardError>> {
-        let Some(Chase { reply, target, .. }) =
+        let Some(PartialResponse { reply, target, .. }) =
             aliases::redirected(self.reverts(), &answer.message)
         else {
             return Some(Ok(answer));

@@ -12,12 +12,12 @@ use super::PendingQuery;
 use crate::clock::now;
 use crate::local::ttl_limit::ttl_limit;
 use crate::metrics::tally::WorkerMetrics;
-use crate::pipeline::handle::HandleResult;
+use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
 use crate::pipeline::{handle, outcome, received, relay, writer};
-use crate::{QueryEvent, ResponseRewriter, RuntimeBlock, pipeline};
+use crate::{QueryEvent, ResponseRewriter, RuntimeServerBlock, pipeline};
 
 /// The details of a pending query's response that metrics and logs need.
 struct ResponseSummary<'a> {
@@ -44,13 +44,17 @@ impl PendingQuery {
         loop {
             condition.progress().await;
             match handle::retry(shared, &self.block, &self.received(), out) {
-                HandleResult::Respond | HandleResult::NoResponse | HandleResult::Transfer(_) => {
+                MessageDisposition::Respond
+                | MessageDisposition::NoResponse
+                | MessageDisposition::Transfer(_) => {
                     return;
                 }
-                HandleResult::Resolve(pending) if let Some(next) = pending.wait_condition() => {
+                MessageDisposition::Resolve(pending)
+                    if let Some(next) = pending.wait_condition() =>
+                {
                     condition = next;
                 }
-                HandleResult::Resolve(pending) => {
+                MessageDisposition::Resolve(pending) => {
                     return pending.resolve_and_respond(shared, None, out).await;
                 }
             }
@@ -339,7 +343,7 @@ impl PendingQuery {
     /// its code.
     fn restore_response(
         &self,
-        block: &RuntimeBlock,
+        block: &RuntimeServerBlock,
         reverts: &[Arc<dyn ResponseRewriter>],
         query: &Query<'_>,
         out: &mut Vec<u8>,
@@ -352,7 +356,7 @@ impl PendingQuery {
     /// Reports a query and its response to metrics and logs.
     fn report(
         &self,
-        block: &RuntimeBlock,
+        block: &RuntimeServerBlock,
         query: &Query<'_>,
         summary: &ResponseSummary<'_>,
         tallies: Option<&mut WorkerMetrics>,

@@ -11,7 +11,7 @@ use portolan_proto::{
     Class, DecodedReply, Flags, Message, Name, Query, Rcode, ReplyRecord, RrsetRef, Rtype, Section,
 };
 
-use super::StageRunner;
+use super::QueryStageRunner;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::{
     CnameChain, MAX_ALIASES, is_answered_by_cname, may_redirect, query_for_target, redirect,
@@ -21,14 +21,14 @@ use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::OriginalQuery;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::{QueryContext, QueryProgress};
-use crate::{Chase, ChaseKind, ResponseRewriter as _, pipeline};
+use crate::{PartialResponse, PartialResponseKind, ResponseRewriter as _, pipeline};
 
-impl StageRunner<'_> {
+impl QueryStageRunner<'_> {
     /// Applies any rewrite rule for CNAME targets to a partial response, then resolves its target.
     pub(super) fn redirect_and_chase(
         &self,
         plugin: &'static str,
-        chase: Chase,
+        chase: PartialResponse,
         out: &mut Vec<u8>,
     ) -> QueryProgress {
         let chase = self.redirect(chase);
@@ -56,10 +56,10 @@ impl StageRunner<'_> {
     }
 
     /// Returns `chase` with the target of its last CNAME rewritten, if a rewrite rule matches it.
-    fn redirect(&self, mut chase: Chase) -> Chase {
+    fn redirect(&self, mut chase: PartialResponse) -> PartialResponse {
         let other = match chase.kind {
-            ChaseKind::Alias => redirect(self.reverts, &chase.target),
-            ChaseKind::Referral => None,
+            PartialResponseKind::Alias => redirect(self.reverts, &chase.target),
+            PartialResponseKind::Referral => None,
         };
         let alias = chase
             .reply
@@ -76,13 +76,18 @@ impl StageRunner<'_> {
 
     /// Resolves the CNAME or referral target of a partial response, and combines that response with
     /// the one for the target.
-    fn chase_target(&self, plugin: &'static str, chase: Chase, out: &mut Vec<u8>) -> QueryProgress {
-        let Chase {
+    fn chase_target(
+        &self,
+        plugin: &'static str,
+        chase: PartialResponse,
+        out: &mut Vec<u8>,
+    ) -> QueryProgress {
+        let PartialResponse {
             reply,
             target,
             kind,
         } = chase;
-        if kind == ChaseKind::Referral {
+        if kind == PartialResponseKind::Referral {
             // A stub resolver cannot use a referral, but a resolver that does not request recursion
             // can.
             let resolver = self.block.resolver();
@@ -148,7 +153,7 @@ impl StageRunner<'_> {
     }
 
     /// Builds the partial response for the CNAME of a local name.
-    pub(super) fn cname_chase(&self, alias: RrsetRef<'_>) -> Option<Chase> {
+    pub(super) fn cname_chase(&self, alias: RrsetRef<'_>) -> Option<PartialResponse> {
         let rdata = alias.rdata().next()?;
         let record = ReplyRecord {
             section: Section::Answer,
@@ -158,14 +163,14 @@ impl StageRunner<'_> {
             ttl: alias.ttl(),
             rdata: rdata.to_vec(),
         };
-        Some(Chase {
+        Some(PartialResponse {
             reply: DecodedReply {
                 rcode: Rcode::NOERROR,
                 flags: Flags(Flags::AUTHORITATIVE),
                 records: vec![record],
             },
             target: Name::from_wire(rdata).ok()?,
-            kind: ChaseKind::Alias,
+            kind: PartialResponseKind::Alias,
         })
     }
 

@@ -3,16 +3,16 @@
 use portolan_forward::{
     ForwardAnswer, ImmediateAnswer, Question, Resolver, Transport as UpstreamTransport,
 };
-use portolan_proto::{Ede, Message, Query, Rcode};
+use portolan_proto::{ExtendedDnsError, Message, Query, Rcode};
 
-use super::StageRunner;
+use super::QueryStageRunner;
 use crate::local::ttl_limit::ttl_limit;
 use crate::pipeline::QueryProgress::{Done, Pending};
-use crate::pipeline::outcome::{OutcomeKind, QueryOutcome};
+use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::{QueryProgress, relay, writer};
-use crate::{RuntimeBlock, Transport};
+use crate::{RuntimeServerBlock, Transport};
 
-impl StageRunner<'_> {
+impl QueryStageRunner<'_> {
     /// Answers from the cache, or returns a pending query for the upstreams and leaves its question
     /// in `missed`.
     pub(crate) fn forward(
@@ -26,11 +26,13 @@ impl StageRunner<'_> {
         if !resolver.allows(&query.qname, client) {
             let refused = &self.block.hooks().refused_clients;
             refused.log(resolver, &query.qname, client, self.received.now);
-            let params = self.params.with_ede(Ede::PROHIBITED, RECURSION_NOT_ALLOWED);
+            let params = self
+                .params
+                .with_ede(ExtendedDnsError::PROHIBITED, RECURSION_NOT_ALLOWED);
             writer::empty(out, query, &params, Rcode::REFUSED, false);
             return Done(QueryOutcome {
-                ede: Some((Ede::PROHIBITED, RECURSION_NOT_ALLOWED.into())),
-                kind: OutcomeKind::RecursionRefused,
+                ede: Some((ExtendedDnsError::PROHIBITED, RECURSION_NOT_ALLOWED.into())),
+                kind: QueryOutcomeKind::RecursionRefused,
                 ..QueryOutcome::answered("forward", Rcode::REFUSED)
             });
         }
@@ -59,21 +61,25 @@ impl StageRunner<'_> {
         };
         self.block.startup().shorten_ttls(out);
         Done(QueryOutcome {
-            kind: OutcomeKind::Cached,
+            kind: QueryOutcomeKind::Cached,
             ..QueryOutcome::answered("cache", rcode)
         })
     }
 }
 
 /// Builds the question that `block` sends to its upstreams for `query`.
-pub(crate) fn question(block: &RuntimeBlock, query: &Query<'_>, transport: Transport) -> Question {
+pub(crate) fn question(
+    block: &RuntimeServerBlock,
+    query: &Query<'_>,
+    transport: Transport,
+) -> Question {
     let mut question = Question::from_query(query, upstream_transport(transport));
     pass_options(&mut question, query, block);
     question
 }
 
 /// Copies the EDNS options that `block` passes on from `query` to `question`.
-fn pass_options(question: &mut Question, query: &Query<'_>, block: &RuntimeBlock) {
+fn pass_options(question: &mut Question, query: &Query<'_>, block: &RuntimeServerBlock) {
     let codes = block.passed_options();
     if !codes.is_empty() {
         question.pass_options(query, codes);

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use portolan_proto::Rcode;
 
-use super::StageRunner;
+use super::QueryStageRunner;
 use crate::SigningJob;
 use crate::pipeline::QueryProgress;
 use crate::pipeline::QueryProgress::{Done, Pending};
-use crate::pipeline::wait_condition::WaitCondition;
+use crate::pipeline::wait_condition::QueryWaitCondition;
 
-impl StageRunner<'_> {
+impl QueryStageRunner<'_> {
     /// Submits a signing job and makes the query retry when it is done. Writes SERVFAIL if the
     /// query is too old or the queue is full.
     pub(super) fn await_signatures(&self, job: SigningJob, out: &mut Vec<u8>) -> QueryProgress {
@@ -22,7 +22,7 @@ impl StageRunner<'_> {
             "signing timed out"
         } else if let Some(ready) = job.submit() {
             let pending = self.pending("dnssec", Vec::new(), None);
-            return Pending(pending.retry_after(WaitCondition::Signatures(ready)));
+            return Pending(pending.retry_after(QueryWaitCondition::Signatures(ready)));
         } else {
             "too many queries are waiting for signatures"
         };

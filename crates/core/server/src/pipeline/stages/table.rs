@@ -1,24 +1,24 @@
 //! Answers from the record table.
 
-use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{DecodedReply, Flags, Query, Rcode, Rrset, RrsetRef};
 
-use super::StageRunner;
+use super::QueryStageRunner;
 use crate::block::startup::cap_ttls;
-use crate::local::{ChainEnd, LocalLayer, LocalLookup};
+use crate::local::{CnameChainEnd, LocalLookupResult, LocalRecordLayer};
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::may_redirect;
 use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::wait_condition::WaitCondition;
+use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::NegativeSoaParams;
 use crate::pipeline::{QueryProgress, writer};
-use crate::{Stage, local};
+use crate::{QueryStage, local};
 
-impl StageRunner<'_> {
+impl QueryStageRunner<'_> {
     /// Follows the CNAMEs of a stage's reply in the same way as those of local names.
     pub(super) fn follow_cnames(
         &self,
-        stage: &dyn Stage,
+        stage: &dyn QueryStage,
         aliases: &[Rrset],
         out: &mut Vec<u8>,
     ) -> QueryProgress {
@@ -48,31 +48,31 @@ impl StageRunner<'_> {
         if startup.was_waiting(self.received.snapshot_time) && self.may_appear_later(&found) {
             return Some(Pending(
                 self.pending("", Vec::new(), None)
-                    .retry_after(WaitCondition::Sources(startup.clone())),
+                    .retry_after(QueryWaitCondition::Sources(startup.clone())),
             ));
         }
         if let Some(lookups) = &self.block.hooks().lookups {
             lookups.record_lookup(*qtype, found.plugin());
         }
         match found {
-            LocalLookup::Known { layer, chain, end } => {
+            LocalLookupResult::Known { layer, chain, end } => {
                 Some(self.answer_known(layer.plugin, Some(layer), &chain, end, false, out))
             }
             // A CNAME target is resolved upstream regardless of `fallthrough`.
-            LocalLookup::Unknown { .. } if self.received.aliases > 0 => None,
-            LocalLookup::Unknown { layer, exists } => Some(Done(match denial {
+            LocalLookupResult::Unknown { .. } if self.received.aliases > 0 => None,
+            LocalLookupResult::Unknown { layer, exists } => Some(Done(match denial {
                 Some((plugin, reply)) => self.write(plugin, reply, None, out),
                 None => self.answer_unknown(layer, exists, out),
             })),
-            LocalLookup::Next => None,
+            LocalLookupResult::Next => None,
         }
     }
 
     /// Returns whether a source that is still loading might provide the name that was not found.
-    fn may_appear_later(&self, found: &LocalLookup<'_>) -> bool {
+    fn may_appear_later(&self, found: &LocalLookupResult<'_>) -> bool {
         let is_known = match found {
-            LocalLookup::Known { end, .. } => !matches!(end, ChainEnd::External(_)),
-            LocalLookup::Unknown { .. } | LocalLookup::Next => false,
+            LocalLookupResult::Known { end, .. } => !matches!(end, CnameChainEnd::External(_)),
+            LocalLookupResult::Unknown { .. } | LocalLookupResult::Next => false,
         };
         let Query { qname, qtype, .. } = self.query;
         let mut layers = self.block.local().iter();
@@ -84,22 +84,22 @@ impl StageRunner<'_> {
     fn answer_known(
         &self,
         plugin: &'static str,
-        layer: Option<&LocalLayer>,
+        layer: Option<&LocalRecordLayer>,
         chain: &[RrsetRef<'_>],
-        end: ChainEnd<'_>,
+        end: CnameChainEnd<'_>,
         always_resolves: bool,
         out: &mut Vec<u8>,
     ) -> QueryProgress {
         let (query, params) = (self.query, &self.params);
         // If the block has zones, one of them may contain the CNAME's target.
         if (!self.block.zones().is_empty() || may_redirect(self.reverts))
-            && !matches!(end, ChainEnd::Loop)
+            && !matches!(end, CnameChainEnd::Loop)
             && let Some(chase) = chain.first().and_then(|alias| self.cname_chase(*alias))
         {
             return self.redirect_and_chase(plugin, chase, out);
         }
         match end {
-            ChainEnd::Answer(set) => {
+            CnameChainEnd::Answer(set) => {
                 let own = layer
                     .and_then(|layer| layer.addresses_for_client(self.received.client.ip(), set));
                 let set = own.as_ref().map_or(set, Rrset::borrowed);
@@ -110,7 +110,7 @@ impl StageRunner<'_> {
                 };
                 writer::positive(out, query, params, chain, Some(set), turn);
             }
-            ChainEnd::NoData => match layer {
+            CnameChainEnd::NoData => match layer {
                 Some(layer) => {
                     let absent = chain.last().and_then(|set| set.target());
                     let absent = absent.unwrap_or(query.qname);
@@ -120,8 +120,8 @@ impl StageRunner<'_> {
                 }
                 None => writer::positive(out, query, params, chain, None, 0),
             },
-            ChainEnd::Any => writer::any(out, query, params),
-            ChainEnd::External(target) => {
+            CnameChainEnd::Any => writer::any(out, query, params),
+            CnameChainEnd::External(target) => {
                 let resolver = self.block.resolver().filter(|resolver| {
                     let qname = (&target).into();
                     resolver.claims(&qname) && resolver.allows(&qname, self.received.client.ip())
@@ -135,7 +135,7 @@ impl StageRunner<'_> {
                 }
                 writer::positive(out, query, params, chain, None, 0);
             }
-            ChainEnd::Loop => return Done(self.fail_cname_loop(plugin, out)),
+            CnameChainEnd::Loop => return Done(self.fail_cname_loop(plugin, out)),
         }
         Done(QueryOutcome::answered(plugin, Rcode::NOERROR))
     }
@@ -144,19 +144,19 @@ impl StageRunner<'_> {
     /// next directive.
     pub(super) fn answer_unknown(
         &self,
-        layer: &LocalLayer,
+        layer: &LocalRecordLayer,
         exists: bool,
         out: &mut Vec<u8>,
     ) -> QueryOutcome {
         let rcode = match (layer.negative_rcode(exists), layer.unknown) {
             (Some(rcode), _) => rcode,
-            (None, UnknownAction::Drop) => {
+            (None, UnknownNameAction::Drop) => {
                 return QueryOutcome {
                     rcode: None,
                     ..QueryOutcome::answered(layer.plugin, Rcode::NOERROR)
                 };
             }
-            (None, UnknownAction::ServFail) => {
+            (None, UnknownNameAction::ServFail) => {
                 let outcome = self.empty(out, layer.plugin, Rcode::SERVFAIL);
                 return outcome.with_error(
                     "the name is unknown, and there is no next directive to handle it",

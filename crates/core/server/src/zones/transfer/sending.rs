@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portolan_proto::Query;
 use portolan_zone::TransferEncoder;
 
-use crate::block::tsig::ResponseSigner;
+use crate::block::tsig::TsigResponseSigner;
 use crate::zones::transfer::limiter::TransferPermit;
 use crate::zones::transfer::{TransferGrant, TransferHandler};
 
@@ -20,7 +20,7 @@ pub(crate) struct OutgoingTransfer {
     client: IpAddr,
     messages: TransferEncoder,
     /// The TSIG signer, if the request was signed.
-    signing: Option<ResponseSigner>,
+    signing: Option<TsigResponseSigner>,
 }
 
 /// An iterator over the messages of an outgoing zone transfer, which holds a concurrency permit.
@@ -40,7 +40,7 @@ impl OutgoingTransfer {
         query: &Query<'_>,
         grant: TransferGrant,
         client: IpAddr,
-        signing: Option<ResponseSigner>,
+        signing: Option<TsigResponseSigner>,
     ) -> Self {
         Self {
             transfers: Arc::clone(transfers),
@@ -53,7 +53,7 @@ impl OutgoingTransfer {
 
     /// Writes the next message to `out`. Returns `false` if there are no more.
     pub(crate) fn next(&mut self, out: &mut Vec<u8>) -> bool {
-        let room = self.signing.as_ref().map_or(0, ResponseSigner::room);
+        let room = self.signing.as_ref().map_or(0, TsigResponseSigner::room);
         let Some(mut message) = self.messages.next_message(room) else {
             return false;
         };

@@ -12,7 +12,7 @@ const YEAR: u32 = 365 * 86_400;
 
 /// Simulates one process of a primary with `to *`.
 struct SimulatedPrimary {
-    serials: BlockSerials,
+    serials: ZoneSerialAssigner,
     started: ClockReading,
     serial_source: SerialSource,
     takes_local_names: bool,
@@ -25,12 +25,12 @@ impl SimulatedPrimary {
             instant: Instant::now(),
             seconds,
         };
-        let secondaries = BlockSecondaries {
+        let secondaries = AllowedSecondaries {
             servers: Vec::new(),
             unlisted: [&Name::root()].into_iter().collect(),
         };
         Self {
-            serials: SerialRegistry::default().for_block(String::new(), secondaries, started),
+            serials: ZoneSerialRegistry::default().for_block(String::new(), secondaries, started),
             started,
             serial_source: SerialSource::Origin,
             takes_local_names: true,
@@ -42,7 +42,7 @@ impl SimulatedPrimary {
     fn with<T>(
         &self,
         (uptime, serial, names): (u32, u32, u32),
-        work: impl FnOnce(&BlockSerials, &ZoneDraft<'_>, ClockReading) -> T,
+        work: impl FnOnce(&ZoneSerialAssigner, &ZoneDraft<'_>, ClockReading) -> T,
     ) -> T {
         let draft = ZoneDraft {
             base: &zone(serial, 0),
@@ -94,7 +94,7 @@ fn a_restart_raises_the_serial_even_if_the_local_names_are_gone() {
             last = serial;
         }
         let second = SimulatedPrimary::start(START + 20);
-        let shown = second.with((0, written, 0), BlockSerials::provisional);
+        let shown = second.with((0, written, 0), ZoneSerialAssigner::provisional);
         assert!(!is_newer(last, shown), "{written}: {last} to {shown}");
         assert!(is_newer(second.next(2, written, 0), last), "{written}");
     }
@@ -103,12 +103,12 @@ fn a_restart_raises_the_serial_even_if_the_local_names_are_gone() {
 #[test]
 fn no_two_contents_are_numbered_within_one_second_or_that_of_the_start() {
     let process = SimulatedPrimary::start(START);
-    assert!(process.with((0, 1, 1), BlockSerials::must_wait));
-    assert!(!process.with((1, 1, 1), BlockSerials::must_wait));
+    assert!(process.with((0, 1, 1), ZoneSerialAssigner::must_wait));
+    assert!(!process.with((1, 1, 1), ZoneSerialAssigner::must_wait));
     process.next(1, 1, 1);
-    assert!(!process.with((1, 1, 1), BlockSerials::must_wait));
-    assert!(process.with((1, 1, 2), BlockSerials::must_wait));
-    assert!(!process.with((2, 1, 2), BlockSerials::must_wait));
+    assert!(!process.with((1, 1, 1), ZoneSerialAssigner::must_wait));
+    assert!(process.with((1, 1, 2), ZoneSerialAssigner::must_wait));
+    assert!(!process.with((2, 1, 2), ZoneSerialAssigner::must_wait));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn a_file_without_sources_of_local_names_keeps_its_serial() {
         takes_local_names: false,
         ..SimulatedPrimary::start(START)
     };
-    assert!(!process.with((0, 7, 0), BlockSerials::must_wait));
+    assert!(!process.with((0, 7, 0), ZoneSerialAssigner::must_wait));
     assert_eq!([process.next(0, 7, 0), process.next(9, 8, 0)], [7, 8]);
     assert!(!process.serials.catch_up(&apex()));
 }

@@ -24,7 +24,7 @@ pub(super) struct SigningMetrics {
 }
 
 /// One signature cache's contribution to its server's entry gauge, which is withdrawn on drop.
-pub(super) struct CacheEntriesGauge {
+pub(super) struct SignatureCacheGauge {
     /// The gauge of the total number of signature cache entries for this `server` label.
     gauge: IntGauge,
     /// The number of entries that this cache currently contributes to the shared gauge.
@@ -36,11 +36,11 @@ pub(super) struct CacheEntriesGauge {
 pub(super) struct SignatureExpiryGauges {
     family: IntGaugeVec,
     /// The exported time series, by zone apex. Several server blocks may share one zone's series.
-    series: Arc<Mutex<BTreeMap<Name, Weak<ExpirySeriesGuard>>>>,
+    series: Arc<Mutex<BTreeMap<Name, Weak<SignatureExpiryGaugeGuard>>>>,
 }
 
 /// A guard that removes a zone's expiry series when dropped.
-pub(super) struct ExpirySeriesGuard {
+pub(super) struct SignatureExpiryGaugeGuard {
     family: IntGaugeVec,
     labels: [String; 1],
 }
@@ -91,15 +91,15 @@ impl SigningMetrics {
     }
 
     /// Creates the entry gauge for a new cache.
-    pub(super) fn entries(&self, server: &str) -> CacheEntriesGauge {
-        CacheEntriesGauge {
+    pub(super) fn entries(&self, server: &str) -> SignatureCacheGauge {
+        SignatureCacheGauge {
             gauge: self.entries.with_label_values(&[server, "signature"]),
             own: AtomicI64::new(0),
         }
     }
 }
 
-impl CacheEntriesGauge {
+impl SignatureCacheGauge {
     /// Sets the number of entries in this cache.
     pub(super) fn set(&self, count: usize) {
         let count = i64::try_from(count).unwrap_or_default();
@@ -108,7 +108,7 @@ impl CacheEntriesGauge {
     }
 }
 
-impl Drop for CacheEntriesGauge {
+impl Drop for SignatureCacheGauge {
     fn drop(&mut self) {
         self.set(0);
     }
@@ -116,11 +116,11 @@ impl Drop for CacheEntriesGauge {
 
 impl SignatureExpiryGauges {
     /// Sets a zone's expiry time. The series is exported for as long as a returned guard is alive.
-    pub(super) fn set(&self, apex: &Name, time: u32) -> Arc<ExpirySeriesGuard> {
+    pub(super) fn set(&self, apex: &Name, time: u32) -> Arc<SignatureExpiryGaugeGuard> {
         let (mut series, labels) = (lock(&self.series), [apex.to_string()]);
         self.family.with_label_values(&labels).set(time.into());
         series.get(apex).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let expiry = Arc::new(ExpirySeriesGuard {
+            let expiry = Arc::new(SignatureExpiryGaugeGuard {
                 family: self.family.clone(),
                 labels,
             });
@@ -131,7 +131,7 @@ impl SignatureExpiryGauges {
     }
 }
 
-impl Drop for ExpirySeriesGuard {
+impl Drop for SignatureExpiryGaugeGuard {
     fn drop(&mut self) {
         // Removal fails only if the series does not exist.
         drop(self.family.remove_label_values(&self.labels));

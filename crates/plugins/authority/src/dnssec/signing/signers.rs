@@ -5,20 +5,20 @@ use std::sync::Arc;
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_zone::Zone;
-use portolan_zone::dnssec::{Signer, SigningPolicy, ZoneKey};
+use portolan_zone::dnssec::{SigningPolicy, ZoneKey, ZoneSigner};
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
 use tracing::error;
 
 use crate::dnssec::presigned::PRESIGNED;
 use crate::dnssec::problems;
-use crate::dnssec::setup::Dnssec;
+use crate::dnssec::setup::DnssecSettings;
 use crate::problems::subject;
 
 /// A factory for the signers of a block's zones.
 pub(crate) struct SignerFactory {
     /// The directive, which selects the zones to sign.
-    dnssec: Dnssec,
+    dnssec: DnssecSettings,
     policy: SigningPolicy,
     /// The keys, sent again whenever the signers may need to change.
     keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
@@ -29,7 +29,7 @@ pub(crate) struct SignerFactory {
 
 impl SignerFactory {
     pub(super) fn new(
-        dnssec: Dnssec,
+        dnssec: DnssecSettings,
         policy: SigningPolicy,
         keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
         signatures: IntCounterVec,
@@ -55,7 +55,7 @@ impl SignerFactory {
 
     /// Creates the current signer for a zone. Returns `None` if the zone is not covered by the
     /// directive or is already signed.
-    pub(crate) fn signer_for(&self, zone: &Zone, now: u32) -> Option<Arc<Signer>> {
+    pub(crate) fn signer_for(&self, zone: &Zone, now: u32) -> Option<Arc<ZoneSigner>> {
         let apex = zone.apex();
         if !self.dnssec.covers(apex) {
             return None;
@@ -70,7 +70,7 @@ impl SignerFactory {
         }
         let signatures = self.signatures.with_label_values(&[apex.to_string()]);
         let count = Box::new(move |count: usize| signatures.inc_by(count as u64));
-        let signer = Signer::new(
+        let signer = ZoneSigner::new(
             apex,
             zone.soa().expire,
             &self.keys.borrow(),

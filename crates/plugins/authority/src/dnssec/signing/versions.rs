@@ -6,24 +6,24 @@ use std::sync::{Arc, Mutex};
 use portolan_proto::Name;
 use portolan_server::ServedZones;
 use portolan_zone::dnssec::SignedZone;
-use portolan_zone::{Unavailable, ZoneMap};
+use portolan_zone::{ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::lock;
-use super::metrics::{ExpirySeriesGuard, SignatureExpiryGauges};
+use super::metrics::{SignatureExpiryGaugeGuard, SignatureExpiryGauges};
 use crate::dnssec::clock::now;
 
 /// The last signed versions of a block's zones. Like serials, they survive a reload, because one
 /// serial must not identify two sets of signatures.
-pub(super) struct SignedVersions {
-    last: Mutex<BTreeMap<Name, (SignedZone, Arc<ExpirySeriesGuard>)>>,
+pub(super) struct SignedZoneVersions {
+    last: Mutex<BTreeMap<Name, (SignedZone, Arc<SignatureExpiryGaugeGuard>)>>,
     /// The gauges for the expiry of the signatures.
     expiries: SignatureExpiryGauges,
 }
 
-impl SignedVersions {
+impl SignedZoneVersions {
     pub(super) fn new(expiries: SignatureExpiryGauges) -> Self {
         Self {
             last: Mutex::default(),
@@ -80,7 +80,7 @@ fn withheld(zones: &ZoneMap) -> ZoneMap {
     let mut all = zones.clone();
     for (apex, zone) in zones.iter() {
         if zone.is_ok_and(|zone| zone.signer().is_some()) {
-            all.insert(apex.clone(), Err(Unavailable::NotReady));
+            all.insert(apex.clone(), Err(ZoneUnavailable::NotReady));
         }
     }
     all

@@ -8,22 +8,22 @@ use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_tsig::unix_seconds;
 use portolan_zone::{
-    LoadedZone, SoaTimes, TransferError, TransferProgress, Unavailable, Zone, is_newer,
+    LoadedZone, SoaTimes, TransferError, TransferProgress, Zone, ZoneUnavailable, is_newer,
 };
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 use tracing::{error, info, warn};
 
-use super::{SecondarySnapshot, SecondaryZoneSet};
+use super::{SecondaryZoneSet, SecondaryZoneSnapshot};
 use crate::clock::now;
 use crate::primary::{PrimaryError, PrimaryServer};
-use crate::secondary::expiry::ExpiryGauge;
+use crate::secondary::expiry::ZoneExpiryGauge;
 use crate::secondary::problems;
-use crate::secondary::problems::RefreshError;
-use crate::secondary::schedule::RefreshSchedule;
+use crate::secondary::problems::ZoneRefreshError;
+use crate::secondary::schedule::ZoneRefreshSchedule;
 
 /// The state of the task that keeps one secondary zone up to date.
-struct RefreshTask<'c> {
+struct ZoneRefreshTask<'c> {
     /// The group of secondary zones, all with the same primaries, that this zone belongs to.
     set: &'c SecondaryZoneSet,
     apex: &'c Name,
@@ -34,11 +34,11 @@ struct RefreshTask<'c> {
     /// Whether the zone came from other primaries, so that its serial cannot be compared with those
     /// of the current ones.
     is_foreign: bool,
-    schedule: RefreshSchedule,
+    schedule: ZoneRefreshSchedule,
     /// The zone's series of the expiry gauge.
-    expiry_gauge: ExpiryGauge,
+    expiry_gauge: ZoneExpiryGauge,
     /// The error of the last refresh, if it failed.
-    error: Option<RefreshError>,
+    error: Option<ZoneRefreshError>,
     reporter: ProblemReporter,
 }
 
@@ -46,23 +46,23 @@ struct RefreshTask<'c> {
 type PrimarySerial<'p> = (u32, usize, &'p PrimaryServer);
 
 /// The result of a refresh for which at least one primary worked.
-struct RefreshOutcome {
+struct ZoneRefreshOutcome {
     /// The new version, or `None` if the local zone is up to date.
     zone: Option<Zone>,
     /// The errors of the primaries that failed.
-    others: Option<RefreshError>,
+    others: Option<ZoneRefreshError>,
 }
 
 /// Keeps the secondary zone `apex` up to date, and refreshes it early when `wake` is signaled. Runs
 /// until the future is dropped.
 pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
-    let mut task = RefreshTask {
+    let mut task = ZoneRefreshTask {
         set,
         apex,
         zone: None,
         is_unsaved: false,
         is_foreign: false,
-        schedule: RefreshSchedule::new(now()),
+        schedule: ZoneRefreshSchedule::new(now()),
         expiry_gauge: set.shared.expires.series(apex, &set.primaries),
         error: None,
         reporter: ProblemReporter::new(),
@@ -100,11 +100,11 @@ pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
     }
 }
 
-impl<'c> RefreshTask<'c> {
+impl<'c> ZoneRefreshTask<'c> {
     /// Takes over the zone from the previous configuration. It is already being served.
-    fn inherit(&mut self, snapshot: SecondarySnapshot) {
+    fn inherit(&mut self, snapshot: SecondaryZoneSnapshot) {
         let now = now();
-        self.schedule = RefreshSchedule::until(snapshot.expires, now);
+        self.schedule = ZoneRefreshSchedule::until(snapshot.expires, now);
         self.set_expiry_gauge(snapshot.expires.saturating_duration_since(now).as_secs());
         self.is_foreign = !snapshot.is_from(&self.set.primaries);
         // The store may have changed, too.
@@ -124,7 +124,8 @@ impl<'c> RefreshTask<'c> {
                 let times = stored.zone.soa();
                 // If the clock was set back, the age is zero rather than negative.
                 let age = unix_seconds().saturating_sub(stored.confirmed);
-                self.schedule = RefreshSchedule::resumed(&times, Duration::from_secs(age), now());
+                self.schedule =
+                    ZoneRefreshSchedule::resumed(&times, Duration::from_secs(age), now());
                 self.set_expiry_gauge(u64::from(times.expire).saturating_sub(age));
                 if age >= u64::from(times.expire) {
                     // Keep the expired zone as the base for an incremental transfer.
@@ -180,7 +181,7 @@ impl<'c> RefreshTask<'c> {
         }
     }
 
-    async fn refreshed(&mut self, refresh: RefreshOutcome) {
+    async fn refreshed(&mut self, refresh: ZoneRefreshOutcome) {
         match refresh.zone {
             Some(zone) => {
                 self.confirmed(&zone.soa());
@@ -211,7 +212,7 @@ impl<'c> RefreshTask<'c> {
         }
     }
 
-    fn failed(&mut self, error: RefreshError) {
+    fn failed(&mut self, error: ZoneRefreshError) {
         self.schedule.failed(self.times().as_ref(), now());
         // The operator is waiting for a corrected serial or a new primary to take effect.
         if error.is_lower_serial || self.is_foreign {
@@ -232,7 +233,7 @@ impl<'c> RefreshTask<'c> {
 
     fn update_snapshot(&self) {
         if let Some((zone, expires)) = self.zone.clone().zip(self.schedule.expires()) {
-            let snapshot = SecondarySnapshot {
+            let snapshot = SecondaryZoneSnapshot {
                 zone,
                 expires,
                 primaries: self.set.primaries.clone(),
@@ -258,7 +259,7 @@ impl<'c> RefreshTask<'c> {
 
     /// Queries all primaries. Returns their serials, highest first, and the errors of those that
     /// failed.
-    async fn query_serials(&self) -> (Vec<PrimarySerial<'c>>, Option<RefreshError>) {
+    async fn query_serials(&self) -> (Vec<PrimarySerial<'c>>, Option<ZoneRefreshError>) {
         let mut queries = tokio::task::JoinSet::new();
         for (index, primary) in self.set.primaries.iter().enumerate() {
             let (primary, apex) = (primary.clone(), self.apex.clone());
@@ -287,11 +288,11 @@ impl<'c> RefreshTask<'c> {
                 (false, false) => std::cmp::Ordering::Greater,
             },
         );
-        (serials, RefreshError::from_failures(&failures))
+        (serials, ZoneRefreshError::from_failures(&failures))
     }
 
     /// Checks the primaries for a newer version and transfers it, trying the highest serial first.
-    async fn fetch_newer(&self) -> Result<RefreshOutcome, RefreshError> {
+    async fn fetch_newer(&self) -> Result<ZoneRefreshOutcome, ZoneRefreshError> {
         let (mut serials, failures) = self.query_serials().await;
         if let Some(error) = failures.clone().filter(|_| serials.is_empty()) {
             return Err(error);
@@ -304,7 +305,7 @@ impl<'c> RefreshTask<'c> {
                 serials.retain(|(serial, ..)| is_newer(*serial, own));
             } else if let Some((serial, _, primary)) = serials.first().filter(|_| self.is_served())
             {
-                let error = RefreshError::serial_went_back(primary.server, *serial, own);
+                let error = ZoneRefreshError::serial_went_back(primary.server, *serial, own);
                 return Err(error.after(failures));
             } else {
                 // RFC 1034 §4.3.5: an expired zone is discarded, so any serial replaces it.
@@ -321,9 +322,9 @@ impl<'c> RefreshTask<'c> {
                 Err(error) => failed_transfers.push((primary.server, error)),
             }
         }
-        match RefreshError::from_failures(&failed_transfers) {
+        match ZoneRefreshError::from_failures(&failed_transfers) {
             Some(error) if zone.is_none() => Err(error),
-            others => Ok(RefreshOutcome {
+            others => Ok(ZoneRefreshOutcome {
                 zone,
                 others: failures.or(others),
             }),
@@ -409,7 +410,7 @@ impl<'c> RefreshTask<'c> {
         });
         self.set
             .zones_tx
-            .send_modify(|zones| zones.insert(self.apex.clone(), Err(Unavailable::Expired)));
+            .send_modify(|zones| zones.insert(self.apex.clone(), Err(ZoneUnavailable::Expired)));
     }
 
     /// Records the confirmation time in the store, if there is one. An unsaved zone is written in

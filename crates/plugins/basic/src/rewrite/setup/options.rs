@@ -5,25 +5,25 @@ use portolan_corefile::token::Token;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::{OPTION_NSID, OPTION_SUBNET};
 
-use crate::rewrite::{OptionAction, OptionData, OptionRewrite};
+use crate::rewrite::{EdnsOptionAction, EdnsOptionRewrite, EdnsOptionValue};
 
 /// Reads `local ACTION CODE [DATA]`, `nsid ACTION` or `subnet ACTION [BITS BITS]`.
-pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<OptionRewrite, ConfigError> {
+pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<EdnsOptionRewrite, ConfigError> {
     let kind = words.expect()?.text.to_lowercase();
     let action = words.expect()?.text.to_lowercase();
     let action = match action.as_str() {
-        "set" => OptionAction::Set,
-        "append" => OptionAction::Append,
-        "replace" => OptionAction::Replace,
-        "unset" => OptionAction::Unset,
+        "set" => EdnsOptionAction::Set,
+        "append" => EdnsOptionAction::Append,
+        "replace" => EdnsOptionAction::Replace,
+        "unset" => EdnsOptionAction::Unset,
         _ => {
             let message =
                 format!("invalid action: {action:?} (valid: set, append, replace, unset)");
             return Err(words.error(message));
         }
     };
-    let is_unset = action == OptionAction::Unset;
-    let nothing = || OptionData::Octets(Vec::new());
+    let is_unset = action == EdnsOptionAction::Unset;
+    let nothing = || EdnsOptionValue::Octets(Vec::new());
     let (code, data) = match kind.as_str() {
         "local" => {
             let code = read_code(words)?;
@@ -38,7 +38,7 @@ pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<OptionRewrite, Conf
         "subnet" if is_unset => (OPTION_SUBNET, nothing()),
         "subnet" => {
             let (v4, v6) = (read_bits(words, 32)?, read_bits(words, 128)?);
-            (OPTION_SUBNET, OptionData::Subnet(v4, v6))
+            (OPTION_SUBNET, EdnsOptionValue::Subnet(v4, v6))
         }
         _ => {
             let message = format!("invalid rule type {kind:?} (valid: local, nsid, subnet)");
@@ -50,7 +50,7 @@ pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<OptionRewrite, Conf
     if words.peek().is_some_and(|word| word.text == "revert") {
         words.take();
     }
-    Ok(OptionRewrite { code, action, data })
+    Ok(EdnsOptionRewrite { code, action, data })
 }
 
 /// Parses an EDNS option code, written in any of Go's integer notations, such as decimal or `0x`
@@ -68,7 +68,7 @@ fn read_code(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
 }
 
 /// Parses an option payload: hex bytes after `0x`, a variable in braces, or literal text.
-fn read_data(words: &mut ArgumentCursor<'_>) -> Result<OptionData, ConfigError> {
+fn read_data(words: &mut ArgumentCursor<'_>) -> Result<EdnsOptionValue, ConfigError> {
     let token = words.expect()?;
     let text = token.text.as_str();
     if let Some(digits) = text.strip_prefix("0x") {
@@ -78,11 +78,11 @@ fn read_data(words: &mut ArgumentCursor<'_>) -> Result<OptionData, ConfigError> 
                  byte"
             ))
         })?;
-        return Ok(OptionData::Octets(octets));
+        return Ok(EdnsOptionValue::Octets(octets));
     }
     match text.strip_prefix('{').and_then(|it| it.strip_suffix('}')) {
         Some(name) => parse_variable(words, token, name),
-        None => Ok(OptionData::Octets(text.as_bytes().to_vec())),
+        None => Ok(EdnsOptionValue::Octets(text.as_bytes().to_vec())),
     }
 }
 
@@ -90,15 +90,15 @@ fn parse_variable(
     words: &ArgumentCursor<'_>,
     token: &Token,
     name: &str,
-) -> Result<OptionData, ConfigError> {
+) -> Result<EdnsOptionValue, ConfigError> {
     Ok(match name {
-        "qname" => OptionData::Qname,
-        "qtype" => OptionData::Qtype,
-        "client_ip" => OptionData::ClientIp,
-        "client_port" => OptionData::ClientPort,
-        "protocol" => OptionData::Protocol,
-        "server_ip" => OptionData::ServerIp,
-        "server_port" => OptionData::ServerPort,
+        "qname" => EdnsOptionValue::Qname,
+        "qtype" => EdnsOptionValue::Qtype,
+        "client_ip" => EdnsOptionValue::ClientIp,
+        "client_port" => EdnsOptionValue::ClientPort,
+        "protocol" => EdnsOptionValue::Protocol,
+        "server_ip" => EdnsOptionValue::ServerIp,
+        "server_port" => EdnsOptionValue::ServerPort,
         _ => {
             let message = format!(
                 "unsupported variable name \"{{{name}}}\" (valid: {{qname}}, {{qtype}}, {{client_ip}}, \

@@ -9,7 +9,7 @@ use rand::RngExt as _;
 
 use super::process::SimulatedProcessState;
 use super::world::{ClusterSimulation, InjectedBug, SimulationEvent};
-use crate::wire::{LeaveNotice, Message, SetVersion};
+use crate::wire::{ClusterMessage, LeaveNotice, RecordSetVersion};
 
 /// A failure is detected after 5 to 8 seconds.
 const DETECTION: std::ops::Range<u64> = 5_000..8_000;
@@ -106,9 +106,9 @@ impl ClusterSimulation<'_> {
 
     /// Delivers a forged `Bye` of `subject` to `viewer`.
     pub(super) fn inject_bye(&mut self, viewer: usize, subject: usize) {
-        let bye = Message::Bye(LeaveNotice {
+        let bye = ClusterMessage::Bye(LeaveNotice {
             owner: self.processes[subject].id.clone(),
-            stamp: SetVersion::default(),
+            stamp: RecordSetVersion::default(),
             hold_ms: 0,
         });
         let process = &mut self.processes[viewer];

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::{HealthBallot, PeerVotes};
+use portolan_target::{HealthBallot, PeerHealthVotes};
 
 use super::world::ClusterSimulation;
 use crate::features::ProtocolFeatures;
@@ -18,7 +18,7 @@ pub(super) struct VotingScenario {
     /// The time from which the flapping target stays down.
     pub(super) death: u64,
     /// The latest vote count of each process.
-    pub(super) counts: BTreeMap<usize, PeerVotes>,
+    pub(super) counts: BTreeMap<usize, PeerHealthVotes>,
 }
 
 /// The target that flaps and then stays down.

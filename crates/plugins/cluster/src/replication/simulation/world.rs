@@ -10,7 +10,7 @@ use portolan_table::RecordRow;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::super::{LocalChange, ReplicationActions, ReplicationState};
+use super::super::{LocalRecordChange, ReplicationActions, ReplicationState};
 use super::history::{HistoryStep, SimulationHistory};
 use super::network::NetworkLinks;
 use super::process::{SimulatedProcess, SimulatedProcessState, address};
@@ -374,7 +374,7 @@ impl<'a> ClusterSimulation<'a> {
                 owner.local_rows.insert(*key, rows.clone());
             }
             let origin = format!("container {key}").into();
-            changes.push(LocalChange {
+            changes.push(LocalRecordChange {
                 key: *key,
                 origin,
                 rows,

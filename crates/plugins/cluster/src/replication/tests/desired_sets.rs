@@ -1,11 +1,12 @@
 //! Tests of the desired sets that publishers get from other members.
 
 use portolan_table::{
-    DesiredRecord, JobLeader, JobOffers, PeerPublishState, Precedence, RecordSource, SourceCaption,
+    DesiredRecord, PeerPublishState, PublishJobLeader, PublishJobOffers, PublishPrecedence,
+    RecordSource, RemoteSourceDescription,
 };
 
 use super::*;
-use crate::wire::{DesiredSet, DesiredSetRequest};
+use crate::wire::{DesiredRecordsMessage, DesiredRecordsRequest};
 
 /// The job that all offer.
 const JOB: u64 = 7;
@@ -14,12 +15,12 @@ const JOB: u64 = 7;
 fn desired_set_round_trips_and_truncation_is_rejected() {
     let message = desired_set(&id("a", 1), 1, true);
     let octets = message.encode();
-    assert_eq!(Message::decode(&octets), Ok(message));
+    assert_eq!(ClusterMessage::decode(&octets), Ok(message));
     for index in 0..octets.len() {
-        assert!(Message::decode(&octets[..index]).is_err());
+        assert!(ClusterMessage::decode(&octets[..index]).is_err());
         let mut altered = octets.to_vec();
         altered[index] ^= 0xff;
-        drop(Message::decode(&altered));
+        drop(ClusterMessage::decode(&altered));
     }
 }
 
@@ -30,9 +31,9 @@ fn the_lowest_member_that_reaches_the_provider_publishes() {
     let initial = others(&mut fixture);
     assert!(initial.leaders.is_empty() && initial.incomplete_reason.is_some());
     for (version, is_able, leader) in [
-        (1, true, JobLeader::OtherMember("a".to_owned())),
-        (3, false, JobLeader::ThisMember),
-        (2, true, JobLeader::ThisMember),
+        (1, true, PublishJobLeader::OtherMember("a".to_owned())),
+        (3, false, PublishJobLeader::ThisMember),
+        (2, true, PublishJobLeader::ThisMember),
     ] {
         fixture.receive(&desired_set(&a, version, is_able));
         let others = others(&mut fixture);
@@ -58,7 +59,7 @@ fn failed_member_blocks_deletions_for_an_hour_but_departed_one_does_not() {
         assert_eq!(others.incomplete_reason.is_some(), is_missed);
         assert_eq!(
             (&others.leaders[&JOB], others.wanted.len()),
-            (&JobLeader::ThisMember, 0)
+            (&PublishJobLeader::ThisMember, 0)
         );
     }
     let b = id("b", 1);
@@ -105,7 +106,7 @@ fn first_release_member_is_excluded_from_the_exchange() {
     fixture.joined_with(&from, 2, ProtocolFeatures::default());
     let requests =
         fixture.act(|replication, now| replication.set_desired(None, [(JOB, true)].into(), now));
-    let responses = fixture.receive(&Message::DesiredSetRequest(DesiredSetRequest {
+    let responses = fixture.receive(&ClusterMessage::DesiredSetRequest(DesiredRecordsRequest {
         from,
         have: 0,
     }));
@@ -113,18 +114,19 @@ fn first_release_member_is_excluded_from_the_exchange() {
     let others = others(&mut fixture);
     assert_eq!(
         (&others.leaders[&JOB], others.incomplete_reason),
-        (&JobLeader::ThisMember, None)
+        (&PublishJobLeader::ThisMember, None)
     );
 }
 
 #[test]
 fn properties_go_only_to_members_that_understand_them() {
     let mut fixture = ReplicationFixture::new();
-    let Message::DesiredSet(own) = desired_set(&id("me", 1), 1, true) else {
+    let ClusterMessage::DesiredSet(own) = desired_set(&id("me", 1), 1, true) else {
         panic!("it is a statement");
     };
-    fixture
-        .act(|replication, now| replication.set_desired(Some(own.wanted), JobOffers::new(), now));
+    fixture.act(|replication, now| {
+        replication.set_desired(Some(own.wanted), PublishJobOffers::new(), now)
+    });
     for (address, properties, kind) in [(2, false, 9), (3, true, 12)] {
         let from = id(&format!("m{address}"), 1);
         let features = ProtocolFeatures {
@@ -132,12 +134,13 @@ fn properties_go_only_to_members_that_understand_them() {
             ..ProtocolFeatures::OURS
         };
         fixture.joined_with(&from, address, features);
-        let responses = fixture.receive(&Message::DesiredSetRequest(DesiredSetRequest {
-            from,
-            have: 0,
-        }));
+        let responses =
+            fixture.receive(&ClusterMessage::DesiredSetRequest(DesiredRecordsRequest {
+                from,
+                have: 0,
+            }));
         let octets = &responses.sends[0].octets;
-        let Ok(Message::DesiredSet(received)) = Message::decode(octets) else {
+        let Ok(ClusterMessage::DesiredSet(received)) = ClusterMessage::decode(octets) else {
             panic!("{octets:?}");
         };
         let record = &received.wanted.values().next().unwrap()[0];
@@ -157,7 +160,7 @@ fn oversized_desired_set_is_reported_at_both_ends() {
     ) = (0, 0);
     for message in [
         desired_set(&from, 1, true),
-        Message::DesiredSetRequest(DesiredSetRequest { from, have: 0 }),
+        ClusterMessage::DesiredSetRequest(DesiredRecordsRequest { from, have: 0 }),
     ] {
         let before = fixture.replication.oversized_desired_sets().count();
         fixture.receive(&message);
@@ -178,7 +181,7 @@ fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
 }
 
 /// Returns a desired set with one name and an offer for the job.
-fn desired_set(from: &MemberId, version: u64, is_able: bool) -> Message {
+fn desired_set(from: &MemberId, version: u64, is_able: bool) -> ClusterMessage {
     let RecordRow { owner, rdata, ttl } = row("app.example.org", 1);
     let record = DesiredRecord {
         name: owner,
@@ -187,14 +190,14 @@ fn desired_set(from: &MemberId, version: u64, is_able: bool) -> Message {
         proxied: Some(false),
         provider_specific: Some(Arc::new([("comment".into(), "shop".into())].into())),
         publishers: vec!["far".into()],
-        precedence: Precedence::Explicit,
+        precedence: PublishPrecedence::Explicit,
     };
     let source = RecordSource::Remote {
         member: from.shared(),
         key: 0,
-        caption: SourceCaption("app".into()),
+        caption: RemoteSourceDescription("app".into()),
     };
-    Message::DesiredSet(DesiredSet {
+    ClusterMessage::DesiredSet(DesiredRecordsMessage {
         from: from.clone(),
         version,
         is_complete: true,

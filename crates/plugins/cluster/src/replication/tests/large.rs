@@ -105,7 +105,7 @@ fn digests_of_one_heartbeat_cover_all_sets_and_are_bounded() {
     let mut covered = BTreeSet::new();
     let mut digests = 0;
     for (_, message) in sent(&actions) {
-        if let Message::Digest(digest) = message {
+        if let ClusterMessage::Digest(digest) = message {
             digests += 1;
             covered.extend(digest.entries.into_iter().map(|entry| entry.owner));
         }

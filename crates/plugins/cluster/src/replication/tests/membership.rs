@@ -7,7 +7,7 @@ fn silent_failed_member_is_withdrawn_immediately_and_served_again_on_return() {
     fixture.advance(3_000);
     assert_eq!(fixture.served(), ["a/7"]);
     let actions = fixture.act(|replication, now| replication.left(a.clone(), now));
-    assert_eq!(withdrawals(&actions), [WithdrawalReason::Failed]);
+    assert_eq!(withdrawals(&actions), [RecordWithdrawalReason::Failed]);
     assert!(fixture.served().is_empty());
     fixture.advance(50_000);
     let actions = fixture.joined(&a, 2);
@@ -43,7 +43,10 @@ fn the_time_to_refute_ends_three_seconds_after_the_heartbeat_at_the_latest() {
         fixture.act(|replication, now| replication.left(a.clone(), now));
         fixture.advance(wait - 1);
         assert_eq!(fixture.served(), ["a/7"], "silent for {silence} ms");
-        assert_eq!(withdrawals(&fixture.advance(1)), [WithdrawalReason::Failed]);
+        assert_eq!(
+            withdrawals(&fixture.advance(1)),
+            [RecordWithdrawalReason::Failed]
+        );
     }
 }
 
@@ -69,7 +72,7 @@ fn failed_member_records_are_kept_for_dead_hold() {
     fixture.advance(2_999);
     assert_eq!(fixture.served(), ["a/7"]);
     let actions = fixture.advance(1);
-    assert_eq!(withdrawals(&actions), [WithdrawalReason::Failed]);
+    assert_eq!(withdrawals(&actions), [RecordWithdrawalReason::Failed]);
     // A return within the hold time causes no table change.
     fixture.joined(&a, 2);
     fixture.act(|replication, now| replication.left(a.clone(), now));
@@ -98,7 +101,10 @@ fn departed_member_is_served_for_its_hold_and_never_again() {
     fixture.receive(&delta(&a, 2, vec![put(8)]));
     fixture.advance(399);
     assert_eq!(fixture.served(), ["a/7"]);
-    assert_eq!(withdrawals(&fixture.advance(1)), [WithdrawalReason::Left]);
+    assert_eq!(
+        withdrawals(&fixture.advance(1)),
+        [RecordWithdrawalReason::Left]
+    );
     // This holds even if others still consider it online.
     fixture.act(|replication, now| {
         replication.roster(&[(a.clone(), at(2), ProtocolFeatures::OURS)], now)
@@ -136,7 +142,7 @@ fn late_bye_does_not_extend_the_time_to_refute() {
     fixture.receive(&bye(&a, 60_000));
     assert_eq!(
         withdrawals(&fixture.advance(1_500)),
-        [WithdrawalReason::Left]
+        [RecordWithdrawalReason::Left]
     );
 }
 
@@ -187,7 +193,7 @@ fn member_with_a_stalled_heartbeat_is_not_served_until_it_advances() {
     fixture.advance(9_000);
     assert_eq!(fixture.served(), ["a/7"]);
     let actions = fixture.advance(3_000);
-    assert!(withdrawals(&actions).contains(&WithdrawalReason::Silent));
+    assert!(withdrawals(&actions).contains(&RecordWithdrawalReason::Silent));
     assert!(fixture.served().is_empty());
     fixture.receive(&digest(&b, &a, 1, 10));
     assert!(fixture.served().is_empty(), "an old beat");
@@ -211,14 +217,14 @@ fn previous_instance_is_replaced_once_the_new_one_is_complete_and_announces_it()
     let (a, b) = (fixture.with_a(), id("a", 2));
     fixture.joined(&b, 2);
     let restarted = |owner: &MemberId, former: &MemberId| {
-        Message::Restarted(RestartNotice {
+        ClusterMessage::Restarted(RestartNotice {
             owner: owner.clone(),
             former: former.clone(),
         })
     };
-    let incomplete = Message::Snapshot(SetSnapshot {
+    let incomplete = ClusterMessage::Snapshot(RecordSetSnapshot {
         owner: b.clone(),
-        stamp: SetVersion {
+        stamp: RecordSetVersion {
             epoch: 1,
             version: 1,
         },
@@ -232,8 +238,8 @@ fn previous_instance_is_replaced_once_the_new_one_is_complete_and_announces_it()
         (1, 2),
         "both, until it is complete"
     );
-    let actions = fixture.receive(&delta(&b, 2, vec![SetChange::Complete]));
-    assert_eq!(withdrawals(&actions), [WithdrawalReason::Replaced]);
+    let actions = fixture.receive(&delta(&b, 2, vec![RecordSetChange::Complete]));
+    assert_eq!(withdrawals(&actions), [RecordWithdrawalReason::Replaced]);
     fixture.joined(&a, 2);
     fixture.receive(&snapshot(&a, 1, 9, &[7]));
     assert_eq!(fixture.table.keys().collect::<Vec<_>>(), [&(b.clone(), 7)]);
@@ -255,12 +261,12 @@ fn member_announces_its_restart_once_it_is_complete() {
     fixture.receive(&snapshot(&former, 1, 1, &[7]));
     assert_eq!(fixture.served(), ["me/7"]);
     let actions = fixture.act(ReplicationState::complete);
-    assert_eq!(withdrawals(&actions), [WithdrawalReason::Replaced]);
-    let announcement = Message::Restarted(RestartNotice {
+    assert_eq!(withdrawals(&actions), [RecordWithdrawalReason::Replaced]);
+    let announcement = ClusterMessage::Restarted(RestartNotice {
         owner: id("me", 1),
         former,
     });
-    let last = Message::decode(actions.gossip.last().unwrap());
+    let last = ClusterMessage::decode(actions.gossip.last().unwrap());
     assert_eq!(last, Ok(announcement));
     let again = fixture.advance(30_000).gossip;
     assert!((10..20).contains(&again.len()), "for some time");

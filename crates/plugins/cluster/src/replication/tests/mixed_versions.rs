@@ -21,7 +21,7 @@ fn member_without_standby_support_gets_all_other_records() {
     fixture.joined(&b, 3);
     fixture.joined_with(&old, 4, FIRST_RELEASE);
     fixture.local(vec![local(1), standby(2), mixed(3)]);
-    let theirs = |version, entries: &[LocalChange]| set(&a, version, entries);
+    let theirs = |version, entries: &[LocalRecordChange]| set(&a, version, entries);
     fixture.receive(&theirs(2, &[local(1), standby(2), mixed(3)]));
     let all = [local(1), standby(2), mixed(3)];
     let mut known = mixed(3);
@@ -35,7 +35,7 @@ fn member_without_standby_support_gets_all_other_records() {
             "of another member"
         );
         let answer = fixture.receive(&pull(requester, &me));
-        let [(_, Message::Snapshot(own))] = &sent(&answer)[..] else {
+        let [(_, ClusterMessage::Snapshot(own))] = &sent(&answer)[..] else {
             panic!("{answer:?}");
         };
         assert_eq!(own.entries, entries(expected), "of this member");
@@ -47,14 +47,15 @@ fn change_that_some_members_do_not_support_is_pulled() {
     let mut fixture = ReplicationFixture::new();
     fixture.with_a();
     let me = id("me", 1);
-    let gossiped = |actions: ReplicationActions| Message::decode(&actions.gossip[0]).unwrap();
-    let change = |fixture: &mut ReplicationFixture, change: LocalChange| {
+    let gossiped =
+        |actions: ReplicationActions| ClusterMessage::decode(&actions.gossip[0]).unwrap();
+    let change = |fixture: &mut ReplicationFixture, change: LocalRecordChange| {
         fixture.advance(1_000);
         gossiped(fixture.local(vec![change]))
     };
-    let put = |change: LocalChange| {
+    let put = |change: LocalRecordChange| {
         let [(key, source)] = entries(&[change]).try_into().unwrap();
-        vec![SetChange::Put(key, source)]
+        vec![RecordSetChange::Put(key, source)]
     };
     assert_eq!(
         change(&mut fixture, standby(1)),
@@ -91,7 +92,7 @@ fn derived_names_go_only_to_members_that_support_them() {
         (&old, &all[..1]),
     ] {
         let answer = fixture.receive(&pull(requester, &id("me", 1)));
-        let [(_, Message::Snapshot(own))] = &sent(&answer)[..] else {
+        let [(_, ClusterMessage::Snapshot(own))] = &sent(&answer)[..] else {
             panic!("{answer:?}");
         };
         assert_eq!(own.entries, entries(expected), "{requester}");
@@ -138,21 +139,21 @@ fn unknown_message_kinds_are_skipped() {
 }
 
 /// Returns a local source with one record on standby.
-fn standby(key: u64) -> LocalChange {
+fn standby(key: u64) -> LocalRecordChange {
     let mut change = local(key);
     change.rows = change.rows.into_iter().map(RecordRow::standby).collect();
     change
 }
 
 /// Returns a local source with one normal record and one on standby.
-fn mixed(key: u64) -> LocalChange {
+fn mixed(key: u64) -> LocalRecordChange {
     let mut change = local(key);
     change.rows.push(row("other.lan", 9).standby());
     change
 }
 
-fn entries(changes: &[LocalChange]) -> Vec<(u64, SourceRecords)> {
-    let entry = |change: &LocalChange| {
+fn entries(changes: &[LocalRecordChange]) -> Vec<(u64, SourceRecords)> {
+    let entry = |change: &LocalRecordChange| {
         let (origin, rows) = (Arc::clone(&change.origin), change.rows.clone());
         (change.key, SourceRecords { origin, rows })
     };
@@ -160,20 +161,20 @@ fn entries(changes: &[LocalChange]) -> Vec<(u64, SourceRecords)> {
 }
 
 /// Returns a complete snapshot with these sources.
-fn set(owner: &MemberId, version: u64, changes: &[LocalChange]) -> Message {
-    Message::Snapshot(SetSnapshot {
+fn set(owner: &MemberId, version: u64, changes: &[LocalRecordChange]) -> ClusterMessage {
+    ClusterMessage::Snapshot(RecordSetSnapshot {
         owner: owner.clone(),
-        stamp: SetVersion { epoch: 1, version },
+        stamp: RecordSetVersion { epoch: 1, version },
         complete: true,
         entries: entries(changes),
     })
 }
 
 /// Returns a pull request from a member that has no copy of the set.
-fn pull(from: &MemberId, owner: &MemberId) -> Message {
-    Message::Pull(PullRequest {
+fn pull(from: &MemberId, owner: &MemberId) -> ClusterMessage {
+    ClusterMessage::Pull(RecordSetRequest {
         from: from.clone(),
         owner: owner.clone(),
-        have: SetVersion::default(),
+        have: RecordSetVersion::default(),
     })
 }

@@ -33,7 +33,7 @@ fn recorded_messages_of_the_first_release_are_accepted() {
     fixture.receive(&snapshot(&old, 1, 0, &[]));
     let mut read = |name| {
         let octets = recorded(name);
-        let message = Message::decode(&octets).unwrap();
+        let message = ClusterMessage::decode(&octets).unwrap();
         assert_eq!(message.encode(), octets, "{name}");
         let actions = fixture.act(|replication, now| replication.receive(&octets, now));
         let refused = |notice: &ReplicationNotice| {
@@ -86,10 +86,10 @@ fn frames() -> Vec<(&'static str, Bytes)> {
         fixture.act(ReplicationState::complete)
     });
     capture("restarted", 6, &mut |fixture| fixture.advance(2_000));
-    let pull = Message::Pull(PullRequest {
+    let pull = ClusterMessage::Pull(RecordSetRequest {
         from: a.clone(),
         owner: old.clone(),
-        have: SetVersion::default(),
+        have: RecordSetVersion::default(),
     });
     capture("set", 4, &mut |fixture| fixture.receive(&pull));
     capture("digest", 2, &mut |fixture| fixture.advance(2_000));
@@ -112,7 +112,7 @@ fn first(actions: &ReplicationActions, kind: u8) -> Bytes {
 }
 
 /// Returns a source with a record of each type.
-fn every_type() -> LocalChange {
+fn every_type() -> LocalRecordChange {
     let mut change = local(1);
     let mut add = |owner: &str, rdata| {
         let owner = owner.parse().unwrap();

@@ -28,13 +28,17 @@ fn set_of_a_joining_member_is_pulled() {
 fn deltas_are_applied_in_order_and_relayed_once() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
-    let second = delta(&a, 2, vec![put(8), SetChange::Remove(7)]);
+    let second = delta(&a, 2, vec![put(8), RecordSetChange::Remove(7)]);
     assert_eq!(fixture.receive(&second).gossip, [second.encode()]);
     assert_eq!(fixture.served(), ["a/8"]);
     let again = fixture.receive(&second);
     assert!(again.gossip.is_empty() && again.changes.is_empty());
     // This delta overlaps with changes that are already applied.
-    fixture.receive(&delta(&a, 2, vec![put(8), SetChange::Remove(7), put(9)]));
+    fixture.receive(&delta(
+        &a,
+        2,
+        vec![put(8), RecordSetChange::Remove(7), put(9)],
+    ));
     assert_eq!(fixture.served(), ["a/8", "a/9"]);
     assert!(fixture.advance(300).sends.iter().all(|send| !send.reliable));
 }
@@ -128,11 +132,11 @@ fn outdated_digest_is_answered_once() {
     let me = id("me", 1);
     let actions = fixture.receive(&digest(&a, &me, 0, 0));
     let answer = &sent(&actions)[..];
-    let [(to, Message::Digest(digest))] = answer else {
+    let [(to, ClusterMessage::Digest(digest))] = answer else {
         panic!("{answer:?}");
     };
     assert!(to == "a" && digest.reply && digest.entries[0].stamp.version == 1);
-    let reply = Message::Digest(Digest {
+    let reply = ClusterMessage::Digest(Digest {
         reply: true,
         ..digest.clone()
     });
@@ -146,10 +150,10 @@ fn pull_is_answered_by_any_member_with_a_newer_copy() {
     fixture.local(vec![local(1)]);
     let pull = |from: &MemberId, owner: &MemberId, version: u64| {
         let (from, owner) = (from.clone(), owner.clone());
-        Message::Pull(PullRequest {
+        ClusterMessage::Pull(RecordSetRequest {
             from,
             owner,
-            have: SetVersion { epoch: 1, version },
+            have: RecordSetVersion { epoch: 1, version },
         })
     };
     let (b, me) = (id("b", 1), id("me", 1));
@@ -201,7 +205,7 @@ fn a_later_version_of_ours_that_we_never_wrote_begins_a_new_epoch() {
     let actions = fixture.receive(&digest(&a, &me, 7, 100));
     assert!(actions.notices.contains(&ReplicationNotice::EpochAdvanced));
     assert_eq!(fixture.replication.version(), (2, 1));
-    let Ok(Message::Delta(announcement)) = Message::decode(&actions.gossip[0]) else {
+    let Ok(ClusterMessage::Delta(announcement)) = ClusterMessage::decode(&actions.gossip[0]) else {
         panic!("{actions:?}");
     };
     assert_eq!(
@@ -215,7 +219,7 @@ fn a_later_version_of_ours_that_we_never_wrote_begins_a_new_epoch() {
     // The heartbeat continues from the value that the peer has seen.
     let digests = sent(&fixture.advance(1_100));
     let beat = digests.iter().find_map(|(_, message)| match message {
-        Message::Digest(digest) => Some(digest.entries[0].beat),
+        ClusterMessage::Digest(digest) => Some(digest.entries[0].beat),
         _ => None,
     });
     assert_eq!(beat, Some(102));
@@ -226,7 +230,7 @@ fn a_higher_epoch_replaces_whatever_there_was() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
     fixture.receive(&snapshot(&a, 1, 50, &[1, 2, 3]));
-    let next = Message::Delta(Delta {
+    let next = ClusterMessage::Delta(RecordSetDelta {
         owner: a.clone(),
         epoch: 2,
         first: 5,
@@ -276,17 +280,17 @@ fn oversized_delta_is_not_buffered() {
 fn pull_responses_are_rate_limited_per_member() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
-    let sources = (0..200).map(|key| LocalChange {
+    let sources = (0..200).map(|key| LocalRecordChange {
         rows: (0..100)
             .map(|n| row(&format!("n{n}.s{key}.lan"), 1))
             .collect(),
         ..local(key)
     });
     fixture.local(sources.collect());
-    let pull = Message::Pull(PullRequest {
+    let pull = ClusterMessage::Pull(RecordSetRequest {
         from: a,
         owner: id("me", 1),
-        have: SetVersion {
+        have: RecordSetVersion {
             epoch: 0,
             version: 0,
         },
@@ -321,10 +325,10 @@ fn pull_responses_are_rate_limited_per_member() {
     // The budget of another member is not affected.
     let b = id("b", 1);
     fixture.joined(&b, 3);
-    let pull = Message::Pull(PullRequest {
+    let pull = ClusterMessage::Pull(RecordSetRequest {
         from: b,
         owner: id("me", 1),
-        have: SetVersion {
+        have: RecordSetVersion {
             epoch: 0,
             version: 0,
         },

@@ -215,9 +215,9 @@ fn invalid_rows_are_skipped_individually_and_kept_for_other_members() {
         rdata: IpAddr::V4(Ipv4Addr::LOCALHOST).into(),
         ..row("x.lan", 1)
     });
-    let message = Message::Snapshot(SetSnapshot {
+    let message = ClusterMessage::Snapshot(RecordSetSnapshot {
         owner: a.clone(),
-        stamp: SetVersion {
+        stamp: RecordSetVersion {
             epoch: 1,
             version: 1,
         },
@@ -241,13 +241,13 @@ fn invalid_rows_are_skipped_individually_and_kept_for_other_members() {
     // Another member gets what the owner wrote.
     let b = id("b", 1);
     fixture.joined(&b, 3);
-    let pull = PullRequest {
+    let pull = RecordSetRequest {
         from: b,
         owner: a,
-        have: SetVersion::default(),
+        have: RecordSetVersion::default(),
     };
     assert_eq!(
-        sent(&fixture.receive(&Message::Pull(pull))),
+        sent(&fixture.receive(&ClusterMessage::Pull(pull))),
         [("b".into(), message)]
     );
 }
@@ -267,10 +267,10 @@ fn own_rows_are_validated_except_for_allowed_zones() {
         &actions.notices[..],
         [ReplicationNotice::Refused { records: 1, .. }]
     ));
-    let Ok(Message::Delta(gossiped)) = Message::decode(&actions.gossip[0]) else {
+    let Ok(ClusterMessage::Delta(gossiped)) = ClusterMessage::decode(&actions.gossip[0]) else {
         panic!("{actions:?}");
     };
-    let SetChange::Put(1, source) = &gossiped.ops[0] else {
+    let RecordSetChange::Put(1, source) = &gossiped.ops[0] else {
         panic!("{gossiped:?}");
     };
     assert_eq!((source.rows.len(), source.origin.len()), (1, 200));
@@ -284,14 +284,16 @@ fn exchange_covers_all_members_and_needs_no_reply() {
         fixture.joined(&member, 2);
         fixture.receive(&snapshot(&member, 1, number, &[]));
     }
-    let Ok(Message::Digest(digest)) = Message::decode(&fixture.replication.exchange()) else {
+    let Ok(ClusterMessage::Digest(digest)) =
+        ClusterMessage::decode(&fixture.replication.exchange())
+    else {
         panic!("not a digest");
     };
     assert_eq!((digest.entries.len(), digest.reply), (101, true));
     // Each digest datagram continues where the previous one ended.
     let mut covered = BTreeSet::new();
     for (_, message) in sent(&fixture.advance(6_000)) {
-        if let Message::Digest(digest) = message {
+        if let ClusterMessage::Digest(digest) = message {
             covered.extend(digest.entries.into_iter().map(|entry| entry.owner));
         }
     }

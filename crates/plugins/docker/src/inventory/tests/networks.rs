@@ -29,9 +29,9 @@ fn a_label_with_a_network_is_a_fault_until_the_container_is_in_it() {
     world.listed(&[container(&["shop_default", "shop_lan"])]);
     let faults = Vec::from_iter(world.inventory.faults());
     let [
-        InventoryProblem::Address {
+        ContainerProblem::Address {
             name,
-            fault: AddressProblem::NotInNetwork(problems),
+            fault: ContainerAddressProblem::NotInNetwork(problems),
             ..
         },
     ] = &faults[..]
@@ -56,7 +56,7 @@ fn a_network_is_a_fault_until_a_container_is_in_it() {
     world.listed(&[in_lan.clone(), in_networks("c2", None, &["host"])]);
     assert!(world.inventory.faults().is_empty());
     let in_iot = in_networks("c3", None, &["shop_iot"]);
-    let expected = InventoryProblem::UnknownNetwork {
+    let expected = ContainerProblem::UnknownNetwork {
         wanted: "iott".to_owned(),
         name: Arc::from("name-c3"),
         networks: "shop_iot".to_owned(),
@@ -92,7 +92,10 @@ fn address_reassigned_to_another_container_is_no_longer_served() {
             config.settings.linger = Duration::from_hours(1);
         });
         world.listed(&[in_networks("c1", None, &["lan"])]);
-        let died = world.event(event("c1", EventAction::Die)).inspect.remove(0);
+        let died = world
+            .event(event("c1", ContainerEventAction::Die))
+            .inspect
+            .remove(0);
         world.advance(60_000);
         assert_eq!(world.served(), ["c1 web.example. (standby)"]);
         // A container with a different address does not displace it.
@@ -103,7 +106,7 @@ fn address_reassigned_to_another_container_is_no_longer_served() {
         // The earlier inspection changes nothing, and the container returns with another address.
         world.inspected(
             &died,
-            InspectionResult::Found(restarting("c1", "web.example")),
+            ContainerInspectResult::Found(restarting("c1", "web.example")),
         );
         assert!(!world.is_served("c1"), "{names} {target:?}");
         world.start_with_address("c1", "web.example", None, "192.0.2.12");
@@ -124,7 +127,7 @@ fn reassigned_address_is_also_detected_from_a_list() {
         config.settings.linger = Duration::from_hours(1);
     });
     world.listed(&[in_networks("c1", None, &["lan"])]);
-    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", ContainerEventAction::Die));
     let mut unnamed = in_networks("c2", None, &["lan"]);
     unnamed["Labels"] = json!({});
     world.listed(&[unnamed]);
@@ -145,7 +148,7 @@ impl InventoryFixture {
             ..observed(id, names)
         };
         for ticket in self.event(start).inspect {
-            self.inspected(&ticket, InspectionResult::Found(found.clone()));
+            self.inspected(&ticket, ContainerInspectResult::Found(found.clone()));
         }
     }
 
@@ -154,7 +157,7 @@ impl InventoryFixture {
     }
 
     /// Applies a container list with these JSON entries.
-    fn listed(&mut self, containers: &[serde_json::Value]) -> InventoryActions {
+    fn listed(&mut self, containers: &[serde_json::Value]) -> ContainerInventoryActions {
         self.inventory.begin_list(self.now);
         let list = serde_json::Value::from(containers).to_string();
         let list = ContainerList::new(list.into()).unwrap();
@@ -188,7 +191,7 @@ fn in_networks(id: &str, target: Option<&str>, networks: &[&str]) -> serde_json:
 }
 
 /// Returns the record data of all emitted rows.
-fn data(actions: &InventoryActions) -> Vec<String> {
+fn data(actions: &ContainerInventoryActions) -> Vec<String> {
     let rows = actions.changes.iter().flat_map(|change| &change.rows);
     rows.map(|row| format!("{:?}", row.rdata)).collect()
 }

@@ -1,23 +1,23 @@
 //! Tests of names that are derived from patterns.
 
-use portolan_text::{NamePattern, PatternSegment, Placeholder};
+use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 
 use super::*;
-use crate::pattern::DerivedNames;
+use crate::pattern::NamePatternConfig;
 
 /// An inventory together with the names that it has emitted to both layers.
 struct PatternFixture {
     inventory: ContainerInventory,
-    rows: BTreeMap<(LayerId, RecordSource), Vec<String>>,
+    rows: BTreeMap<(TableLayerId, RecordSource), Vec<String>>,
     now: Instant,
 }
 
 #[test]
 fn a_renamed_container_has_its_new_name_at_once_and_the_old_one_lingers() {
-    let mut table = PatternFixture::new(Placeholder::Container);
-    table.event("a", EventAction::Start);
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
+    table.event("a", ContainerEventAction::Start);
     assert_eq!(table.derived(), ["a.lan."]);
-    table.event("b", EventAction::Rename);
+    table.event("b", ContainerEventAction::Rename);
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
     table.advance(4_999);
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
@@ -28,15 +28,15 @@ fn a_renamed_container_has_its_new_name_at_once_and_the_old_one_lingers() {
 
 #[test]
 fn a_name_that_comes_back_is_not_withdrawn() {
-    let mut table = PatternFixture::new(Placeholder::Container);
-    table.event("a", EventAction::Start);
-    table.event("b", EventAction::Rename);
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
+    table.event("a", ContainerEventAction::Start);
+    table.event("b", ContainerEventAction::Rename);
     table.advance(1_000);
-    table.event("a", EventAction::Rename);
+    table.event("a", ContainerEventAction::Rename);
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
     table.advance(10_000);
     assert_eq!(table.derived(), ["a.lan."]);
-    table.event("a", EventAction::Die);
+    table.event("a", ContainerEventAction::Die);
     table.advance(5_000);
     assert!(table.rows.is_empty());
     assert!(table.inventory.containers.is_empty() && table.inventory.deadlines.is_empty());
@@ -44,34 +44,34 @@ fn a_name_that_comes_back_is_not_withdrawn() {
 
 #[test]
 fn former_names_are_limited_and_removed_with_their_container() {
-    let mut table = PatternFixture::new(Placeholder::Container);
-    table.event("a", EventAction::Start);
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
+    table.event("a", ContainerEventAction::Start);
     for name in 'b'..='z' {
-        table.event(&name.to_string(), EventAction::Rename);
+        table.event(&name.to_string(), ContainerEventAction::Rename);
     }
     assert_eq!(table.derived().len(), MAX_FORMER_NAMES + 1);
-    table.event("z", EventAction::Destroy);
+    table.event("z", ContainerEventAction::Destroy);
     table.advance(5_000);
     assert!(table.rows.is_empty(), "{:?}", table.rows);
 }
 
 #[test]
 fn rename_does_not_affect_service_names() {
-    let mut table = PatternFixture::new(Placeholder::Service);
-    table.event("shop_db_1", EventAction::Start);
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Service);
+    table.event("shop_db_1", ContainerEventAction::Start);
     assert_eq!(table.derived(), ["db.lan."]);
-    table.event("0123456789ab_shop_db_1", EventAction::Rename);
+    table.event("0123456789ab_shop_db_1", ContainerEventAction::Rename);
     assert_eq!(table.derived(), ["db.lan."]);
     assert_eq!(table.rows.len(), 2);
 }
 
 #[test]
 fn a_container_without_labels_is_inspected_for_its_name() {
-    let mut table = PatternFixture::new(Placeholder::Container);
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
     let start = ContainerEvent {
         name: Some("plain".to_owned()),
         labels: Labels::from([("image".to_owned(), "busybox".to_owned())]),
-        ..event("c1", EventAction::Start)
+        ..event("c1", ContainerEventAction::Start)
     };
     let actions = table.inventory.handle_event(start, table.now);
     let [ticket] = &actions.inspect[..] else {
@@ -81,7 +81,7 @@ fn a_container_without_labels_is_inspected_for_its_name() {
         name: "plain".to_owned(),
         ..observed("c1", "")
     };
-    let found = InspectionResult::Found(found);
+    let found = ContainerInspectResult::Found(found);
     let actions = table.inventory.handle_inspect(ticket, found, table.now);
     table.apply(actions);
     assert_eq!(table.derived(), ["plain.lan."]);
@@ -89,22 +89,22 @@ fn a_container_without_labels_is_inspected_for_its_name() {
 
 #[test]
 fn aliases_are_inspected_when_they_may_have_changed() {
-    let mut table = PatternFixture::new(Placeholder::Alias);
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Alias);
     let found = |aliases: &[&str]| {
         let details = ContainerDetails {
             aliases: aliases.iter().map(|&alias| alias.to_owned()).collect(),
             ..ContainerDetails::default()
         };
-        InspectionResult::Found(ObservedContainer {
+        ContainerInspectResult::Found(ObservedContainer {
             name: "a".to_owned(),
             details: Some(Arc::new(details)),
             ..observed("c1", "app.example")
         })
     };
     for (action, aliases) in [
-        (EventAction::Start, &["db", "shop-db-1"][..]),
-        (EventAction::Network, &["db"]),
-        (EventAction::Network, &[]),
+        (ContainerEventAction::Start, &["db", "shop-db-1"][..]),
+        (ContainerEventAction::Network, &["db"]),
+        (ContainerEventAction::Network, &[]),
     ] {
         let requested = table.event("a", action);
         let [ticket] = &requested[..] else {
@@ -120,13 +120,14 @@ fn aliases_are_inspected_when_they_may_have_changed() {
     }
     // A new connection may have missed events.
     table.inventory.forget_requests();
-    assert_eq!(table.event("a", EventAction::Unpause).len(), 1);
+    assert_eq!(table.event("a", ContainerEventAction::Unpause).len(), 1);
 }
 
 #[test]
 fn name_clash_between_projects_is_reported_once() {
-    let mut world =
-        InventoryFixture::new(|config| config.derived = Some(derived(Placeholder::Service)));
+    let mut world = InventoryFixture::new(|config| {
+        config.derived = Some(derived(NamePatternPlaceholder::Service));
+    });
     let service = |id: &str, project: &str, target: &str| {
         let labels = [
             ("com.docker.compose.service", "db"),
@@ -136,7 +137,7 @@ fn name_clash_between_projects_is_reported_once() {
         let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
         ContainerEvent {
             labels: labels.into(),
-            ..event(id, EventAction::Start)
+            ..event(id, ContainerEventAction::Start)
         }
     };
     let mut faults = Vec::new();
@@ -154,7 +155,7 @@ fn name_clash_between_projects_is_reported_once() {
         assert_eq!(faults.len(), expected, "{id}: {faults:?}");
     }
     let [
-        InventoryProblem::Clash {
+        ContainerProblem::Clash {
             name,
             projects,
             instead,
@@ -170,9 +171,9 @@ fn name_clash_between_projects_is_reported_once() {
 
 #[test]
 fn derived_names_follow_the_host_addresses() {
-    let mut table = PatternFixture::new(Placeholder::Container);
-    table.event("a", EventAction::Start);
-    table.event("b", EventAction::Rename);
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
+    table.event("a", ContainerEventAction::Start);
+    table.event("b", ContainerEventAction::Rename);
     let actions = table.inventory.handle_host_ips(Vec::new());
     table.apply(actions);
     assert!(table.rows.is_empty());
@@ -183,20 +184,20 @@ fn derived_names_follow_the_host_addresses() {
 }
 
 /// Returns the single pattern `{placeholder}.lan`.
-fn derived(placeholder: Placeholder) -> DerivedNames {
+fn derived(placeholder: NamePatternPlaceholder) -> NamePatternConfig {
     let parts = vec![
-        PatternSegment::Value(placeholder),
-        PatternSegment::Text(".lan".to_owned()),
+        NamePatternSegment::Value(placeholder),
+        NamePatternSegment::Text(".lan".to_owned()),
     ];
-    DerivedNames {
-        layer: LayerId(2),
+    NamePatternConfig {
+        layer: TableLayerId(2),
         patterns: vec![NamePattern(parts)],
         node: "host-a".into(),
     }
 }
 
 impl PatternFixture {
-    fn new(placeholder: Placeholder) -> Self {
+    fn new(placeholder: NamePatternPlaceholder) -> Self {
         let world = InventoryFixture::new(|config| config.derived = Some(derived(placeholder)));
         Self {
             inventory: world.inventory,
@@ -207,7 +208,7 @@ impl PatternFixture {
 
     /// Applies an event to the only container, which is called `name` afterwards. Returns the
     /// requested inspections.
-    fn event(&mut self, name: &str, action: EventAction) -> Vec<InspectionRequest> {
+    fn event(&mut self, name: &str, action: ContainerEventAction) -> Vec<ContainerInspectRequest> {
         let mut labels = labels("app.example");
         for key in ["service", "project"] {
             labels.insert(format!("com.docker.compose.{key}"), "db".to_owned());
@@ -229,7 +230,7 @@ impl PatternFixture {
         self.apply(actions);
     }
 
-    fn apply(&mut self, actions: InventoryActions) {
+    fn apply(&mut self, actions: ContainerInventoryActions) {
         for change in actions.changes {
             let at = (change.layer, change.source);
             let names = change.rows.iter().map(|row| row.owner.to_string());

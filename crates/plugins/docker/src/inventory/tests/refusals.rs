@@ -9,7 +9,7 @@ fn refused_containers_are_retried_in_rotation_with_backoff() {
     for _ in 0..3_600 {
         for ticket in world.advance(1_000).inspect {
             requested.push(ticket.id.to_string());
-            world.inspected(&ticket, InspectionResult::Refused);
+            world.inspected(&ticket, ContainerInspectResult::Refused);
         }
     }
     assert_eq!(requested[..4], ["c1", "c2", "c3", "c1"]);
@@ -22,7 +22,7 @@ fn successful_retry_triggers_inspection_of_the_other_containers() {
     let mut world = refusing(&["c1", "c2", "c3"]);
     // A successful inspection of a new container says nothing about the refused ones.
     let ticket = world.event(started("c4", "d.example")).inspect.remove(0);
-    let found = |id: &str| InspectionResult::Found(observed(id, "web.example"));
+    let found = |id: &str| ContainerInspectResult::Found(observed(id, "web.example"));
     assert_eq!(world.inspected(&ticket, found("c4")).inspect, []);
     let again = world.advance(1_000).inspect.remove(0);
     let others = world.inspected(&again, found("c1")).inspect;
@@ -34,7 +34,7 @@ fn successful_retry_triggers_inspection_of_the_other_containers() {
 #[test]
 fn refusals_are_forgotten_with_their_containers() {
     let mut world = refusing(&["c1"]);
-    world.event(event("c1", EventAction::Destroy));
+    world.event(event("c1", ContainerEventAction::Destroy));
     world.advance(1_000);
     assert_eq!(world.inventory.poll_timeout(), None);
     // Another connection may have another proxy.
@@ -42,7 +42,10 @@ fn refusals_are_forgotten_with_their_containers() {
     world.inventory.forget_requests();
     assert_eq!(world.inventory.poll_timeout(), None);
     assert_eq!(
-        world.event(event("c1", EventAction::Unpause)).inspect.len(),
+        world
+            .event(event("c1", ContainerEventAction::Unpause))
+            .inspect
+            .len(),
         1
     );
 }
@@ -52,7 +55,7 @@ fn refusing(ids: &[&str]) -> InventoryFixture {
     let mut world = InventoryFixture::new(|config| config.settings.healthy_only = true);
     for id in ids {
         let ticket = world.event(started(id, "web.example")).inspect.remove(0);
-        let refused = world.inspected(&ticket, InspectionResult::Refused);
+        let refused = world.inspected(&ticket, ContainerInspectResult::Refused);
         assert_eq!(refused.inspect, []);
     }
     world

@@ -68,34 +68,37 @@ fn the_zone_of_an_ipv6_address_is_removed() {
 fn bad_lines_are_left_out_and_reported() {
     let good = "192.0.2.1 a.example.org";
     for (bad, expected) in [
-        (&b"192.0.2.300 x.example.org"[..], LineError::BadAddress),
-        (b"010.0.0.1 x.example.org", LineError::BadAddress),
-        (b"x.example.org 192.0.2.1", LineError::BadAddress),
-        (b"192.0.2.9", LineError::NoName),
-        (b"192.0.2.9   # x.example.org", LineError::NoName),
-        (b"192.0.2.9 x\xff.example.org", LineError::NotUtf8),
+        (
+            &b"192.0.2.300 x.example.org"[..],
+            HostsLineError::BadAddress,
+        ),
+        (b"010.0.0.1 x.example.org", HostsLineError::BadAddress),
+        (b"x.example.org 192.0.2.1", HostsLineError::BadAddress),
+        (b"192.0.2.9", HostsLineError::NoName),
+        (b"192.0.2.9   # x.example.org", HostsLineError::NoName),
+        (b"192.0.2.9 x\xff.example.org", HostsLineError::NotUtf8),
         (
             b"192.0.2.9 x..example.org",
-            LineError::BadName(HostNameError::Name(NameError::EmptyLabel)),
+            HostsLineError::BadName(HostNameError::Name(NameError::EmptyLabel)),
         ),
         (
             b"192.0.2.9 x.example.org:80",
-            LineError::BadName(HostNameError::Character),
+            HostsLineError::BadName(HostNameError::Character),
         ),
         (
             b"192.0.2.9 http://x.example.org/",
-            LineError::BadName(HostNameError::Character),
+            HostsLineError::BadName(HostNameError::Character),
         ),
-        (b"192.0.2.9;x.example.org", LineError::BadAddress),
-        (b"192.0.2.9 ; x.example.org", LineError::BadComment),
-        (b"192.0.2.9 // x.example.org", LineError::BadComment),
-        (b"192.0.2.9 - x.example.org", LineError::BadComment),
+        (b"192.0.2.9;x.example.org", HostsLineError::BadAddress),
+        (b"192.0.2.9 ; x.example.org", HostsLineError::BadComment),
+        (b"192.0.2.9 // x.example.org", HostsLineError::BadComment),
+        (b"192.0.2.9 - x.example.org", HostsLineError::BadComment),
     ] {
         let text = [good.as_bytes(), b"\n", bad, b"\n192.0.2.2 b.example.org\n"].concat();
         let parsed = parse_file(&text, &options());
         assert_eq!(parsed.rows.len(), 4, "{}", bad.escape_ascii());
         assert_eq!(parsed.bad_count, 1);
-        let [BadLine { number, error, .. }] = parsed.bad_lines.as_slice() else {
+        let [InvalidHostsLine { number, error, .. }] = parsed.bad_lines.as_slice() else {
             panic!("{:?}", parsed.bad_lines);
         };
         assert_eq!((*number, error), (2, &expected));
@@ -151,7 +154,7 @@ fn a_loopback_name_is_served_and_reported() {
     let debian = "127.0.0.1 localhost\n127.0.1.1 a.example.org a\n::1 localhost\n";
     let parsed = parse_file(
         debian.as_bytes(),
-        &HostsParseOptions::new(&Hosts::default()),
+        &HostsParseOptions::new(&HostsFileConfig::default()),
     );
     assert_eq!(parsed.loopback_line, Some(2));
     assert_eq!(parsed.rows.len(), 8);
@@ -191,8 +194,8 @@ fn names_beyond_the_bound_are_left_out() {
     let line = format!("192.0.2.1 {}", names.join(" "));
     let parsed = parse_file(line.as_bytes(), &options());
     assert_eq!(parsed.rows.len(), 2 * MAX_NAMES_PER_LINE);
-    let errors: Vec<&LineError> = parsed.bad_lines.iter().map(|line| &line.error).collect();
-    assert_eq!(errors, [&LineError::TooManyNames]);
+    let errors: Vec<&HostsLineError> = parsed.bad_lines.iter().map(|line| &line.error).collect();
+    assert_eq!(errors, [&HostsLineError::TooManyNames]);
 }
 
 #[test]
@@ -243,7 +246,7 @@ fn a_repeated_row_keeps_its_first_position() {
 
 #[test]
 fn without_zones_every_name_is_kept() {
-    let options = HostsParseOptions::new(&Hosts::default());
+    let options = HostsParseOptions::new(&HostsFileConfig::default());
     let parsed = parse_file(b"192.0.2.1 a b.example.com", &options);
     assert_eq!(parsed.rows.len(), 4);
     assert_eq!(
@@ -270,18 +273,18 @@ fn options() -> HostsParseOptions {
 }
 
 fn no_reverse() -> HostsParseOptions {
-    HostsParseOptions::new(&Hosts {
+    HostsParseOptions::new(&HostsFileConfig {
         reverse: false,
         ..config()
     })
 }
 
-fn config() -> Hosts {
-    Hosts {
+fn config() -> HostsFileConfig {
+    HostsFileConfig {
         zones: vec!["example.org".parse().unwrap()],
         ttl: 60,
         reload: Some(Duration::from_secs(1)),
-        ..Hosts::default()
+        ..HostsFileConfig::default()
     }
 }
 

@@ -321,19 +321,19 @@ impl HostsFixture {
 
     /// Returns a configuration that polls only once a minute, so that tests depend on
     /// notifications.
-    fn config(&self, paths: &[&str]) -> Hosts {
-        Hosts {
+    fn config(&self, paths: &[&str]) -> HostsFileConfig {
+        HostsFileConfig {
             files: paths.iter().map(|tail| self.path(tail)).collect(),
             reload: Some(Duration::from_secs(60)),
-            ..Hosts::default()
+            ..HostsFileConfig::default()
         }
     }
 
-    fn start(&self, config: Hosts) -> RunningTask {
+    fn start(&self, config: HostsFileConfig) -> RunningTask {
         self.spawn("", |changes, tracker, cancel| {
             HostsTask::spawn(
                 config.into(),
-                LayerId(1),
+                TableLayerId(1),
                 changes,
                 self.families.clone(),
                 tracker,

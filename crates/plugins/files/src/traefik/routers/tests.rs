@@ -73,9 +73,9 @@ Host(`h.example`)
         let expected: Vec<String> = ('a'..='i').map(|c| format!("{c}.example.")).collect();
         assert_eq!(found, expected, "{path}");
         // Only the YAML text has a router at the top level.
-        let misplaced = (text == yaml).then(|| BadRouter {
+        let misplaced = (text == yaml).then(|| SkippedTraefikRouter {
             router: "r".to_owned(),
-            error: RouterError::TopLevel("routers".to_owned()),
+            error: TraefikRouterError::TopLevel("routers".to_owned()),
         });
         assert_eq!(parsed.bad_routers, misplaced.as_slice(), "{path}");
         assert_eq!(parsed.bad_count, parsed.bad_routers.len(), "{path}");
@@ -342,11 +342,11 @@ proptest! {
     }
 }
 
-fn read(path: &str, text: &str) -> ParsedRouters {
+fn read(path: &str, text: &str) -> ParsedTraefikRouters {
     parse(path, text.as_bytes(), &variables()).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-fn names(parsed: &ParsedRouters) -> Vec<String> {
+fn names(parsed: &ParsedTraefikRouters) -> Vec<String> {
     parsed.names.iter().map(Name::to_string).collect()
 }
 

@@ -2,7 +2,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
-use portolan_table::LayerId;
+use portolan_table::TableLayerId;
 
 use super::*;
 use crate::fixture;
@@ -71,7 +71,7 @@ async fn names_follow_the_address_of_the_host() {
     let (host, host_ips) = watch::channel(Vec::new());
     let mut traefik = fixture.start_with(
         fixture.config(),
-        TraefikInputs {
+        TraefikTaskInputs {
             host_ips,
             ..inputs()
         },
@@ -94,7 +94,7 @@ async fn names_are_incomplete_until_the_host_has_an_address() {
     let (host, host_ips) = watch::channel(Vec::new());
     let mut traefik = fixture.start_with(
         fixture.config(),
-        TraefikInputs {
+        TraefikTaskInputs {
             host_ips,
             ..inputs()
         },
@@ -113,7 +113,7 @@ async fn a_directory_without_names_is_complete_without_an_address() {
     let host_ips = watch::channel(Vec::new()).1;
     let mut traefik = fixture.start_with(
         fixture.config(),
-        TraefikInputs {
+        TraefikTaskInputs {
             host_ips,
             ..inputs()
         },
@@ -251,7 +251,7 @@ async fn variables_come_from_the_process_and_from_a_file() {
     let variables = variables(&[("OWN", "own"), ("BOTH", "own"), ("FILE", "")]);
     let mut traefik = fixture.start_with(
         config,
-        TraefikInputs {
+        TraefikTaskInputs {
             variables,
             ..inputs()
         },
@@ -384,7 +384,7 @@ impl TraefikFixture {
         self.start_with(config, inputs())
     }
 
-    fn start_with(&self, config: TraefikExternals, inputs: TraefikInputs) -> RunningTask {
+    fn start_with(&self, config: TraefikExternals, inputs: TraefikTaskInputs) -> RunningTask {
         self.spawn("d", |changes, tracker, cancel| {
             TraefikTask::spawn(
                 config.into(),
@@ -407,10 +407,10 @@ impl TraefikFixture {
 }
 
 /// Returns inputs with two fixed addresses and no variables.
-fn inputs() -> TraefikInputs {
+fn inputs() -> TraefikTaskInputs {
     let addresses = vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
-    TraefikInputs {
-        layer: LayerId(1),
+    TraefikTaskInputs {
+        layer: TableLayerId(1),
         variables: Arc::default(),
         host_ips: watch::channel(addresses).1,
     }

@@ -24,14 +24,14 @@ struct ZoneTaskFixture {
 impl ZoneTaskFixture {
     /// Writes `files` and starts a task, for the file `db` or for the whole directory, depending on
     /// `naming`.
-    async fn start(files: &[(&str, &str)], naming: ZoneNaming) -> Result<Self, ParseError> {
+    async fn start(files: &[(&str, &str)], naming: ZoneFileMapping) -> Result<Self, ParseError> {
         let dir = TempDir::new().unwrap();
         for (name, text) in files {
             fs::write(dir.path().join(name), text).unwrap();
         }
         let path = match naming {
-            ZoneNaming::Fixed(_) => dir.path().join("db"),
-            ZoneNaming::ByFile(_) => dir.path().to_owned(),
+            ZoneFileMapping::Fixed(_) => dir.path().join("db"),
+            ZoneFileMapping::ByFile(_) => dir.path().to_owned(),
         };
         let config = ZoneFileConfig {
             plugin: "file",
@@ -50,7 +50,11 @@ impl ZoneTaskFixture {
 
     /// Starts a task that loads the file `db` as the zone `a.test`.
     async fn one(files: &[(&str, &str)]) -> Result<Self, ParseError> {
-        Self::start(files, ZoneNaming::Fixed(vec!["a.test".parse().unwrap()])).await
+        Self::start(
+            files,
+            ZoneFileMapping::Fixed(vec!["a.test".parse().unwrap()]),
+        )
+        .await
     }
 
     /// Replaces a file by renaming a new one over it, as editors do.
@@ -161,7 +165,7 @@ async fn a_directory_serves_the_zones_of_its_files() {
         ("db.c.test~", &*text(1, 3)),
         ("notes", "no zone\n"),
     ];
-    let naming = ZoneNaming::ByFile(Arc::new(zone_of));
+    let naming = ZoneFileMapping::ByFile(Arc::new(zone_of));
     let mut running = ZoneTaskFixture::start(&files, naming).await.unwrap();
     assert_eq!(running.served("a.test"), Some((1, 1)));
     assert_eq!(running.served("c.test"), None);
@@ -177,7 +181,7 @@ async fn a_directory_serves_the_zones_of_its_files() {
 #[tokio::test]
 async fn a_mounted_config_map_is_followed_when_its_link_is_switched() {
     let zone_of = |name: &str| name.strip_prefix("db.")?.parse().ok();
-    let naming = ZoneNaming::ByFile(Arc::new(zone_of));
+    let naming = ZoneFileMapping::ByFile(Arc::new(zone_of));
     let mut running = ZoneTaskFixture::start(&[], naming).await.unwrap();
     let mounted = running.dir.path().to_owned();
     for (version, address) in [("..1", 1), ("..2", 22)] {

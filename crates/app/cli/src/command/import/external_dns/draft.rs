@@ -7,17 +7,17 @@ use portolan_config::{LoadOptions, load_corefile};
 #[derive(Default)]
 pub(super) struct CorefileDraft {
     /// The properties of `k8s_gateway`.
-    pub(super) gateway: PropertyLines,
+    pub(super) gateway: CorefilePropertyLines,
     /// The arguments of `publish`.
     pub(super) provider: Vec<String>,
     /// The properties of `publish`.
-    pub(super) publish: PropertyLines,
+    pub(super) publish: CorefilePropertyLines,
     /// Further directives of the server block.
     pub(super) directives: Vec<&'static str>,
     /// Whether external-dns ran with `--dry-run`.
     pub(super) is_dry_run: bool,
     /// The properties of `publish` that name files, which need not exist during the import.
-    pub(super) files: PropertyLines,
+    pub(super) files: CorefilePropertyLines,
     notes: Vec<String>,
     /// The reasons why the Corefile may publish more than external-dns did.
     holds: Vec<String>,
@@ -25,7 +25,7 @@ pub(super) struct CorefileDraft {
 
 /// The lines between the braces of a directive.
 #[derive(Default)]
-pub(super) struct PropertyLines(Vec<String>);
+pub(super) struct CorefilePropertyLines(Vec<String>);
 
 /// The name that the `publish` directive has in the overlay of Portolan's Kubernetes deployment.
 pub(super) const PUBLISHER: &str = "public";
@@ -74,7 +74,7 @@ impl CorefileDraft {
             default_port: None,
             env: &|name: &str| (name == SECRET_VARIABLE).then(|| "AAAA".repeat(11)),
         };
-        let text = self.server_block(&PropertyLines::default());
+        let text = self.server_block(&CorefilePropertyLines::default());
         let loaded = load_corefile("Corefile", &text, &options).map_err(|errors| {
             let messages = errors.iter().map(|error| {
                 let line = text
@@ -103,7 +103,7 @@ impl CorefileDraft {
 
     /// Renders the server block. It is for the root zone, so that `k8s_gateway` reads the names of
     /// all domains.
-    fn server_block(&self, files: &PropertyLines) -> String {
+    fn server_block(&self, files: &CorefilePropertyLines) -> String {
         let indent = |line: &String| format!("        {line}");
         let mut lines = vec![".:1053 {\n    bind 127.0.0.1\n    k8s_gateway {".to_owned()];
         lines.extend(self.gateway.0.iter().map(indent));
@@ -119,7 +119,7 @@ impl CorefileDraft {
     }
 }
 
-impl PropertyLines {
+impl CorefilePropertyLines {
     /// Adds a property without arguments.
     pub(super) fn add_flag(&mut self, name: &str) {
         self.0.push(name.to_owned());

@@ -1,6 +1,6 @@
 //! A position in a YAML document, which may be missing.
 
-use portolan_yaml::{NodeId, TooComplexError, YamlDocument};
+use portolan_yaml::{NodeId, YamlDocument, YamlTooComplexError};
 
 /// A node of a YAML document, which may be absent. An absent node has no text, items or entries.
 #[derive(Clone, Copy)]
@@ -17,7 +17,7 @@ impl<'d> YamlNode<'d> {
     }
 
     /// Returns the node at a path of keys, such as `spec.values`.
-    pub(super) fn at(self, path: &str) -> Result<Self, TooComplexError> {
+    pub(super) fn at(self, path: &str) -> Result<Self, YamlTooComplexError> {
         let mut id = self.id;
         for key in path.split('.') {
             let Some(map) = id else { break };
@@ -44,14 +44,14 @@ impl<'d> YamlNode<'d> {
     }
 
     /// Returns the entries of a map.
-    pub(super) fn entries(self) -> Result<Vec<(&'d str, Self)>, TooComplexError> {
+    pub(super) fn entries(self) -> Result<Vec<(&'d str, Self)>, YamlTooComplexError> {
         let entries = self.id.map(|id| self.document.entries(id)).transpose()?;
         let entries = entries.into_iter().flatten();
         Ok(entries.map(|(key, id)| (key, self.with_id(id))).collect())
     }
 
     /// Returns whether the node is true in a Helm template: not empty, null or `false`.
-    pub(super) fn is_set(self) -> Result<bool, TooComplexError> {
+    pub(super) fn is_set(self) -> Result<bool, YamlTooComplexError> {
         Ok(self.text().is_some_and(|text| text != "false")
             || self.items().next().is_some()
             || !self.entries()?.is_empty())

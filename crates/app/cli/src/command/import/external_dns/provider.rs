@@ -3,7 +3,7 @@
 use std::net::Ipv6Addr;
 
 use anyhow::{Context as _, bail, ensure};
-use portolan_publish::PublishProvider;
+use portolan_publish::PublishProviderKind;
 
 use super::draft::{CorefileDraft, PUBLISHER, SECRET_VARIABLE};
 use super::flags::ExternalDnsFlags;
@@ -13,31 +13,31 @@ use super::flags::ExternalDnsFlags;
 pub(super) fn translate(
     flags: &mut ExternalDnsFlags,
     draft: &mut CorefileDraft,
-) -> anyhow::Result<PublishProvider> {
+) -> anyhow::Result<PublishProviderKind> {
     let name = flags.take("provider")?.context(
         "there is no --provider: give the flags of external-dns, or a file with its Helm values or \
          its Deployment",
     )?;
     let provider = match name.as_str() {
-        "rfc2136" => PublishProvider::Rfc2136,
-        "cloudflare" => PublishProvider::Cloudflare,
-        "gandi" => PublishProvider::Gandi,
-        "webhook" => PublishProvider::Webhook,
+        "rfc2136" => PublishProviderKind::Rfc2136,
+        "cloudflare" => PublishProviderKind::Cloudflare,
+        "gandi" => PublishProviderKind::Gandi,
+        "webhook" => PublishProviderKind::Webhook,
         _ => bail!(
             "the provider '{name}' is not supported, only rfc2136, cloudflare, gandi and webhook \
              are. If there is a webhook for it, add --provider=webhook"
         ),
     };
     draft.provider.push(name);
-    if provider != PublishProvider::Webhook {
+    if provider != PublishProviderKind::Webhook {
         draft.publish.add("name", [PUBLISHER]);
         draft.directives.push("health :8080");
     }
     match provider {
-        PublishProvider::Rfc2136 => rfc2136(flags, draft)?,
-        PublishProvider::Cloudflare => cloudflare(flags, draft)?,
-        PublishProvider::Gandi => gandi(flags, draft)?,
-        PublishProvider::Webhook => webhook(flags, draft)?,
+        PublishProviderKind::Rfc2136 => rfc2136(flags, draft)?,
+        PublishProviderKind::Cloudflare => cloudflare(flags, draft)?,
+        PublishProviderKind::Gandi => gandi(flags, draft)?,
+        PublishProviderKind::Webhook => webhook(flags, draft)?,
     }
     Ok(provider)
 }

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use anyhow::ensure;
-use portolan_publish::PublishProvider;
+use portolan_publish::PublishProviderKind;
 use sha2::{Digest as _, Sha256};
 
 use super::draft::CorefileDraft;
@@ -15,7 +15,7 @@ const DEFAULT_TYPES: [&str; 3] = ["A", "AAAA", "CNAME"];
 
 /// Writes the properties of `publish` that do not depend on the provider.
 pub(super) fn translate(
-    provider: PublishProvider,
+    provider: PublishProviderKind,
     flags: &mut ExternalDnsFlags,
     draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
@@ -28,7 +28,7 @@ pub(super) fn translate(
     if networks.is_empty()
         && matches!(
             provider,
-            PublishProvider::Cloudflare | PublishProvider::Gandi
+            PublishProviderKind::Cloudflare | PublishProviderKind::Gandi
         )
     {
         // external-dns publishes private addresses too.
@@ -63,7 +63,7 @@ pub(super) fn translate(
 }
 
 fn ownership(
-    provider: PublishProvider,
+    provider: PublishProviderKind,
     flags: &mut ExternalDnsFlags,
     draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
@@ -92,7 +92,7 @@ fn ownership(
                 draft.note("Put the value of --txt-encrypt-aes-key into the 'adopt_key_file'.");
             }
         }
-        Some("noop") if provider == PublishProvider::Webhook => {
+        Some("noop") if provider == PublishProviderKind::Webhook => {
             draft.publish.add("ownership", ["none"]);
         }
         Some(registry) => draft.note(format!(

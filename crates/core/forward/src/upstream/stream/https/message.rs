@@ -11,7 +11,7 @@ use hyper::body::{Body, Incoming};
 use hyper::{HeaderMap, Response, StatusCode, header};
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::upstream::error::{ExchangeErrorKind, ExchangeStep, StepError};
+use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
 use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 
 /// Media type of DNS messages (RFC 8484 §6).
@@ -41,7 +41,7 @@ pub(super) fn uri(server_name: &ServerName<'_>, port: u16) -> String {
 pub(super) async fn read_body<B>(
     body: B,
     memory: &'static ResponseMemoryBudget,
-) -> Result<Vec<u8>, StepError>
+) -> Result<Vec<u8>, ExchangeStepError>
 where
     B: Body<Data = Bytes>,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -56,7 +56,7 @@ where
 }
 
 /// Checks that an HTTP response has status 200 and the DNS media type.
-pub(super) fn check(response: &Response<Incoming>) -> Result<(), StepError> {
+pub(super) fn check(response: &Response<Incoming>) -> Result<(), ExchangeStepError> {
     if response.status() != StatusCode::OK {
         return Err(http_error(format!("status {}", response.status())));
     }
@@ -86,8 +86,11 @@ pub(super) fn age(headers: &HeaderMap) -> u32 {
     })
 }
 
-pub(super) fn http_error(reason: String) -> StepError {
-    StepError::new(ExchangeStep::Read, ExchangeErrorKind::Http(reason.into()))
+pub(super) fn http_error(reason: String) -> ExchangeStepError {
+    ExchangeStepError::new(
+        UpstreamExchangeStep::Read,
+        ExchangeErrorKind::Http(reason.into()),
+    )
 }
 
 /// Encodes in URL-safe base64 without padding (RFC 4648 §5, RFC 8484 §6).

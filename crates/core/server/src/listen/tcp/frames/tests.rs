@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::clock::now;
-use crate::listen::connections::{BufferKind, BufferedBytes, ConnectionRegistry};
+use crate::listen::connections::{BufferedByteCounters, ConnectionBufferKind, ConnectionRegistry};
 use crate::{ClientLimits, testing};
 
 #[tokio::test]
@@ -78,8 +78,9 @@ async fn reading_a_message_is_cancel_safe() {
 #[tokio::test]
 async fn the_buffer_grows_only_as_data_arrives() {
     let connections = connections(ClientLimits::default());
-    let buffered = Arc::<BufferedBytes>::default();
-    let reservation = BufferReservation::new(BufferKind::Unfinished, &buffered, &connections);
+    let buffered = Arc::<BufferedByteCounters>::default();
+    let reservation =
+        BufferReservation::new(ConnectionBufferKind::Unfinished, &buffered, &connections);
     let (mut frames, mut client) = connect(reservation).await;
     let long = Duration::from_secs(5);
     let given_up = async |frames: &mut FrameReader<OwnedReadHalf>| {
@@ -93,7 +94,7 @@ async fn the_buffer_grows_only_as_data_arrives() {
     assert_eq!(frames.buffer.capacity(), SMALL_BUFFER_SIZE);
     assert_eq!(
         buffered
-            .counter(BufferKind::Unfinished)
+            .counter(ConnectionBufferKind::Unfinished)
             .load(Ordering::Relaxed),
         0
     );
@@ -106,7 +107,7 @@ async fn the_buffer_grows_only_as_data_arrives() {
     );
     assert_eq!(
         buffered
-            .counter(BufferKind::Unfinished)
+            .counter(ConnectionBufferKind::Unfinished)
             .load(Ordering::Relaxed),
         capacity
     );
@@ -119,14 +120,14 @@ async fn the_buffer_grows_only_as_data_arrives() {
     assert!(frames.buffer.capacity() <= SMALL_BUFFER_SIZE);
     assert_eq!(
         buffered
-            .counter(BufferKind::Unfinished)
+            .counter(ConnectionBufferKind::Unfinished)
             .load(Ordering::Relaxed),
         0
     );
     assert_eq!(
         connections
             .buffered
-            .counter(BufferKind::Unfinished)
+            .counter(ConnectionBufferKind::Unfinished)
             .load(Ordering::Relaxed),
         0
     );
@@ -143,7 +144,7 @@ async fn the_connection_with_the_largest_partial_message_is_evicted() {
     let long = Duration::from_secs(5);
     let mut open = Vec::new();
     for (length, position) in [(100, 0), (10_000, 1), (30_000, 2), (8_000, 3)] {
-        let buffered = Arc::<BufferedBytes>::default();
+        let buffered = Arc::<BufferedByteCounters>::default();
         let close = CancellationToken::new();
         connections.add(
             [192, 0, 2, 1].into(),
@@ -151,7 +152,8 @@ async fn the_connection_with_the_largest_partial_message_is_evicted() {
             close.clone(),
             now(),
         );
-        let reservation = BufferReservation::new(BufferKind::Unfinished, &buffered, &connections);
+        let reservation =
+            BufferReservation::new(ConnectionBufferKind::Unfinished, &buffered, &connections);
         let (mut frames, mut client) = connect(reservation).await;
         client.write_all(&[255, 255]).await.unwrap();
         client.write_all(&vec![0; length]).await.unwrap();
@@ -176,7 +178,7 @@ fn connections(limits: ClientLimits) -> Arc<ConnectionRegistry> {
 async fn pair() -> (FrameReader<OwnedReadHalf>, TcpStream) {
     let connections = connections(ClientLimits::default());
     connect(BufferReservation::new(
-        BufferKind::Unfinished,
+        ConnectionBufferKind::Unfinished,
         &Arc::default(),
         &connections,
     ))

@@ -14,7 +14,7 @@ fn the_connection_with_the_most_unsent_bytes_is_evicted() {
     };
     let families = testing::shared(testing::table(&[])).families;
     let connections = Arc::new(ConnectionRegistry::new(limits, families));
-    let unsent = connections.buffered.counter(BufferKind::Unsent);
+    let unsent = connections.buffered.counter(ConnectionBufferKind::Unsent);
     let tokens: Vec<CancellationToken> = (0..3).map(|_| CancellationToken::new()).collect();
     let (senders, mut queues): (
         Vec<ResponseSender>,
@@ -23,7 +23,7 @@ fn the_connection_with_the_most_unsent_bytes_is_evicted() {
         .iter()
         .zip(0..)
         .map(|(token, n)| {
-            let buffered = Arc::<BufferedBytes>::default();
+            let buffered = Arc::<BufferedByteCounters>::default();
             let client = [192, 0, 2, n].into();
             connections.add(client, Arc::clone(&buffered), token.clone(), now());
             let (responses, queue) = mpsc::channel(10);

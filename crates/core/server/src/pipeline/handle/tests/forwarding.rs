@@ -4,17 +4,17 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use portolan_forward::{
-    CacheConfig, CacheLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
+    CacheConfig, CacheMetricLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
     ResponseCache, UpstreamConfig,
 };
-use portolan_proto::{Ede, HEADER_LEN};
+use portolan_proto::{ExtendedDnsError, HEADER_LEN};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::fast::{FastPathContext, FastPathResult, ParsedBatch, WorkerScratch};
+use crate::fast::{FastPathContext, FastPathResult, ParsedQueryBatch, UdpWorkerBuffers};
 use crate::{LookupLog, Transport};
 
 /// Builds a resolver with one upstream that serves clients in `allow_from`.
@@ -23,7 +23,7 @@ pub(super) async fn resolver(
     allow_from: &[&str],
     cached: bool,
 ) -> Resolver {
-    let families = portolan_forward::ForwardFamilies::register(&Registry::new()).unwrap();
+    let families = portolan_forward::ForwardMetrics::register(&Registry::new()).unwrap();
     let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
     let config = ForwardConfig {
         upstreams: vec![UpstreamConfig::Addr(upstream.addr())],
@@ -33,14 +33,18 @@ pub(super) async fn resolver(
         ..ForwardConfig::default()
     };
     let stanza = ForwardStanza::build(config, &context).await.unwrap();
-    let labels = CacheLabels::default();
+    let labels = CacheMetricLabels::default();
     let cache = cached.then(|| ResponseCache::new(CacheConfig::default(), &labels, &context));
     Resolver::new(cache, vec![stanza], &context)
 }
 
 /// Builds the routing for a block that forwards the queries that fall through its local layers.
-fn forwarding(local: Vec<LocalLayer>, resolver: Resolver, hooks: BlockHooks) -> ListenerRouting {
-    routing(BlockComponents {
+fn forwarding(
+    local: Vec<LocalRecordLayer>,
+    resolver: Resolver,
+    hooks: ServerBlockTelemetry,
+) -> ListenerRouting {
+    routing(ServerBlockComponents {
         resolver: Some(resolver),
         hooks,
         ..block(local)
@@ -64,10 +68,10 @@ pub(super) async fn respond(
         &mut None,
         None,
     ) {
-        HandleResult::Respond => false,
-        HandleResult::NoResponse => panic!("no response"),
-        HandleResult::Transfer(sending) => panic!("a transfer: {sending:?}"),
-        HandleResult::Resolve(pending) => {
+        MessageDisposition::Respond => false,
+        MessageDisposition::NoResponse => panic!("no response"),
+        MessageDisposition::Transfer(sending) => panic!("a transfer: {sending:?}"),
+        MessageDisposition::Resolve(pending) => {
             pending.finish(shared, None, &mut out).await;
             true
         }
@@ -83,20 +87,20 @@ fn forward_via_fast_path(
     received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
-) -> HandleResult {
+) -> MessageDisposition {
     let snapshot = shared.table.load();
     let batch = FastPathContext {
         shared,
         routing,
         snapshot: &snapshot,
     };
-    let WorkerScratch {
+    let UdpWorkerBuffers {
         mut qnames,
         mut tallies,
         ..
-    } = WorkerScratch::default();
+    } = UdpWorkerBuffers::default();
     let (message, client) = (received.message, received.client.ip());
-    let mut parsed = ParsedBatch::default();
+    let mut parsed = ParsedQueryBatch::default();
     batch.read(std::iter::once(message), &mut qnames, &mut parsed);
     let read = parsed.queries(&qnames).next().flatten().unwrap();
     let fast_path = batch.answer(read, message.len(), client, &mut tallies, out);
@@ -138,9 +142,9 @@ async fn non_local_names_are_forwarded_and_cached() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[]));
     let log = Arc::new(RecordingQueryLog::default());
-    let hooks = BlockHooks {
+    let hooks = ServerBlockTelemetry {
         log: Some(Arc::clone(&log) as Arc<_>),
-        ..BlockHooks::default()
+        ..ServerBlockTelemetry::default()
     };
     let resolver = resolver(&upstream, &["127.0.0.0/8"], true).await;
     let routing = forwarding(Vec::new(), resolver, hooks);
@@ -165,9 +169,9 @@ async fn forwarding_via_the_fast_path_gives_the_same_responses() {
     let lookups = Arc::new(LookupCounter::default());
     let mut responses = Vec::new();
     for is_fast in [false, true] {
-        let hooks = BlockHooks {
+        let hooks = ServerBlockTelemetry {
             lookups: Some(Arc::clone(&lookups) as Arc<_>),
-            ..BlockHooks::default()
+            ..ServerBlockTelemetry::default()
         };
         let resolver = resolver(&upstream, &["127.0.0.0/8"], true).await;
         let routing = forwarding(Vec::new(), resolver, hooks);
@@ -200,12 +204,12 @@ async fn forwarding_via_the_fast_path_gives_the_same_responses() {
                     None,
                 )
             };
-            if let HandleResult::Resolve(pending) = &step {
+            if let MessageDisposition::Resolve(pending) = &step {
                 assert!(missed.is_some());
                 assert_eq!(pending.octets(), &message[HEADER_LEN..]);
                 pending.finish(&shared, None, &mut out).await;
             }
-            results.push((matches!(step, HandleResult::Resolve(_)), out));
+            results.push((matches!(step, MessageDisposition::Resolve(_)), out));
         }
         assert_eq!(lookups.0.swap(0, Ordering::Relaxed), 4, "one for each");
         responses.push(results);
@@ -234,7 +238,7 @@ async fn an_external_cname_target_is_resolved_upstream() {
     ];
     let shared = shared(table(&rows));
     let resolver = resolver(&upstream, &["0.0.0.0/0"], true).await;
-    let routing = forwarding(vec![layer(0)], resolver, BlockHooks::default());
+    let routing = forwarding(vec![layer(0)], resolver, ServerBlockTelemetry::default());
     let alias = |owner: &str| (Rtype::CNAME, owner.to_owned());
     let address = (Rtype::A, "edge.example.".to_owned());
     let soa = (Rtype::SOA, "gone.example.".to_owned());
@@ -267,18 +271,23 @@ async fn a_client_without_recursion_gets_only_local_names() {
         (0, "www.test", cname("edge.example")),
         (0, "x.test", a(1)),
     ]));
-    let passing = LocalLayer {
+    let passing = LocalRecordLayer {
         fallthrough: Some(Fallthrough {
             zones: vec![Name::root()],
         }),
         ..layer(0)
     };
     let resolver = resolver(&upstream, &["10.0.0.0/8"], true).await;
-    let routing = forwarding(vec![passing], resolver, BlockHooks::default());
+    let routing = forwarding(vec![passing], resolver, ServerBlockTelemetry::default());
     for (qname, rcode, records, ede) in [
         ("x.test", Rcode::NOERROR, 1, None),
         ("www.test", Rcode::NOERROR, 1, None),
-        ("y.test", Rcode::REFUSED, 0, Some(Ede::PROHIBITED)),
+        (
+            "y.test",
+            Rcode::REFUSED,
+            0,
+            Some(ExtendedDnsError::PROHIBITED),
+        ),
     ] {
         let message = query_with(qname, Rtype::A, Class::IN, &opt(0));
         let (response, waited) = respond(&shared, &routing, &message).await;
@@ -293,9 +302,9 @@ async fn a_client_without_recursion_gets_only_local_names() {
 async fn an_upstream_failure_reaches_the_client_and_the_error_log() {
     let upstream = FakeUpstream::start(|_| UpstreamAction::Drop).await.unwrap();
     let errors = Arc::new(RecordingErrorLog::default());
-    let hooks = BlockHooks {
+    let hooks = ServerBlockTelemetry {
         errors: Some(Arc::clone(&errors) as Arc<_>),
-        ..BlockHooks::default()
+        ..ServerBlockTelemetry::default()
     };
     let resolver = resolver(&upstream, &["0.0.0.0/0"], false).await;
     // Close the upstream's port.
@@ -305,7 +314,10 @@ async fn an_upstream_failure_reaches_the_client_and_the_error_log() {
     let message = query_with("x.test", Rtype::A, Class::IN, &opt(0));
     let (response, _) = respond(&shared, &routing, &message).await;
     assert_eq!(response.rcode(), Rcode::SERVFAIL);
-    assert_eq!(response.ede(), Some(Ede::NO_REACHABLE_AUTHORITY));
+    assert_eq!(
+        response.ede(),
+        Some(ExtendedDnsError::NO_REACHABLE_AUTHORITY)
+    );
     let [line] = errors.lines().try_into().unwrap();
     assert!(
         line.starts_with("x.test. A: SERVFAIL: read udp 127.0.0.1:"),
@@ -318,9 +330,9 @@ async fn an_upstream_failure_reaches_the_client_and_the_error_log() {
 async fn a_query_that_may_not_wait_fails_at_once() {
     let upstream = FakeUpstream::start(|_| UpstreamAction::Drop).await.unwrap();
     let errors = Arc::new(RecordingErrorLog::default());
-    let hooks = BlockHooks {
+    let hooks = ServerBlockTelemetry {
         errors: Some(Arc::clone(&errors) as Arc<_>),
-        ..BlockHooks::default()
+        ..ServerBlockTelemetry::default()
     };
     let resolver = resolver(&upstream, &["0.0.0.0/0"], false).await;
     let shared = shared(table(&[]));
@@ -336,7 +348,7 @@ async fn a_query_that_may_not_wait_fails_at_once() {
         &mut None,
         None,
     );
-    let HandleResult::Resolve(pending) = step else {
+    let MessageDisposition::Resolve(pending) = step else {
         panic!("it waits: {step:?}");
     };
     pending.reject("too many queries wait", &mut out);
@@ -351,7 +363,7 @@ async fn other_classes_are_forwarded_past_local_names() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[(0, "x.test", a(1))]));
     let resolver = resolver(&upstream, &["0.0.0.0/0"], false).await;
-    let routing = forwarding(vec![layer(0)], resolver, BlockHooks::default());
+    let routing = forwarding(vec![layer(0)], resolver, ServerBlockTelemetry::default());
     let message = query_with("x.test", Rtype::TXT, Class(3), &[]);
     let (response, waited) = respond(&shared, &routing, &message).await;
     assert!(waited);

@@ -1,25 +1,28 @@
 //! Tests of queries for names in served zones.
 
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_zone::{InputFile, Unavailable, Zone, ZoneMap};
+use portolan_zone::{InputFile, Zone, ZoneMap, ZoneUnavailable};
 
 use super::forwarding::{resolver, respond};
 use super::*;
 use crate::testing::AnswersOnlyFilter;
-use crate::{DnsRequest, FilterVerdict, QueryFilter, ServedZones, Stage, StageResult, ZoneStage};
+use crate::{
+    DnsRequest, QueryFilter, QueryFilterVerdict, QueryStage, QueryStageResult, ServedZones,
+    ZoneQueryStage,
+};
 
 /// The records that every test zone starts with.
 const ZONE_HEADER: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.53\n";
 
 /// Builds the zone stages of a block from pairs of apex and zone file text.
-fn zones(texts: &[(&str, &str)], fallthrough: &[&str]) -> Vec<Arc<dyn Stage>> {
+fn zones(texts: &[(&str, &str)], fallthrough: &[&str]) -> Vec<Arc<dyn QueryStage>> {
     vec![Arc::new(stage(texts, fallthrough))]
 }
 
 /// Builds a stage that serves the given zones and `absent.test`, which is not loaded yet.
-fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
+fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneQueryStage {
     let mut zones = ZoneMap::default();
-    zones.insert(name("absent.test"), Err(Unavailable::NotReady));
+    zones.insert(name("absent.test"), Err(ZoneUnavailable::NotReady));
     for (apex, text) in texts {
         let source = InputFile {
             name: "db".into(),
@@ -35,7 +38,7 @@ fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
     let fallthrough = fallthrough.map(|apex| (name(apex), passing.clone()));
     let served = ServedZones::default();
     served.set_current(Arc::new(zones));
-    ZoneStage::new("file", served, fallthrough.collect())
+    ZoneQueryStage::new("file", served, fallthrough.collect())
 }
 
 /// Formats the response code, the AA flag, and each record's section, owner, type and last address
@@ -60,8 +63,8 @@ fn summarize(message: &Message) -> String {
     summary
 }
 
-fn layer_of(id: u16, is_hosts: bool, unknown: UnknownAction) -> LocalLayer {
-    LocalLayer {
+fn layer_of(id: u16, is_hosts: bool, unknown: UnknownNameAction) -> LocalRecordLayer {
+    LocalRecordLayer {
         is_hosts,
         unknown,
         ..layer(id)
@@ -81,11 +84,11 @@ fn a_zone_answers_its_names_and_follows_cnames_to_others() {
     ];
     let shared = shared(table(&rows));
     let text = "www A 192.0.2.99\nnas TXT x\nlocal CNAME else.test.\nin CNAME new\n";
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         zones: zones(&[("a.test", text), ("b.test", text)], &["b.test"]),
         ..block(vec![
-            layer_of(0, true, UnknownAction::ServFail),
-            layer_of(1, false, UnknownAction::Drop),
+            layer_of(0, true, UnknownNameAction::ServFail),
+            layer_of(1, false, UnknownNameAction::Drop),
         ])
     });
     for (qname, qtype, expected) in [
@@ -131,14 +134,17 @@ fn a_zone_answers_its_names_and_follows_cnames_to_others() {
         &query_with("x.absent.test", Rtype::A, Class::IN, &opt(0)),
     );
     let response = Message::parse(response.unwrap()).unwrap();
-    assert_eq!(response.ede(), Some(portolan_proto::Ede::NOT_READY));
+    assert_eq!(
+        response.ede(),
+        Some(portolan_proto::ExtendedDnsError::NOT_READY)
+    );
 }
 
 #[test]
 fn zone_addresses_are_rotated() {
     let shared = shared(table(&[]));
     let text = "www A 192.0.2.1\nwww A 192.0.2.2\nwww A 192.0.2.3\nto CNAME www\n";
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         zones: zones(&[("a.test", text)], &[]),
         ..block(Vec::new())
     });
@@ -164,15 +170,15 @@ fn cnames_are_followed_across_blocks_and_loops_fail() {
     let text = "to CNAME host.test.\nout CNAME example.org.\nround CNAME round.b.test.\n";
     let other = "round CNAME round.a.test.\n";
     let zone = |apex, text| {
-        let parts = BlockComponents {
+        let parts = ServerBlockComponents {
             zones: zones(&[(apex, text)], &[]),
-            ..BlockComponents::default()
+            ..ServerBlockComponents::default()
         };
-        (name(apex), Arc::new(RuntimeBlock::new(parts)))
+        (name(apex), Arc::new(RuntimeServerBlock::new(parts)))
     };
     let hosts = (
         name("test"),
-        Arc::new(RuntimeBlock::new(block(vec![layer(0)]))),
+        Arc::new(RuntimeServerBlock::new(block(vec![layer(0)]))),
     );
     let routing = ListenerRouting::new([zone("a.test", text), zone("b.test", other), hosts], None);
     for (qname, expected) in [
@@ -200,11 +206,11 @@ async fn zone_cnames_and_referrals_are_resolved_upstream_for_allowed_clients() {
     ] {
         let (may_recurse, is_minimal) =
             (networks[0].starts_with("127"), !response_filters.is_empty());
-        let routing = routing(BlockComponents {
+        let routing = routing(ServerBlockComponents {
             zones: zones(&[("a.test", text)], &[]),
             resolver: Some(resolver(&upstream, networks, true).await),
             response_filters,
-            ..BlockComponents::default()
+            ..ServerBlockComponents::default()
         });
         for (qname, recursive, local_only) in [
             (
@@ -247,11 +253,11 @@ fn name_servers_are_added_to_an_answer_if_they_fit() {
     // With header and question these are 498 octets.
     let full = (1..=29).map(|n| format!("full-zone A 192.0.2.{n}\n"));
     let text = format!("www A 192.0.2.1\n{}", full.collect::<String>());
-    let routing = routing(BlockComponents {
+    let routing = routing(ServerBlockComponents {
         zones: vec![Arc::new(
             stage(&[("a.test", &text)], &[]).with_name_servers(true),
         )],
-        ..BlockComponents::default()
+        ..ServerBlockComponents::default()
     });
     for (qname, qtype, expected) in [
         (
@@ -279,12 +285,12 @@ fn name_servers_are_added_to_an_answer_if_they_fit() {
 #[test]
 fn responses_need_fragments_only_with_bufsize_and_in_private_networks() {
     let limit = |query_filters, client: &str| {
-        let parts = BlockComponents {
+        let parts = ServerBlockComponents {
             query_filters,
             zones: zones(&[("a.test", "")], &[]),
-            ..BlockComponents::default()
+            ..ServerBlockComponents::default()
         };
-        RuntimeBlock::new(parts).udp_payload(client.parse().unwrap())
+        RuntimeServerBlock::new(parts).udp_payload(client.parse().unwrap())
     };
     assert_eq!(limit(vec![], "192.168.1.7"), 1232);
     assert_eq!(
@@ -306,8 +312,8 @@ impl QueryFilter for UdpLimitFilter {
         "bufsize"
     }
 
-    fn check(&self, _: &DnsRequest<'_>) -> FilterVerdict {
-        FilterVerdict::Pass
+    fn check(&self, _: &DnsRequest<'_>) -> QueryFilterVerdict {
+        QueryFilterVerdict::Pass
     }
 
     fn udp_limit(&self) -> Option<u16> {
@@ -317,28 +323,28 @@ impl QueryFilter for UdpLimitFilter {
 
 /// A zone stage during whose lookup the startup phase ends.
 #[derive(Debug)]
-struct FinishingStage(ZoneStage, StartupProgress);
+struct FinishingStage(ZoneQueryStage, SourceStartupProgress);
 
-impl Stage for FinishingStage {
+impl QueryStage for FinishingStage {
     fn plugin(&self) -> &'static str {
         self.0.plugin()
     }
 
-    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let result = self.0.answer(request);
         self.1.finish();
         result
     }
 }
 
-fn begin_startup() -> StartupProgress {
-    StartupProgress::begin(tokio::time::Instant::now() + Duration::from_mins(1))
+fn begin_startup() -> SourceStartupProgress {
+    SourceStartupProgress::begin(tokio::time::Instant::now() + Duration::from_mins(1))
 }
 
 /// Returns a block with the zone `a.test`, whose first lookup ends `startup`.
-fn finishing_block(startup: StartupProgress) -> BlockComponents {
+fn finishing_block(startup: SourceStartupProgress) -> ServerBlockComponents {
     let finishing = FinishingStage(stage(&[("a.test", "")], &[]), startup.clone());
-    BlockComponents {
+    ServerBlockComponents {
         zones: vec![Arc::new(finishing)],
         startup,
         ..block(vec![layer(0)])
@@ -357,8 +363,8 @@ fn a_zone_denial_is_retried_if_startup_ends_during_the_lookup() {
             &shared, &routing, &snapshot, &received, out, &mut None, None,
         )
     };
-    assert!(matches!(run(), HandleResult::Resolve(_)));
-    assert!(matches!(run(), HandleResult::Respond));
+    assert!(matches!(run(), MessageDisposition::Resolve(_)));
+    assert!(matches!(run(), MessageDisposition::Respond));
 }
 
 #[test]
