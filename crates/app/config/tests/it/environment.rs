@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_config::{DockerCluster, ReportLevel, ServerBlock, ValidatedConfig};
+use portolan_config::{ConfiguredLogLevel, DockerClusterSettings, ServerBlock, ValidatedConfig};
 
 use crate::support::load_with;
 
@@ -199,7 +199,10 @@ fn variable_references_are_expanded_before_parsing() -> Result<(), String> {
 fn the_process_variables_of_external_dns_docker_apply_to_a_server_that_publishes()
 -> Result<(), String> {
     let publishing = ". {\n docker-cluster\n publish webhook {\n owner home\n }\n}";
-    let set = (Some(ReportLevel::Warning), Some(Duration::from_secs(30)));
+    let set = (
+        Some(ConfiguredLogLevel::Warning),
+        Some(Duration::from_secs(30)),
+    );
     for (text, level, timeout, expected, warnings) in [
         (publishing, "WARN", "30s", set, 0),
         (publishing, "", "", (None, None), 0),
@@ -223,7 +226,17 @@ fn the_process_variables_of_external_dns_docker_apply_to_a_server_that_publishes
 #[test]
 fn every_variable_is_tested_and_documented() -> std::io::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let sources = read(&root.join("src"), "rs")?;
+    let mut sources = String::new();
+    for parsers in [
+        "app/config/src",
+        "base/corefile/src",
+        "plugins/cluster/src/directive",
+        "plugins/docker/src/directive",
+        "plugins/files/src",
+        "plugins/publish/src/setup",
+    ] {
+        sources += &read(&root.join("../..").join(parsers), "rs")?;
+    }
     let tests = read(&root.join("tests"), "rs")?;
     let pages = read(&root.join("../../../docs"), "md")?;
     let is_variable = |text: &&str| {
@@ -295,7 +308,7 @@ fn summary(variables: &[(&str, &str)]) -> Result<String, String> {
 }
 
 fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
-    let DockerCluster { docker, cluster } = &block.docker_cluster.as_ref()?.value;
+    let DockerClusterSettings { docker, cluster } = &block.docker_cluster.as_ref()?.value;
     let traefik = &block.traefik_externals.as_ref()?.value;
     let hosts = &block.hosts.as_ref()?.value;
     let texts = |values: Vec<String>| values.join(" ");
