@@ -119,7 +119,7 @@ impl Console {
         (status, name_counts, upstreams)
     }
 
-    /// Returns the label and value pairs of each metric named in `names`; see [`series`].
+    /// Returns the label and value pairs of each metric named in `names`; see [`series()`].
     pub(crate) fn series<const N: usize>(&self, names: &[&str; N]) -> [Vec<(String, u64)>; N] {
         series(&self.0.metrics, names)
     }

@@ -49,7 +49,7 @@ impl Template {
     ///
     /// # Errors
     ///
-    /// [`TemplateErrorKind::TooDeep`] and [`TemplateErrorKind::QueryLimitExceeded`].
+    /// [`TemplateErrorKind::TooDeep`] and [`TemplateErrorKind::LimitExceeded`].
     pub fn render(
         &self,
         data: &TemplateValue,

@@ -8,8 +8,8 @@
 //! a source, but never its current state. The memory kept for a listener is bounded by the sources
 //! that it has received plus those that exist.
 //!
-//! [`DesiredRecordStore`] holds the records that sources want published on other DNS servers, separately
-//! from those that are served here. A [`PublisherElection`] holds the desired records of other
+//! `DesiredRecordStore` holds the records that sources want published on other DNS servers, separately
+//! from those that are served here. A `PublisherElection` holds the desired records of other
 //! members and decides which member publishes them.
 //!
 //! The crate has no clock and no tasks, and does not depend on its consumers.

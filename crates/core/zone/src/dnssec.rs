@@ -1,6 +1,6 @@
 //! Online DNSSEC signing of zones (RFC 4034, RFC 4035).
 //!
-//! A [`Signer`] holds the keys of a zone in their current timing state. [`NsecChainedZone`] adds these
+//! A [`ZoneSigner`] holds the keys of a zone in their current timing state. [`NsecChainedZone`] adds these
 //! keys and the NSEC chain to the zone. This needs no cryptography, so queries see a change at
 //! once. Signatures are created on first use and stored in a [`SignatureCache`], keyed by the data
 //! that they cover. A subset of an RRset that is sent to some client is therefore signed once, like

@@ -11,7 +11,7 @@
 //! first. With a fixed order, a probe has to fail as well, or [`FAILING_THRESHOLD`] queries in a row.
 //!
 //! The first probe follows a failure without delay. However many queries fail, the next probe
-//! waits: for the interval after a failed probe, and for [`Health::gap`] after a successful one, so
+//! waits: for the interval after a failed probe, and for a short gap after a successful one, so
 //! that an upstream that refuses connections but answers probes is not flooded. Probes of an
 //! upstream that stays down back off up to [`MAX_BACKOFF`], unless queries need it: a query that
 //! failed there, or had no other upstream, requests a probe as soon as the interval allows.

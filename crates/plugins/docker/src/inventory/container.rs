@@ -100,7 +100,7 @@ pub(super) enum ContainerInspectState {
     },
     /// The request was refused; [`RefusedInspectionBackoff`] schedules the retry.
     ///
-    /// [`RefusedInspectionBackoff`]: super::refusals::RefusalBackoff
+    /// [`RefusedInspectionBackoff`]: super::refusals::RefusedInspectionBackoff
     Refused,
     /// The inspection request failed and will be retried.
     Waiting {

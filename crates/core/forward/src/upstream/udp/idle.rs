@@ -5,9 +5,9 @@
 //! upstream, a socket that has received its answer is therefore kept for another query, in a way
 //! that keeps the port hard to guess:
 //!
-//! - a socket is drawn at random from at least [`MIN_IDLE`] idle ones, excluding the [`RECENT`]
-//!   that were used last; with fewer, a new one is opened. At least that many queries are therefore
-//!   answered before a port is used again;
+//! - a socket is drawn at random from at least [`MIN_IDLE`] idle ones, excluding the
+//!   [`RECENTLY_USED`] that were used last; with fewer, a new one is opened. At least that many
+//!   queries are therefore answered before a port is used again;
 //! - no socket is used more than [`MAX_USES`] times or for longer than [`MAX_AGE`];
 //! - a socket carries one query at a time, each with a new id;
 //! - a socket that received anything while idle is closed, so that guesses cannot be planted in
