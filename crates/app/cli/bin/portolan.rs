@@ -1,8 +1,5 @@
 //! The `portolan` binary.
 
-#[cfg(all(target_arch = "x86_64", any(target_env = "musl", test)))]
-mod memcpy;
-
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
