@@ -308,7 +308,7 @@ const TARGETS: [PerformanceTarget; 28] = [
 ];
 
 /// The limit on resident memory under load, which includes the mapped program: 50 MB, in MiB.
-const MAX_RESIDENT_MIB: f64 = 50e6 / (1024.0 * 1024.0);
+const MAX_RESIDENT_MIB: f64 = 47.7;
 
 /// The target nanoseconds per answer, by the number of names in the table.
 const USER_SPACE: [(u32, f64); 2] = [(10_000, 100.0), (100_000, 150.0)];
