@@ -1,16 +1,13 @@
 # The image contains only a static binary, CA certificates, and a BusyBox shell with
-# wget and nslookup for health checks.
+# wget and nslookup for health checks. The targets differ in where the binary comes from:
 #
-#   docker build -t portolan .                      compile in a container
-#   docker build -t portolan --target prebuilt .    use an existing dist/portolan, as `just image` does
+#   docker build -t portolan.invalid/portolan .    compiles it in a container (needs BuildKit)
+#   --target prebuilt                              copies dist/portolan, as `just image` does
+#   --target release                               copies each platform's binary from dist/image,
+#                                                  as scripts/release-image does
 #
-# To build for another architecture, either compile under emulation:
-#
-#   docker buildx build --platform linux/arm64 -t portolan .
-#
-# or cross-compile on the host and use the `prebuilt` target (see
-# docs/install/container.md). Each base image is a build argument, so that you can use a
-# mirror or build without a registry.
+# Each base image is a build argument, so that you can use a mirror or build without a
+# registry. See docs/install/container.md.
 ARG BUSYBOX_IMAGE=busybox:1.37-musl
 ARG CERTIFICATES_IMAGE=alpine:3.22
 ARG RUST_IMAGE=rust:1.95-alpine
@@ -43,13 +40,11 @@ EXPOSE 54/udp 54/tcp 5454/tcp 8080/tcp 8081/tcp 9153/tcp 7946/udp 7946/tcp 8889/
 ENTRYPOINT ["/bin/portolan"]
 # `portolan health` connects to the address of the `health` directive.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5s --retries=3 CMD ["/bin/portolan", "health"]
-ARG VERSION=0.1.0
+ARG VERSION=unknown
 ARG REVISION=unknown
 ARG BUILD_TIME=unknown
 LABEL org.opencontainers.image.title="Portolan" \
     org.opencontainers.image.description="A DNS server for container hosts" \
-    org.opencontainers.image.source="https://github.com/portolan-dns/portolan" \
-    org.opencontainers.image.documentation="https://github.com/portolan-dns/portolan/blob/main/docs/install/container.md" \
     org.opencontainers.image.licenses="MIT OR Apache-2.0" \
     org.opencontainers.image.version="${VERSION}" \
     org.opencontainers.image.revision="${REVISION}" \
@@ -57,6 +52,10 @@ LABEL org.opencontainers.image.title="Portolan" \
 
 FROM base AS prebuilt
 COPY dist/portolan /bin/portolan
+
+FROM base AS release
+ARG TARGETPLATFORM
+COPY dist/image/${TARGETPLATFORM}/portolan /bin/portolan
 
 # Alpine's Rust toolchain builds static musl binaries by default. Any other RUST_IMAGE
 # needs the musl target and a C compiler for that target.

@@ -16,7 +16,7 @@ packed := "binary(integration) & test(/^docker::image::|^deploy::(archive|packag
 
 # Run every check that a change must pass.
 [group('checks')]
-check: fmt-check side-by-side test-packed
+check: fmt-check lint-scripts side-by-side test-packed
 
 # The static binary is compiled in the time that tests spend waiting.
 [parallel, private]
@@ -40,6 +40,12 @@ fmt *arguments:
 
 [private]
 fmt-check: (fmt "--check")
+
+# Check the GitHub workflows and the shell scripts.
+[group('checks')]
+lint-scripts:
+    actionlint
+    grep --recursive --files-with-matches --extended-regexp '^#(!.*| shellcheck shell=)bash' scripts .ci .github | xargs shellcheck --external-sources
 
 # Run Clippy on all code, with warnings as errors.
 [group('checks')]
@@ -75,31 +81,71 @@ advisories:
 # The build time is the time of the last commit, so that a commit is compiled only once.
 committed := "$(TZ=UTC git log -1 --no-show-signature --date=format-local:%FT%TZ --format=%cd)"
 
+native := if arch() == "arm" { "armv7" } else { arch() }
+native-target := native + "-unknown-linux-musl" + if arch() == "arm" { "eabihf" } else { "" }
+architectures := "x86_64 aarch64 armv7"
+
 # Packing the relocations saves half a megabyte.
-# Build the static binary, dist/portolan.
+# Build the static binary, target/TARGET/dist/portolan. This machine's is copied to dist/portolan.
 [group('packaging')]
-dist target=(arch() + "-unknown-linux-musl"):
+dist target=native-target:
+    #!/usr/bin/env bash
+    set -euo pipefail
+    . scripts/common.sh
+    target={{ quote(target) }}
+    is_native "${target%%-*}" || use_cross_compiler "${target%%-*}"
     PORTOLAN_REVISION="$(git rev-parse --short HEAD)" PORTOLAN_BUILD_TIME="{{ committed }}" \
         cargo rustc --profile dist --locked --bin portolan --target {{ target }} -- \
         -C link-arg=-Wl,-z,pack-relative-relocs
-    mkdir -p dist
-    cp target/{{ target }}/dist/portolan dist/portolan
+    if is_native "${target%%-*}"; then install -D target/{{ target }}/dist/portolan dist/portolan; fi
 
-# Build the Debian package. `just deb aarch64` builds it for another architecture.
+# Build the Debian package into dist/. `just deb aarch64` builds it for another architecture.
 [group('packaging')]
-deb architecture=arch(): (dist (architecture + "-unknown-linux-musl"))
-    scripts/package dist/portolan {{ architecture }}-unknown-linux-musl
+deb architecture=native:
+    #!/usr/bin/env bash
+    set -euo pipefail
+    . scripts/common.sh
+    select_architecture {{ quote(architecture) }}
+    {{ quote(just_executable()) }} dist "$target"
+    scripts/package "target/$target/dist/portolan" "$target"
 
-# Build the Debian package, an archive, the SBOM and checksums into dist/.
+# Build everything that a release contains into dist/release. Run `scripts/setup cross` first.
 [group('packaging')]
-release architecture=arch(): (deb architecture)
-    scripts/archive dist/portolan {{ architecture }}-unknown-linux-musl
+release +selected=architectures:
+    #!/usr/bin/env bash
+    set -euo pipefail
+    . scripts/common.sh
+    for architecture in {{ selected }}; do
+        select_architecture "$architecture"
+        {{ quote(just_executable()) }} dist "$target"
+    done
+    scripts/release {{ selected }}
 
 # Build the image from the static binary. Arguments go to `docker build`.
 [group('packaging')]
 image *arguments: dist
-    docker build --target prebuilt --tag portolan --build-arg REVISION="$(git rev-parse --short HEAD)" \
-        --build-arg BUILD_TIME="{{ committed }}" {{ arguments }} .
+    #!/usr/bin/env bash
+    set -euo pipefail
+    . scripts/common.sh
+    docker build --target prebuilt --tag "$placeholder_image" --build-arg VERSION="$version" \
+        --build-arg REVISION="$(git rev-parse --short HEAD)" --build-arg BUILD_TIME="{{ committed }}" {{ arguments }} .
+
+# Run the packages and archives of `release`, under QEMU for other architectures. Needs root or sudo.
+[group('long tests')]
+test-release +selected=architectures:
+    scripts/test-release {{ selected }}
+
+# Install the last commit with `cargo install --git` and run it. Arguments go to Cargo. Needs root or sudo.
+[group('long tests')]
+test-install *arguments:
+    #!/usr/bin/env bash
+    set -euo pipefail
+    checkout=$PWD
+    root="$(mktemp --directory)"
+    trap 'rm -r "$root"' EXIT
+    cd "$root"
+    cargo install --locked --git "file://$checkout" --rev "$(git -C "$checkout" rev-parse HEAD)" --root "$root" {{ arguments }} portolan
+    "$checkout/scripts/smoke-test" "$root/bin/portolan"
 
 # The static binary of the first release: target/first-release/first.
 [private]
@@ -177,6 +223,17 @@ fuzz target seconds="600":
     # With the default of -len_control, inputs would take most of a run to outgrow the seeds.
     TMPDIR="$scratch" "target/$host/release/{{ target }}" corpus/{{ target }} seeds/{{ target }} \
         -artifact_prefix=artifacts/{{ target }}/ -max_len=4096 -len_control=10 -max_total_time={{ seconds }} -print_final_stats=1
+
+# Fuzz every target in turn, and fail at the end if any of them failed.
+[group('long tests')]
+fuzz-all seconds="600":
+    #!/usr/bin/env bash
+    set -euo pipefail
+    status=0
+    for seeds in fuzz/seeds/*; do
+        {{ quote(just_executable()) }} fuzz "$(basename "$seeds")" {{ seconds }} || status=1
+    done
+    exit "$status"
 
 # PATH must contain kube-apiserver, etcd, openssl and kubectl 1.24 or later.
 # Test k8s_gateway against a real API server.

@@ -1,4 +1,4 @@
-//! The release archive, its checksums and its list of crates.
+//! The release archive and its list of crates.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use super::files::succeed;
 use crate::support::{needs, skip};
 
 #[test]
-fn the_archive_has_a_binary_that_runs_checksums_and_a_list_of_crates() -> anyhow::Result<()> {
+fn the_archive_has_a_binary_that_runs_and_a_list_of_crates() -> anyhow::Result<()> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let binary = source.join("dist/portolan");
     if !binary.exists() {
@@ -36,14 +36,14 @@ fn the_archive_has_a_binary_that_runs_checksums_and_a_list_of_crates() -> anyhow
         )
     };
     succeed(&mut archive)?;
-    let sums = run("cat SHA256SUMS")?;
+    let sums = run("sha256sum *.tar.gz *.cdx.json")?;
     ensure!(sums.lines().count() == 2, "{sums}");
     run(&format!(
-        "sha256sum --check SHA256SUMS; tar xf {name}.tar.gz; cd {name}; test -s NOTICE; \
-         ./portolan check Corefile"
+        "tar xf {name}.tar.gz; cd {name}; test -s NOTICE; ./portolan check Corefile"
     ))?;
     succeed(&mut archive)?;
-    ensure!(run("cat SHA256SUMS")? == sums, "a second archive differs");
+    let second = run("sha256sum *.tar.gz *.cdx.json")?;
+    ensure!(second == sums, "a second archive differs");
 
     let list = fs::read(directory.path().join(format!("{name}.cdx.json")))?;
     let list: Value = serde_json::from_slice(&list)?;

@@ -318,9 +318,7 @@ fn image_is_small_and_has_oci_labels() -> anyhow::Result<()> {
     };
     let size = image.size()?;
     ensure!(size < MAX_IMAGE, "{size} octets");
-    for label in [
-        "title", "source", "licenses", "version", "revision", "created",
-    ] {
+    for label in ["title", "licenses", "version", "revision", "created"] {
         let format = format!("{{{{index .Config.Labels \"org.opencontainers.image.{label}\"}}}}");
         let value = image.inspect(&format)?;
         ensure!(
