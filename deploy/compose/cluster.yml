@@ -11,14 +11,11 @@
 # number. CLUSTER_SEEDS is required because discovery broadcasts do not leave the
 # container's network. With host.yml, members find each other without seeds.
 #
-# The image is not published yet. Build it from this checkout with
-# `docker compose -f cluster.yml build`.
-#
 # If Portolan loses the Docker socket when Docker restarts, see socket-directory.yml.
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
     user: "1000:1000"

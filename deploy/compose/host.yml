@@ -9,14 +9,11 @@
 # `environment` to move port 8081. To form a cluster, set CLUSTER_ENABLED=true and
 # CLUSTER_SECRET.
 #
-# The image is not published yet. Build it from this checkout with
-# `docker compose -f host.yml build`.
-#
 # If Portolan loses the Docker socket when Docker restarts, see socket-directory.yml.
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
     network_mode: host

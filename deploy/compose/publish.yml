@@ -6,13 +6,10 @@
 #
 #   install -o 1000 -m 400 /dev/stdin cloudflare.token
 #   HOSTIP=203.0.113.7 DOCKER_GID=$(stat -c %g /var/run/docker.sock) docker compose -f publish.yml up -d
-#
-# The image is not published yet. Build it from this checkout with
-# `docker compose -f publish.yml build`.
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     restart: unless-stopped
     user: "1000:1000"
     group_add: ["${DOCKER_GID:?set it to the group ID of the Docker socket, from stat -c %g /var/run/docker.sock}"]

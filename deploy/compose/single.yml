@@ -2,16 +2,13 @@
 #
 #   HOSTIP=192.168.16.61 DOCKER_GID=$(stat -c %g /var/run/docker.sock) docker compose -f single.yml up -d
 #
-# The image is not published yet. Build it from this checkout with
-# `docker compose -f single.yml build`.
-#
 # This file mounts the Docker socket as a single file. If a restart of dockerd recreates
 # the socket, the container still sees the old one, and names are not updated until you
 # restart the container. socket-directory.yml avoids this.
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
     # Portolan never runs as root. The group of the socket gives it access to Docker.

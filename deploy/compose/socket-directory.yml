@@ -31,13 +31,10 @@
 #
 #   HOSTIP=192.168.16.61 DOCKER_GID=$(stat -c %g /run/docker-api/docker.sock) \
 #       docker compose -f socket-directory.yml up -d
-#
-# The image is not published yet. Build it from this checkout with
-# `docker compose -f socket-directory.yml build`.
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
     user: "1000:1000"

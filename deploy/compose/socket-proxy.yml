@@ -8,9 +8,6 @@
 # containers again. Clients are not affected. After a restart of dockerd, the socket in
 # the proxy container may be stale, as described in socket-directory.yml. Restart the
 # proxy in that case.
-#
-# The image is not published yet. Build it from this checkout with
-# `docker compose -f socket-proxy.yml build`.
 services:
   socket-proxy:
     image: tecnativa/docker-socket-proxy:latest
@@ -26,8 +23,8 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
 
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
     depends_on: [socket-proxy]

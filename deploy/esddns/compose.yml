@@ -1,12 +1,9 @@
 # Replaces esddns: keeps an A record at Gandi pointed at the public address of this
 # host. See docs/migrate/esddns.md for the migration steps.
-#
-# The image is not published yet. Build it from this checkout with
-# `docker compose build`.
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     restart: unless-stopped
     user: "1000:1000"
     cap_drop: [ALL]

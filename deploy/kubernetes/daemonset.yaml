@@ -35,9 +35,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: portolan
-          # The image is not published yet. Build it from this checkout, push it to your
-          # own registry, and set it under `images:` in kustomization.yaml.
-          image: ghcr.io/portolan-dns/portolan:latest
+          image: portolan.invalid/portolan:latest
           ports:
             - {name: dns, containerPort: 1053, protocol: UDP}
             - {name: dns-tcp, containerPort: 1053, protocol: TCP}

@@ -10,6 +10,11 @@ resources:
   - namespace.yaml
   - daemonset.yaml
   - service.yaml
+# To use an image in your own registry, set newName and newTag.
+images:
+  - name: portolan.invalid/portolan
+    # newName: registry.example.org/portolan
+    # newTag: latest
 configMapGenerator:
   - name: portolan-corefile
     files: [Corefile]

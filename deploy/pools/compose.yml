@@ -1,9 +1,6 @@
 # Runs two web servers behind one DNS name, and a fallback server. Three loopback
 # addresses simulate three hosts. For a walkthrough, see "Try it" in
 # docs/reference/directives/pool.md.
-#
-# The image is not published yet. Build it from this checkout with
-# `docker compose build`.
 x-web: &web
   image: ${WEB_IMAGE:-busybox}
   command: [/bin/busybox, httpd, -f, -h, /etc]
@@ -21,8 +18,8 @@ services:
     <<: *web
     ports: ["127.0.1.3:${WEB_PORT:-8000}:80"]
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
-    build: ../..
+    image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
+    build: ../..                  # The default image is in no registry, so Compose builds it.
     network_mode: host
     user: "1000:1000"
     cap_drop: [ALL]

@@ -2,7 +2,7 @@
 name: portolan
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
+    image: portolan.invalid/portolan:latest
     container_name: portolan
     command: [-conf, /etc/portolan/Corefile]
     restart: unless-stopped
@@ -46,7 +46,7 @@ services:
             en_us: Portolan reads the list of containers from this socket.
 x-casaos:
   main: portolan
-  architectures: [amd64, arm64]
+  architectures: [amd64, arm64, arm]
   author: The Portolan developers
   developer: The Portolan developers
   category: Network

@@ -2,7 +2,7 @@
 # Install via YAML.
 services:
   portolan:
-    image: ghcr.io/portolan-dns/portolan:latest
+    image: portolan.invalid/portolan:latest
     container_name: portolan
     command: [-conf, /etc/portolan/Corefile]
     restart: unless-stopped

@@ -1,12 +1,12 @@
 <?xml version="1.0"?>
 <Container version="2">
   <Name>portolan</Name>
-  <Repository>ghcr.io/portolan-dns/portolan:latest</Repository>
+  <Repository>portolan.invalid/portolan:latest</Repository>
   <Network>host</Network>
   <Shell>sh</Shell>
   <Privileged>false</Privileged>
-  <Support>https://github.com/portolan-dns/portolan/issues</Support>
-  <Project>https://github.com/portolan-dns/portolan</Project>
+  <Support>https://portolan.invalid/issues</Support>
+  <Project>https://portolan.invalid</Project>
   <Overview>A DNS server that gives every container a name, such as jellyfin.home.arpa, and forwards all other queries. Configure your router or Pi-hole to forward the domain to the DNS port of this host.</Overview>
   <Category>Network:DNS</Category>
   <WebUI>http://[IP]:[PORT:5454]/</WebUI>

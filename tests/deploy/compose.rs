@@ -35,7 +35,7 @@ fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()
     for file in with_extension("compose", "yml")? {
         let text = succeed(&mut compose(&file.display().to_string(), &VARIABLES))?;
         for line in [
-            "image: ghcr.io/portolan-dns/portolan:latest",
+            "image: portolan.invalid/portolan:latest",
             "read_only: true",
             "- no-new-privileges:true",
             "- ALL",

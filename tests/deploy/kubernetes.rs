@@ -162,7 +162,7 @@ fn the_values_for_the_chart_give_a_restricted_pod_of_our_image() -> anyhow::Resu
     let [registry, repository, tag] =
         ["registry", "repository", "tag"].map(|key| values["image"][key].as_str().unwrap_or(""));
     let image = format!("{registry}/{repository}:{tag}");
-    ensure!(image == "ghcr.io/portolan-dns/portolan:latest", "{image}");
+    ensure!(image == "portolan.invalid/portolan:latest", "{image}");
     ensure!(values["service"]["useTcp"] == true);
     // The chart puts these values into its pod as they are.
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "spec": {

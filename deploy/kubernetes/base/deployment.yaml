@@ -32,7 +32,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: portolan
-          image: ghcr.io/portolan-dns/portolan
+          image: portolan.invalid/portolan:latest
           ports:
             - {name: dns, containerPort: 1053, protocol: UDP}
             - {name: dns-tcp, containerPort: 1053, protocol: TCP}

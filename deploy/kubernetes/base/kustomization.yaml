@@ -11,10 +11,11 @@ resources:
   - deployment.yaml
   - service.yaml
   - networkpolicy.yaml
+# To use an image in your own registry, set newName and newTag.
 images:
-  - name: ghcr.io/portolan-dns/portolan
+  - name: portolan.invalid/portolan
     # newName: registry.example.org/portolan
-    newTag: latest
+    # newTag: latest
 configMapGenerator:
   - name: portolan-gateway
     files: [Corefile]

@@ -1,8 +1,8 @@
 # These values run Portolan with version 3.7 of the k8s_gateway Helm chart. For an
 # existing release, you need to change only `image`. See docs/migrate/k8s_gateway.md.
 image:
-  registry: ghcr.io
-  repository: portolan-dns/portolan
+  registry: portolan.invalid
+  repository: portolan
   tag: latest
 
 domain: example.org

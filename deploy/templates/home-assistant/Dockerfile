@@ -1,4 +1,4 @@
-FROM ghcr.io/portolan-dns/portolan:latest
+FROM portolan.invalid/portolan:latest
 COPY Corefile hosts /defaults/
 WORKDIR /config
 # The first start copies both files to /config for editing. `cp -n` keeps later edits.

@@ -2,7 +2,7 @@ name: Portolan
 slug: portolan
 version: "1"
 description: A DNS server that answers local names, and forwards and caches all other queries
-url: https://github.com/portolan-dns/portolan
+url: https://portolan.invalid
 arch: [aarch64, amd64]
 startup: system
 init: false

@@ -10,8 +10,15 @@ use tempfile::TempDir;
 use super::super::engine::TestContainer;
 use super::super::machine::{SimulatedHost, SimulatedLan};
 
-/// The image name that the files use.
-const NAME: &str = "ghcr.io/portolan-dns/portolan:latest";
+/// The image names that the tests use: the files' default, a name for `PORTOLAN_IMAGE`, and the
+/// name in the first release's file. The simulated machines cannot reach a registry.
+const NAMES: [&str; 3] = [
+    "portolan.invalid/portolan:latest",
+    OWN_NAME,
+    "ghcr.io/portolan-dns/portolan:latest",
+];
+
+const OWN_NAME: &str = "registry.example.org/portolan:1";
 
 #[test]
 fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<()> {
@@ -25,7 +32,7 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
         ("single.yml", &[][..]),
         // The file as it was in the first release.
         ("compose/single.yml", &[]),
-        ("host.yml", &[("HOSTIP", "")]),
+        ("host.yml", &[("HOSTIP", ""), ("PORTOLAN_IMAGE", OWN_NAME)]),
         (
             "socket-directory.yml",
             &[("DOCKER_SOCKET_DIRECTORY", "/run")],
@@ -85,7 +92,9 @@ fn ready(count: usize) -> anyhow::Result<Option<(SimulatedLan, TempDir)>> {
         return Ok(None);
     };
     for machine in &site.machines {
-        machine.engine().docker(&["tag", image.name(), NAME])?;
+        for name in NAMES {
+            machine.engine().docker(&["tag", image.name(), name])?;
+        }
     }
     let directory = TempDir::new()?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/compose");

@@ -16,7 +16,7 @@ use crate::deploy::python::items;
 use crate::support::portolan;
 
 /// The image name that the templates use.
-const IMAGE: &str = "ghcr.io/portolan-dns/portolan:latest";
+const IMAGE: &str = "portolan.invalid/portolan:latest";
 
 /// A line that a user writes into a hosts file.
 const HOSTS: &str = "192.0.2.20 nas.example.org\n";
