@@ -9,6 +9,7 @@ pub(crate) mod engine;
 mod engines;
 mod explain;
 pub(crate) mod fake;
+mod fidelity;
 mod healthy_only;
 mod homes;
 mod hostile;

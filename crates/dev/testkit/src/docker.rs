@@ -3,7 +3,7 @@
 //! It stores containers, emits the events that a real engine would emit for each operation, and
 //! simulates faults on request: errors, delays, outages, and streams cut in the middle of a line.
 //! It implements a minimal subset of HTTP/1.1, with one request per connection, and records every
-//! request.
+//! request. `tests/docker/fidelity.rs` compares it with a real engine.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -17,10 +17,12 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
 
 mod connection;
+mod filters;
 mod podman;
 mod swarm;
 
-pub use swarm::FakeService;
+use filters::RequestFilters;
+pub use swarm::{FakeService, NOT_IN_SWARM};
 
 /// The number of past events kept for late subscribers, as in the real engine.
 const MAX_PAST_EVENTS: usize = 256;
@@ -258,13 +260,30 @@ impl FakeContainer {
         self
     }
 
-    /// Returns the container's `NetworkSettingsJson` as JSON.
+    /// Returns the container's `NetworkSettings` as JSON. A stopped container has no address.
     fn networks(&self) -> Value {
-        let networks = self.network.iter();
-        let networks =
-            networks.map(|(name, address)| (name.clone(), json!({"IPAddress": address})));
+        let networks = self.network.iter().map(|(name, address)| {
+            let address = if self.state == "exited" {
+                ""
+            } else {
+                address.as_str()
+            };
+            (name.clone(), json!({ "IPAddress": address }))
+        });
         let networks: serde_json::Map<String, Value> = networks.collect();
         json!({ "Networks": networks })
+    }
+
+    /// Returns the `Status` text of a list, which includes the health only of a running container.
+    fn status_text(&self) -> String {
+        match (self.state.as_str(), self.health.as_deref()) {
+            ("running", None) => "Up 2 seconds".to_owned(),
+            ("running", Some("starting")) => "Up 2 seconds (health: starting)".to_owned(),
+            ("running", Some(health)) => format!("Up 2 seconds ({health})"),
+            ("paused", _) => "Up 2 seconds (Paused)".to_owned(),
+            ("restarting", _) => "Restarting (137) 2 seconds ago".to_owned(),
+            _ => "Exited (137) 2 seconds ago".to_owned(),
+        }
     }
 
     /// Returns the container's `HostConfig` as JSON.
@@ -305,22 +324,24 @@ impl EngineControl {
 
     /// Starts a container.
     pub fn start(&self, id: &str) {
-        self.set_state(id, "running");
+        self.set_state(id, "running", "starting");
+        self.emit_network(id, "connect");
         self.emit(id, "start");
     }
 
     /// Stops a container.
     pub fn stop(&self, id: &str) {
         self.emit(id, "kill");
-        self.set_state(id, "exited");
+        self.set_state(id, "exited", "unhealthy");
         self.emit(id, "die");
+        self.emit_network(id, "disconnect");
         self.emit(id, "stop");
     }
 
     /// Simulates a crash of a container with a restart policy, which leaves it in the state
     /// `restarting`.
     pub fn fail(&self, id: &str) {
-        self.set_state(id, "restarting");
+        self.set_state(id, "restarting", "unhealthy");
         self.emit(id, "die");
     }
 
@@ -335,19 +356,20 @@ impl EngineControl {
     pub fn destroy(&self, id: &str) {
         self.emit(id, "kill");
         self.emit(id, "die");
+        self.emit_network(id, "disconnect");
         self.emit(id, "destroy");
         self.forget(id);
     }
 
     /// Pauses a container.
     pub fn pause(&self, id: &str) {
-        self.set_state(id, "paused");
+        self.set_state(id, "paused", "unhealthy");
         self.emit(id, "pause");
     }
 
-    /// Unpauses a container.
+    /// Unpauses a container, which is unhealthy until its next health check.
     pub fn unpause(&self, id: &str) {
-        self.set_state(id, "running");
+        self.set_state(id, "running", "unhealthy");
         self.emit(id, "unpause");
     }
 
@@ -398,28 +420,36 @@ impl EngineControl {
 
     /// Creates or updates a service.
     pub fn deploy(&self, service: FakeService) {
+        let name = service.name.clone();
+        let is_new = !self.shared.state().swarm.services.contains_key(&name);
         self.put_service(service);
-        self.emit_swarm("service", "update");
+        self.emit_swarm("service", &name, if is_new { "create" } else { "update" });
     }
 
     /// Removes a service.
     pub fn remove_service(&self, name: &str) {
         self.shared.state().swarm.services.remove(name);
-        self.emit_swarm("service", "remove");
+        self.emit_swarm("service", name, "remove");
     }
 
     /// Makes swarm requests fail with this status and message, or succeed again if `refusal` is
     /// `None`.
     pub fn refuse_swarm(&self, refusal: Option<(u16, &'static str)>) {
         self.shared.state().swarm.refusal = refusal;
-        self.emit_swarm("node", "update");
+        self.emit_swarm("node", "1", "update");
     }
 
     /// Emits an event about a service or a node.
-    fn emit_swarm(&self, kind: &str, action: &str) {
-        let event =
-            json!({ "Type": kind, "Action": action, "Actor": { "ID": "k1x" }, "scope": "swarm" });
-        self.send(&mut self.shared.state(), unix_nanos(), format!("{event}\n"));
+    fn emit_swarm(&self, kind: &str, name: &str, action: &str) {
+        let time = unix_nanos();
+        let event = json!({
+            "Type": kind,
+            "Action": action,
+            "Actor": { "ID": name, "Attributes": { "name": name } },
+            "scope": "swarm",
+            "timeNano": u64::try_from(time).unwrap_or_default(),
+        });
+        self.send(&mut self.shared.state(), time, format!("{event}\n"));
     }
 
     /// Emits an event about the network that a container is in.
@@ -434,6 +464,7 @@ impl EngineControl {
             "Type": "network",
             "Action": action,
             "Actor": { "ID": format!("id-of-{name}"), "Attributes": { "container": id, "name": name } },
+            "scope": "local",
             "timeNano": u64::try_from(time).unwrap_or_default(),
         });
         self.send(&mut state, time, format!("{event}\n"));
@@ -498,9 +529,13 @@ impl EngineControl {
         self.shared.state().after_list = Some(Box::new(hook));
     }
 
-    fn set_state(&self, id: &str, value: &str) {
+    /// Sets a container's state, and its health status if it has a health check.
+    fn set_state(&self, id: &str, value: &str, health: &str) {
         if let Some(container) = self.shared.state().containers.get_mut(id) {
             value.clone_into(&mut container.state);
+            if let Some(status) = &mut container.health {
+                health.clone_into(status);
+            }
         }
     }
 }
@@ -517,36 +552,23 @@ impl FakeDockerState {
         self.failures.get_mut(kind)?.pop()
     }
 
-    /// Builds the response to `/containers/json`. Exited containers are included only if
-    /// `with_stopped` is set.
-    fn list(&self, with_stopped: bool) -> Value {
-        let is_wanted = |c: &&FakeContainer| match c.state.as_str() {
-            "running" | "paused" | "restarting" => true,
-            "exited" => with_stopped,
-            _ => false,
-        };
+    /// Builds the response to `/containers/json`.
+    fn list(&self, filters: &RequestFilters) -> Value {
         let show = |container: &FakeContainer| {
-            let health = container
-                .health
-                .as_ref()
-                .map(|health| match health.as_str() {
-                    "starting" => " (health: starting)".to_owned(),
-                    other => format!(" ({other})"),
-                });
             json!({
                 "Id": container.id,
                 "Names": [format!("/{}", container.name)],
                 "Image": container.image,
                 "Labels": container.labels,
                 "State": container.state,
-                "Status": format!("Up 2 seconds{}", health.unwrap_or_default()),
+                "Status": container.status_text(),
                 "HostConfig": container.host_config(),
                 "NetworkSettings": container.networks(),
             })
         };
         self.containers
             .values()
-            .filter(is_wanted)
+            .filter(|container| filters.accepts_state(&container.state))
             .map(show)
             .collect()
     }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 
+use super::filters::RequestFilters;
 use super::{EngineControl, EngineRequest, EventStreamItem, FakeDockerShared};
 
 /// The maximum number of header lines in a request.
@@ -53,7 +54,7 @@ async fn answer(mut stream: UnixStream, shared: Arc<FakeDockerShared>) -> io::Re
             let version = json!({ "Version": "99.0-fake", "ApiVersion": "1.53" });
             write_json(&mut stream, 200, &version).await
         }
-        "/containers/json" => list(&mut stream, &shared, query.contains("exited")).await,
+        "/containers/json" => list(&mut stream, &shared, query).await,
         "/services" | "/tasks" | "/nodes" => {
             let (status, body) = shared.state().swarm.answer(path);
             write_json(&mut stream, status, &body).await
@@ -73,7 +74,7 @@ async fn answer(mut stream: UnixStream, shared: Arc<FakeDockerShared>) -> io::Re
 async fn list(
     stream: &mut UnixStream,
     shared: &Arc<FakeDockerShared>,
-    with_stopped: bool,
+    query: &str,
 ) -> io::Result<()> {
     let (failure, list, delay, hook) = {
         let mut state = shared.state();
@@ -83,7 +84,8 @@ async fn list(
         } else {
             None
         };
-        (failure, state.list(with_stopped), state.list_delay, hook)
+        let list = state.list(&RequestFilters::parse(query));
+        (failure, list, state.list_delay, hook)
     };
     if let Some(hook) = hook {
         hook(&EngineControl {
@@ -112,7 +114,10 @@ async fn inspect(
             write_json(stream, status, &json!({ "message": "inspect fails" })).await
         }
         (None, Some(container)) => write_json(stream, 200, &container).await,
-        (None, None) => write_json(stream, 404, &json!({ "message": "no such container" })).await,
+        (None, None) => {
+            let message = format!("No such container: {id}");
+            write_json(stream, 404, &json!({ "message": message })).await
+        }
     }
 }
 
@@ -125,11 +130,8 @@ async fn events(
     let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\
                 Transfer-Encoding: chunked\r\n\r\n";
     stream.write_all(head.as_bytes()).await?;
-    let is_requested = |line: &str| {
-        let is_left_out =
-            |kind| !query.contains(kind) && line.contains(&format!("\"Type\":\"{kind}\""));
-        !["network", "service", "node"].into_iter().any(is_left_out)
-    };
+    let filters = RequestFilters::parse(query);
+    let is_requested = |line: &str| filters.accepts_event(line);
     let delay = shared.state().subscribe_delay;
     tokio::time::sleep(delay).await;
     let since = query

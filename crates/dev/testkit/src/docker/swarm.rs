@@ -4,6 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+/// The status and message with which an engine that is in no swarm refuses swarm requests.
+pub const NOT_IN_SWARM: (u16, &str) = (
+    503,
+    "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to \
+     connect this node to swarm and try again.",
+);
+
 /// A service of the fake swarm. Node N has the address 192.0.2.N, and a task on it has
 /// 10.0.1.N in the network `web_lan`.
 #[derive(Clone, Debug)]
@@ -83,6 +90,7 @@ impl FakeService {
                 "ServiceID": self.name,
                 "NodeID": node.to_string(),
                 "Status": { "State": "running" },
+                "DesiredState": "running",
                 "NetworksAttachments": [network("ingress", 0), network("web_lan", 1)],
             })
         })

@@ -1,0 +1,223 @@
+//! Tests that the fake engine behaves like a real Docker Engine.
+//!
+//! Both engines go through the same operations, and bollard reads both. Its models are generated
+//! from Docker's API specification, so a field that the fake misnames or mistypes fails a test.
+
+mod reader;
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::docker::{FakeContainer, FakeService, NOT_IN_SWARM};
+use portolan_testkit::wait::eventually;
+use serde_json::{Value, json};
+
+use self::reader::{EngineReader, LABEL};
+use super::engine::{DockerEngine, IMAGE, names_label};
+use super::fake::{FakeEngine, container};
+use super::machine::SimulatedLan;
+use super::server::start_server;
+
+const COMMAND: &str = "/bin/busybox sleep 1000";
+
+/// A real engine and a fake one, each with a reader.
+struct EnginePair {
+    real: DockerEngine,
+    fake: FakeEngine,
+    readers: [EngineReader; 2],
+    site: SimulatedLan,
+}
+
+#[test]
+fn containers_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
+    let Some(pair) = EnginePair::start()? else {
+        return Ok(());
+    };
+    let control = pair.fake.control();
+    let agree = |step: &str| {
+        let containers = pair.agreed(EngineReader::containers);
+        containers.with_context(|| format!("after {step}"))
+    };
+    // The check of this container never runs, so only the operations change its health.
+    let web = pair.run("web", "--health-cmd true --health-interval 1h")?;
+    let id = web.id.clone();
+    let address = pair.address(&id)?;
+    control.run(web.with_health_check().in_network("bridge", &address));
+    let containers = agree("run")?;
+    ensure!(
+        containers["all"]["/web"]["networks"]["bridge"] == address.as_str(),
+        "{containers:#}"
+    );
+
+    pair.docker("pause web")?;
+    control.pause(&id);
+    agree("pause")?;
+    pair.docker("unpause web")?;
+    control.unpause(&id);
+    agree("unpause")?;
+    pair.docker("restart -t 0 web")?;
+    control.restart(&id);
+    agree("restart")?;
+    pair.docker("rename web app")?;
+    control.rename(&id, "app");
+    agree("rename")?;
+
+    let options =
+        format!("--network container:{id} --health-cmd /bin/busybox --health-interval 1s");
+    let sidecar = pair.run("sidecar", &options)?;
+    let sidecar_id = sidecar.id.clone();
+    control.run(sidecar.with_health_check().in_network_of(&id));
+    control.set_health(&sidecar_id, "healthy");
+    agree("a health check in a shared network")?;
+
+    pair.docker("stop -t 0 app")?;
+    control.stop(&id);
+    agree("stop")?;
+    pair.docker("rm -f sidecar")?;
+    control.destroy(&sidecar_id);
+    agree("remove")?;
+
+    let actions = [
+        "start",
+        "restart",
+        "die",
+        "stop",
+        "destroy",
+        "pause",
+        "unpause",
+        "rename",
+        "health_status",
+        "connect",
+        "disconnect",
+    ];
+    let events = pair.agreed(|it| it.events(&["container", "network"], &actions, "destroy"))?;
+    ensure!(events.as_array().map(Vec::len) == Some(18), "{events:#}");
+    Ok(())
+}
+
+#[test]
+fn services_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
+    let Some(pair) = EnginePair::start()? else {
+        return Ok(());
+    };
+    let control = pair.fake.control();
+    let address = pair.site.machines[0].address();
+    pair.docker(&format!("swarm init --advertise-addr {address}"))?;
+    // Swarm would try to pull an image that is given by name.
+    let image = pair.docker(&format!("images -q --no-trunc {IMAGE}"))?;
+    pair.docker(&format!(
+        "service create -d --no-resolve-image --stop-signal KILL --name web --label {LABEL}=web \
+         -p mode=host,published=8080,target=80 {image} {COMMAND}"
+    ))?;
+    control.deploy(FakeService::new("web", LABEL, "web").with_host_port());
+    let services = pair.agreed(EngineReader::services)?;
+    let task = json!({ "state": "running", "node": "ready", "node_has_address": true });
+    ensure!(services[0]["tasks"] == json!([task]), "{services:#}");
+
+    pair.docker("service rm web")?;
+    control.remove_service("web");
+    ensure!(pair.agreed(EngineReader::services)? == json!([]));
+    let events = pair.agreed(|it| it.events(&["service"], &["create", "remove"], "remove"))?;
+    ensure!(events.as_array().map(Vec::len) == Some(2), "{events:#}");
+    Ok(())
+}
+
+#[test]
+fn version_and_errors_agree_with_a_real_engine() -> anyhow::Result<()> {
+    let Some(pair) = EnginePair::start()? else {
+        return Ok(());
+    };
+    let version = pair.agreed(EngineReader::version)?;
+    ensure!(
+        version == json!({ "ping": "OK", "has_version": true }),
+        "{version}"
+    );
+    pair.fake.control().refuse_swarm(Some(NOT_IN_SWARM));
+    let errors = pair.agreed(EngineReader::errors)?;
+    ensure!(errors[0][0] == 404 && errors[1][0] == 503, "{errors}");
+    Ok(())
+}
+
+/// This is why the server has its own Docker client. Reconsider bollard if the test fails.
+#[test]
+fn a_state_of_podman_fails_the_whole_list_in_bollard_but_not_in_the_server() -> anyhow::Result<()> {
+    let engine = FakeEngine::in_temp_dir()?;
+    let reader = EngineReader::connect(&engine.host())?;
+    engine.control().put(container("c1", "running.example.org"));
+    let states = ["running", "exited"];
+    ensure!(reader.list(false, &states)?.len() == 1);
+
+    engine.control().put(FakeContainer {
+        state: "stopped".to_owned(),
+        ..container("c2", "stopped.example.org")
+    });
+    let error = reader.list(false, &states).err();
+    let error = error.context("bollard now accepts the state")?.to_string();
+    ensure!(error.contains("unknown variant `stopped`"), "{error}");
+
+    let server = start_server(&format!(
+        ".:@dns {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n label {}\n \
+         linger until-removed\n }}\n}}\n",
+        engine.property(),
+        names_label()
+    ))?;
+    server.await_host("running.example.org")?;
+    server.await_host("stopped.example.org")
+}
+
+impl EnginePair {
+    /// Starts the engines. Returns `None`, after printing a notice, if a real one cannot run here.
+    fn start() -> anyhow::Result<Option<Self>> {
+        let Some(site) = SimulatedLan::start(1)? else {
+            return Ok(None);
+        };
+        let (real, fake) = (site.machines[0].engine(), FakeEngine::in_temp_dir()?);
+        let readers = [
+            EngineReader::connect(real.host())?,
+            EngineReader::connect(&fake.host())?,
+        ];
+        Ok(Some(Self {
+            real,
+            fake,
+            readers,
+            site,
+        }))
+    }
+
+    /// Waits until `read` gives the same result for both engines, and returns it.
+    fn agreed(
+        &self,
+        read: impl Fn(&EngineReader) -> anyhow::Result<Value>,
+    ) -> anyhow::Result<Value> {
+        let [real, fake] = &self.readers;
+        eventually(|| {
+            let real = read(real).context("the real engine")?;
+            let fake = read(fake).context("the fake engine")?;
+            ensure!(real == fake, "real: {real}\nfake: {fake}");
+            Ok(real)
+        })
+    }
+
+    /// Runs a container on the real engine, and returns its counterpart for the fake one.
+    fn run(&self, name: &str, options: &str) -> anyhow::Result<FakeContainer> {
+        let variable = format!("VIRTUAL_HOST={name}");
+        let id = self.docker(&format!(
+            "run -d --name {name} --label {LABEL}={name} --env {variable} {options} {IMAGE} {COMMAND}"
+        ))?;
+        Ok(FakeContainer {
+            name: name.to_owned(),
+            image: IMAGE.to_owned(),
+            ..FakeContainer::new(&id, LABEL, name).with_variable(&variable)
+        })
+    }
+
+    /// Returns the address of a real container in the default network.
+    fn address(&self, id: &str) -> anyhow::Result<String> {
+        self.docker(&format!(
+            "inspect -f {{{{.NetworkSettings.Networks.bridge.IPAddress}}}} {id}"
+        ))
+    }
+
+    fn docker(&self, command: &str) -> anyhow::Result<String> {
+        let arguments: Vec<&str> = command.split_whitespace().collect();
+        self.real.docker(&arguments)
+    }
+}
