@@ -1,8 +1,8 @@
 //! Information about the machine, and pinning of programs to cores.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{fs, thread};
+use std::{env, fs, thread};
 
 /// The CPU core to which a process is pinned, on machines with at least two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,11 +32,22 @@ fn can_pin() -> bool {
     cores() > 1 && is_installed("taskset")
 }
 
-/// Returns whether `program` is in one of the standard directories.
+/// Returns whether [`find_program`] finds `program`.
 pub(crate) fn is_installed(program: &str) -> bool {
-    DIRECTORIES
-        .iter()
-        .any(|directory| Path::new(directory).join(program).exists())
+    find_program(program).is_some()
+}
+
+/// Returns the path of `program` in one of the standard directories, or in that of `cargo install`.
+pub(crate) fn find_program(program: &str) -> Option<PathBuf> {
+    let in_home = || Some(Path::new(&env::var_os("HOME")?).join(".cargo"));
+    let cargo = env::var_os("CARGO_HOME")
+        .map(PathBuf::from)
+        .or_else(in_home);
+    let standard = DIRECTORIES.into_iter().map(PathBuf::from);
+    standard
+        .chain(cargo.map(|cargo| cargo.join("bin")))
+        .map(|directory| directory.join(program))
+        .find(|path| path.exists())
 }
 
 /// Returns lines that describe the machine, the installed servers and the current load.
@@ -77,9 +88,8 @@ pub(crate) fn load(when: &str) -> String {
 
 /// Returns the version line that `program` prints for `flag`, or `None` if it is not installed.
 fn version(program: &str, flag: &str) -> Option<String> {
-    let output = Command::new(program)
+    let output = Command::new(find_program(program)?)
         .arg(flag)
-        .env("PATH", DIRECTORIES.join(":"))
         .output()
         .ok()?;
     let text = [output.stdout, output.stderr].concat();
@@ -104,7 +114,7 @@ const DIRECTORIES: [&str; 6] = [
 ];
 
 /// The other servers, each with the flag that prints its version.
-const VERSIONS: [(&str, &str); 7] = [
+const VERSIONS: [(&str, &str); 8] = [
     ("dnsmasq", "--version"),
     ("knotd", "--version"),
     ("nsd", "-v"),
@@ -112,4 +122,5 @@ const VERSIONS: [(&str, &str); 7] = [
     ("named", "-v"),
     ("dnsdist", "--version"),
     ("pdns_recursor", "--version"),
+    ("hickory-dns", "--version"),
 ];

@@ -271,6 +271,7 @@ impl QueryScenario {
             servers.add(servers::DNSMASQ, || servers::dnsmasq(role, placement))?;
             servers.add(servers::NAMED, || servers::named(role, names, placement))?;
             servers.add(servers::RECURSOR, || servers::recursor(role, placement))?;
+            servers.add(servers::HICKORY, || servers::hickory(role, placement))?;
             servers.add(servers::COREDNS, || {
                 servers::coredns(role, placement, false)
             })?;
@@ -316,6 +317,7 @@ impl QueryScenario {
         if self != Self::Churn {
             servers.add(servers::KNOT, || servers::knot(names, placement))?;
             servers.add(servers::NSD, || servers::nsd(names, placement))?;
+            servers.add(servers::HICKORY, || servers::hickory(role, placement))?;
             servers.add(servers::UNBOUND, || servers::unbound(role, placement))?;
             servers.add(servers::COREDNS, || {
                 servers::coredns(role, placement, false)

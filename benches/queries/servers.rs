@@ -10,8 +10,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use hickory_proto::rr::{RData, RecordType};
 pub(crate) use peers::{
-    COREDNS, DNSDIST, DNSMASQ, KNOT, NAMED, NSD, RECURSOR, UNBOUND, USUAL_COREDNS, coredns,
-    dnsdist, dnsmasq, knot, named, nsd, recursor, unbound,
+    COREDNS, DNSDIST, DNSMASQ, HICKORY, KNOT, NAMED, NSD, RECURSOR, UNBOUND, USUAL_COREDNS,
+    coredns, dnsdist, dnsmasq, hickory, knot, named, nsd, recursor, unbound,
 };
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process;
@@ -261,10 +261,11 @@ impl ServerPlacement {
 impl ServerCommand {
     /// Starts the server, or returns `None` if it is not installed.
     fn start_if_installed(self, placement: ServerPlacement) -> anyhow::Result<Option<BenchServer>> {
-        if !machine::is_installed(&self.program) {
+        let Some(path) = machine::find_program(&self.program) else {
             return Ok(None);
-        }
-        self.start(placement).map(Some)
+        };
+        let program = path.to_str().context("a path in UTF-8")?.to_owned();
+        Self { program, ..self }.start(placement).map(Some)
     }
 
     /// Starts the server in a directory with its files. It is started through a shell, so that
@@ -318,6 +319,6 @@ fn variant_of(variant: &str, build: &PortolanBuild) -> String {
 }
 
 /// The report names of the other servers.
-pub(crate) const PEERS: [&str; 9] = [
-    KNOT, NSD, UNBOUND, DNSMASQ, NAMED, DNSDIST, RECURSOR, COREDNS, ECHO,
+pub(crate) const PEERS: [&str; 10] = [
+    KNOT, NSD, UNBOUND, DNSMASQ, NAMED, DNSDIST, RECURSOR, HICKORY, COREDNS, ECHO,
 ];

@@ -244,6 +244,45 @@ pub(crate) fn recursor(
     .start_if_installed(placement)
 }
 
+/// Starts `hickory-dns`, the program built on the hickory-server library, as an authoritative
+/// server or as a caching forwarder. `-q` turns off its query log.
+pub(crate) fn hickory(
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let address = placement.address();
+    let (ip, port) = (address.ip(), address.port());
+    let (zone, files) = match role {
+        ServerRole::Local(names) => (
+            format!("zone = '{ZONE}'\nzone_type = 'Primary'\nfile = 'zone.txt'\n"),
+            vec![("zone.txt", names.zone())],
+        ),
+        ServerRole::Forwarder(upstream, cache_size) => (
+            format!(
+                "zone = '.'\nzone_type = 'External'\n[zones.stores]\ntype = 'forward'\n\
+                 options = {{ cache_size = {cache_size}, max_active_requests = 10000 }}\n\
+                 [[zones.stores.name_servers]]\nip = '127.0.0.1'\n\
+                 connections = [{{ port = {upstream}, protocol = {{ type = 'udp' }} }}]\n"
+            ),
+            Vec::new(),
+        ),
+    };
+    let family = if placement.v6 { "ipv6" } else { "ipv4" };
+    let workers = placement.workers;
+    let configuration = format!(
+        "listen_addrs_{family} = ['{ip}']\nlisten_port = {port}\ndirectory = '.'\n\
+         drop_privileges = false\nudp_socket = {{ sockets = {workers} }}\n[[zones]]\n{zone}"
+    );
+    ServerCommand {
+        name: HICKORY.to_owned(),
+        program: "hickory-dns".to_owned(),
+        arguments: format!("-q --workers {workers} -c hickory.toml"),
+        files: [files, vec![("hickory.toml", configuration)]].concat(),
+        address,
+    }
+    .start_if_installed(placement)
+}
+
 /// Starts the CoreDNS binary that `PORTOLAN_BENCH_COREDNS` names, with only the necessary plugins
 /// or, if `is_usual`, with the typical ones.
 pub(crate) fn coredns(
@@ -298,6 +337,8 @@ pub(crate) const COREDNS: &str = "coredns";
 
 /// The report name of CoreDNS with its typical plugins.
 pub(crate) const USUAL_COREDNS: &str = "coredns, prometheus errors cache";
+
+pub(crate) const HICKORY: &str = "hickory";
 
 pub(crate) const KNOT: &str = "knot";
 
