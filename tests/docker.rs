@@ -38,6 +38,8 @@ mod restart;
 mod router;
 mod server;
 mod services;
+mod ssh;
+mod sshd;
 mod start;
 mod swarm;
 mod traefik;

@@ -191,6 +191,8 @@ impl Supervisor {
                 .drop_privileges(&privilege_drop, &loaded.config)
                 .await?;
         }
+        let sources = &supervisor.services.sources;
+        sources.has_final_user.send_replace(true);
         banner(&zones);
         supervisor.counters.loaded(&supervisor.digests.current);
         Ok(supervisor)

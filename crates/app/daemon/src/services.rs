@@ -21,6 +21,7 @@ use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
 use prometheus::{IntGaugeVec, Opts, Registry};
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -144,6 +145,7 @@ impl SharedServices {
                 wan,
                 prober,
                 pools,
+                has_final_user: watch::Sender::new(false),
                 network: NetworkMonitor::spawn(&tasks, stop.clone()),
                 readiness: ReadinessGate {
                     readiness: readiness.clone(),

@@ -14,6 +14,7 @@ mod body;
 mod certificates;
 mod get;
 mod http;
+mod ssh;
 mod trust;
 mod udp;
 
@@ -26,5 +27,6 @@ pub use certificates::{
 };
 pub use get::GetRequest;
 pub use http::{HttpClient, HttpError};
+pub use ssh::{SshDestination, SshDestinationError, SshError, SshHttpClient};
 pub use trust::TlsVerification;
 pub use udp::connect_udp;

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::{Stream, TryStreamExt as _, stream};
+use hyper::Response;
 use hyper::body::Incoming;
-use hyper::{Request, Response};
-use portolan_client::{HttpClient, HttpError, read_body};
+use portolan_client::read_body;
 use serde::Deserialize;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -23,6 +23,7 @@ use crate::events::event_stream;
 use crate::list::ContainerList;
 use crate::model::{ContainerEvent, ContainerInspectResult, ObservedContainer};
 use crate::swarm::SwarmService;
+use crate::transport::EngineTransport;
 use crate::version::ApiVersionPrefix;
 use crate::{inspection, swarm};
 
@@ -85,7 +86,7 @@ const MAX_ERROR_MESSAGE_CHARS: usize = 300;
 /// An API client for one connection to a Docker Engine.
 #[derive(Clone)]
 pub(crate) struct EngineClient {
-    http: HttpClient,
+    transport: EngineTransport,
     /// The API version prefix of request paths, as negotiated so far.
     prefix: Arc<Mutex<ApiVersionPrefix>>,
     /// Notified when the response to `/events` begins.
@@ -104,16 +105,30 @@ impl EngineClient {
         cancel: &CancellationToken,
     ) -> Result<Self, EngineError> {
         Ok(Self {
-            http: HttpClient::new(endpoint.address()?, tracker, cancel),
+            transport: EngineTransport::new(endpoint, tracker, cancel)?,
             prefix: Arc::new(Mutex::new(ApiVersionPrefix::for_engine(None))),
             subscribed: Arc::new(Notify::new()),
         })
     }
 
+    /// Returns a client whose requests do not wait for those of this one. Over SSH, it logs in
+    /// again when it sends its first request.
+    pub(crate) fn independent(&self) -> Self {
+        Self {
+            transport: self.transport.independent(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns whether the client sends only one request at a time.
+    pub(crate) fn is_sequential(&self) -> bool {
+        matches!(self.transport, EngineTransport::Ssh(_))
+    }
+
     /// Checks that the engine responds, and learns its API version. A 403 or 404 from a proxy that
     /// blocks `/_ping` counts as success.
     pub(crate) async fn ping(&self) -> Result<(), EngineError> {
-        let answer = timeout(PING_TIMEOUT, self.send("/_ping")).await;
+        let answer = timeout(PING_TIMEOUT, self.transport.get("/_ping")).await;
         let answer = answer.map_err(|_| EngineError::Timeout)??;
         let version = answer.headers().get("api-version");
         let version = version.and_then(|version| version.to_str().ok());
@@ -273,18 +288,12 @@ impl EngineClient {
         prefix: ApiVersionPrefix,
         target: &str,
     ) -> Result<Response<Incoming>, EngineError> {
-        let answer = self.send(&format!("{prefix}{target}")).await?;
+        let answer = self.transport.get(&format!("{prefix}{target}")).await?;
         if !answer.status().is_success() {
             return Err(error_from_response(answer).await);
         }
         self.set_prefix(prefix.proven());
         Ok(answer)
-    }
-
-    /// Sends a `GET` request for `target`, a path with an optional query string.
-    async fn send(&self, target: &str) -> Result<Response<Incoming>, EngineError> {
-        let request = Request::get(target).body(String::new());
-        Ok(self.http.send(request.map_err(HttpError::from)?).await?)
     }
 
     fn prefix(&self) -> ApiVersionPrefix {

@@ -29,6 +29,8 @@ pub struct DockerConfig {
     pub member: Arc<str>,
     /// The address of the engine's API.
     pub endpoint: EngineEndpoint,
+    /// Whether the process has dropped the privileges that it is going to drop.
+    pub has_final_user: watch::Receiver<bool>,
     /// The patterns from which names are derived, if any are configured.
     pub derived: Option<NamePatternConfig>,
     /// The current addresses of this host. Names point to them unless a container sets its own
@@ -70,6 +72,7 @@ impl DockerConfig {
             layer,
             member,
             endpoint,
+            has_final_user: watch::channel(true).1,
             derived: None,
             host_ips: watch::channel(host_ips).1,
             host_users: watch::Sender::default(),
@@ -79,6 +82,18 @@ impl DockerConfig {
             reconcile: DEFAULT_RECONCILE,
             desired: None,
             desires_all_names: false,
+        }
+    }
+
+    /// Waits until the engine may be contacted. An `ssh` process that started before the server
+    /// drops its privileges would use root's keys, remain root, and could not be killed.
+    pub(crate) async fn wait_until_may_connect(&self) {
+        let mut has_final_user = self.has_final_user.clone();
+        if matches!(self.endpoint, EngineEndpoint::Ssh(_))
+            && has_final_user.wait_for(|it| *it).await.is_err()
+        {
+            // The server has failed to start.
+            std::future::pending::<()>().await;
         }
     }
 

@@ -23,6 +23,8 @@ use portolan_proto::Name;
 use portolan_target::AddressTarget;
 use portolan_text::{LabelSelector, NamePattern};
 
+use crate::ssh::SshEngine;
+
 /// The settings of `docker-cluster` that concern the containers of this host and their names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DockerSettings {
@@ -139,7 +141,7 @@ impl DockerSettings {
     }
 }
 
-/// The URL of a Docker Engine API, with the scheme `unix`, `tcp`, `http` or `https`.
+/// The URL of a Docker Engine API, with the scheme `unix`, `tcp`, `http`, `https` or `ssh`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DockerEndpoint(String);
 
@@ -153,6 +155,7 @@ impl DockerEndpoint {
         let known = match scheme.to_ascii_lowercase().as_str() {
             "unix" => rest.starts_with('/'),
             "tcp" | "http" | "https" => !rest.is_empty(),
+            "ssh" => SshEngine::parse(rest).is_ok(),
             _ => false,
         };
         known.then(|| Self(text.to_owned()))
@@ -329,6 +332,12 @@ fn read_linger(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> 
 
 /// Returns the error message for an invalid engine endpoint.
 fn bad_endpoint(what: &str, text: &str) -> String {
+    if let Some((scheme, rest)) = text.split_once("://")
+        && scheme.eq_ignore_ascii_case("ssh")
+        && let Err(error) = SshEngine::parse(rest)
+    {
+        return format!("invalid {what}: {error}");
+    }
     let remedy = if text.contains(':') && !text.contains('/') {
         format!("write tcp://{text}")
     } else {

@@ -2,11 +2,10 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use portolan_client::{CertificateError, HostPort, ServerEndpoint};
+use portolan_client::HostPort;
 
-use crate::tls;
+use crate::ssh::{SshEngine, SshUrlError};
 
 /// Port of the Docker API without TLS.
 const PLAIN_PORT: u16 = 2375;
@@ -29,6 +28,8 @@ pub enum EngineEndpoint {
         /// and `key.pem`.
         cert_path: PathBuf,
     },
+    /// HTTP through the `ssh` program.
+    Ssh(SshEngine),
 }
 
 /// An error from parsing a Docker endpoint.
@@ -36,7 +37,7 @@ pub enum EngineEndpoint {
 #[non_exhaustive]
 pub enum EndpointError {
     /// The URL scheme is not supported.
-    #[error("unsupported scheme in {0:?}: use unix://, tcp://, http:// or https://")]
+    #[error("unsupported scheme in {0:?}: use unix://, tcp://, http://, https:// or ssh://")]
     UnsupportedScheme(String),
     /// The text is a host and port without a scheme.
     #[error("{0:?} has no scheme: write tcp://{0}")]
@@ -50,12 +51,15 @@ pub enum EndpointError {
     /// TLS is requested without a certificate directory.
     #[error("TLS to {0:?} needs DOCKER_CERT_PATH, a directory with ca.pem, cert.pem and key.pem")]
     MissingCertPath(String),
+    /// An `ssh://` URL is invalid.
+    #[error(transparent)]
+    Ssh(#[from] SshUrlError),
 }
 
 impl EngineEndpoint {
     /// Parses an endpoint in the syntax of `docker_socket` and `DOCKER_HOST`: `unix:///path`,
-    /// `/path`, `tcp://host:port`, `http://host:port` or `https://host:port`, the last with
-    /// certificates from `cert_path`.
+    /// `/path`, `tcp://host:port`, `http://host:port`, `ssh://user@host:port/path` or
+    /// `https://host:port`, the last with certificates from `cert_path`.
     ///
     /// # Errors
     ///
@@ -72,6 +76,7 @@ impl EngineEndpoint {
         match scheme.to_ascii_lowercase().as_str() {
             "unix" => parse_unix_socket(url, rest),
             "tcp" | "http" => parse_host_port(url, rest, PLAIN_PORT).map(Self::Tcp),
+            "ssh" => Ok(Self::Ssh(SshEngine::parse(rest)?)),
             "https" => {
                 let cert_path = cert_path
                     .ok_or_else(|| EndpointError::MissingCertPath(url.to_owned()))?
@@ -112,23 +117,11 @@ impl EngineEndpoint {
         }
     }
 
-    /// Returns the address to connect to. Certificates are read on every call, so that renewed ones
-    /// take effect.
-    pub(crate) fn address(&self) -> Result<ServerEndpoint, CertificateError> {
-        Ok(match self {
-            Self::Unix(path) => ServerEndpoint::Unix(path.clone()),
-            Self::Tcp(server) => ServerEndpoint::Tcp(server.clone()),
-            Self::Tls { server, cert_path } => {
-                ServerEndpoint::Tls(server.clone(), Arc::new(tls::client_config(cert_path)?))
-            }
-        })
-    }
-
     /// Returns the socket path if the endpoint is a Unix socket.
     pub(crate) fn socket_path(&self) -> Option<&Path> {
         match self {
             Self::Unix(path) => Some(path),
-            Self::Tcp(_) | Self::Tls { .. } => None,
+            Self::Tcp(_) | Self::Tls { .. } | Self::Ssh(_) => None,
         }
     }
 }
@@ -139,6 +132,7 @@ impl fmt::Display for EngineEndpoint {
             Self::Unix(path) => write!(f, "unix://{}", path.display()),
             Self::Tcp(server) => write!(f, "tcp://{server}"),
             Self::Tls { server, .. } => write!(f, "https://{server}"),
+            Self::Ssh(engine) => write!(f, "{engine}"),
         }
     }
 }
@@ -186,6 +180,8 @@ mod tests {
                 "https://docker.example.org:2376",
             ),
             ("https://192.0.2.1:1234", "https://192.0.2.1:1234"),
+            ("SSH://nas/", "ssh://nas"),
+            ("ssh://dns@nas:22/a.sock", "ssh://dns@nas:22/a.sock"),
         ] {
             let endpoint = EngineEndpoint::parse(url, Some(Path::new("/certs"))).unwrap();
             assert_eq!(endpoint.to_string(), expected, "{url}");
@@ -212,7 +208,7 @@ mod tests {
             "tcp://[host]:1",
             "tcp://[::1]x",
             "tcp://user@host:1",
-            "ssh://host",
+            "ssh://",
             "npipe:////./pipe/docker_engine",
             "fd://",
         ] {
@@ -263,7 +259,7 @@ mod tests {
                 Ok(Some("https://h:2376")),
             ),
             (Some("tcp://h:2376"), Some("1"), None, Err(())),
-            (Some("ssh://h"), None, None, Err(())),
+            (Some("ssh://h"), Some("1"), None, Ok(Some("ssh://h"))),
         ] {
             let read = EngineEndpoint::from_env(host, verify, certs)
                 .map(|endpoint| endpoint.map(|endpoint| endpoint.to_string()))

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use portolan_client::{CertificateError, HttpError};
+use portolan_client::{CertificateError, HttpError, SshError};
 
 /// The failure of a request to a Docker Engine.
 #[derive(Debug, thiserror::Error)]
@@ -13,6 +13,9 @@ pub(crate) enum EngineError {
     /// The response is missing or incomplete.
     #[error(transparent)]
     Http(#[from] HttpError),
+    /// A request over SSH got no response.
+    #[error(transparent)]
+    Ssh(#[from] SshError),
     #[error("the request timed out")]
     Timeout,
     #[error("the event stream ended")]

@@ -185,6 +185,7 @@ impl DockerExplainer {
             cancel,
             ..
         } = &*self.0;
+        config.wait_until_may_connect().await;
         let client = EngineClient::new(&config.endpoint, tracker, cancel).ok()?;
         let list = Arc::new(client.list_all().await.ok()?);
         *last = Some((now(), Arc::clone(&list)));

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io, iter};
 
 use nix::unistd::{Gid, getegid, getgroups};
-use portolan_client::HttpError;
+use portolan_client::{HttpError, SshError};
 use portolan_problems::ProblemReporter;
 use tokio_rustls::rustls;
 
@@ -92,6 +92,7 @@ fn diagnose(error: &EngineError, endpoint: &EngineEndpoint) -> EngineOutageCause
             500.. => EngineOutageCause::ServerError,
             _ => EngineOutageCause::NotAnEngine,
         },
+        EngineError::Ssh(ssh) => diagnose_ssh(ssh),
         EngineError::Http(http) => match (tls_error(http), error.io_kind(), endpoint.socket_path())
         {
             (Some(tls), ..) => diagnose_tls(tls),
@@ -123,6 +124,16 @@ fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> EngineOutageCause {
             }
         }
         _ => EngineOutageCause::Interrupted,
+    }
+}
+
+fn diagnose_ssh(error: &SshError) -> EngineOutageCause {
+    match error {
+        SshError::Start(_) => EngineOutageCause::NoSshProgram,
+        SshError::Login(_) => EngineOutageCause::SshLogin,
+        SshError::Command(_) => EngineOutageCause::SshCommand,
+        SshError::Http(HttpError::Http(it)) if it.is_parse() => EngineOutageCause::SshOutput,
+        SshError::Http(_) => EngineOutageCause::Interrupted,
     }
 }
 

@@ -62,10 +62,13 @@ impl EngineWatcher {
         let mut events = pin!(client.events(since.as_deref(), &self.config));
         let first = self.subscribe(&client, &mut events).await?;
 
+        // Over SSH, the event stream occupies the connection that is already logged in, so a slow
+        // login cannot delay the subscription. Lists and inspections get one more each.
+        let client = client.independent();
         self.inventory.forget_requests();
         self.awaits_inspections = false;
         let mut lists = ContainerListScheduler::new(self.config.settings.keeps_stopped);
-        let mut inspections = ContainerInspectQueue::new(client.clone());
+        let mut inspections = ContainerInspectQueue::new(client.independent());
         let mut services = ServiceListScheduler::new(now());
         lists.begin(&client);
         self.inventory.begin_list(now());

@@ -119,6 +119,10 @@ impl EngineWatcher {
 
     /// Runs until shutdown.
     pub(crate) async fn run(mut self) {
+        let config = Arc::clone(&self.config);
+        if self.drive(config.wait_until_may_connect()).await.is_err() {
+            return;
+        }
         let mut watch = None;
         loop {
             if let Some(watch) = &mut watch {

@@ -246,7 +246,7 @@ fn invalid_properties_are_rejected() {
         ("docker_socket foo://x", "invalid docker_socket: foo://x"),
         ("docker_socket x", "invalid docker_socket: x"),
         ("docker_socket 192.0.2.4:2375", "write tcp://192.0.2.4:2375"),
-        ("docker_socket ssh://x", "invalid docker_socket: ssh://x"),
+        ("docker_socket ssh://-x", "an ssh:// URL needs a host"),
         ("docker_socket unix://x", "invalid docker_socket: unix://x"),
         ("cluster_port x", "invalid cluster_port: x"),
         ("cluster_port 0", "cluster port must be between 1 and 65535"),

@@ -7,6 +7,7 @@ use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordChangeFeed, TableLayerId, TableLayerOptions, WildcardDepth};
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -26,6 +27,9 @@ pub(crate) struct RecordSourceServices {
     pub(crate) pools: PoolRegistry,
     /// The gate that delays `/ready` until sources have loaded.
     pub(crate) readiness: ReadinessGate,
+    /// Whether the process has dropped the privileges that it is going to drop. Sources start no
+    /// other program before that.
+    pub(crate) has_final_user: watch::Sender<bool>,
     /// Tracks the tasks of all sources.
     pub(crate) tasks: TaskTracker,
     /// Cancels all sources.

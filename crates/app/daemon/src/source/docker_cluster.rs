@@ -224,6 +224,7 @@ impl DockerSourceConfig {
         let engines = endpoints.into_iter().map(|(name, endpoint)| {
             let config = docker::DockerConfig {
                 settings: directive.clone(),
+                has_final_user: context.parts.has_final_user.subscribe(),
                 derived: self.derived_names(layer),
                 host_ips: host_ips.clone(),
                 host_users: host_users.clone(),

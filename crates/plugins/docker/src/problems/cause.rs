@@ -30,6 +30,12 @@ pub(crate) enum EngineOutageCause {
     CertificateName,
     CertificateIssuer,
     ClientRejected,
+    NoSshProgram,
+    SshLogin,
+    /// The login works, and `docker system dial-stdio` fails.
+    SshCommand,
+    /// The login works, and something other than HTTP comes back.
+    SshOutput,
 }
 
 impl EngineOutageCause {
@@ -132,6 +138,24 @@ impl EngineOutageCause {
             Self::ClientRejected => {
                 "The engine rejected the TLS connection. Put a valid client certificate that it \
                  trusts into cert.pem and key.pem in DOCKER_CERT_PATH."
+            }
+            Self::NoSshProgram => {
+                "Install the OpenSSH client, so that ssh is in the server's PATH. The container \
+                 image does not include it: use https:// or a socket proxy there."
+            }
+            Self::SshLogin => {
+                "Check that the host is up, and that the user as which this server runs can log in \
+                 to it without a prompt. That user needs a key without a passphrase, and the key \
+                 of the host in known_hosts."
+            }
+            Self::SshCommand => {
+                "Check that `docker version` works for the SSH user on that host. The docker \
+                 command must be in that user's PATH, the engine must be running, and the user \
+                 needs access to its socket."
+            }
+            Self::SshOutput => {
+                "The response is not that of the Docker API. Check that the startup files of the \
+                 SSH user's shell print nothing when it runs a command."
             }
         };
         text.to_owned()

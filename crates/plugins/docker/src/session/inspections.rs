@@ -44,7 +44,12 @@ impl ContainerInspectQueue {
         for ticket in tickets {
             self.waiting.insert(ContainerId::clone(&ticket.id), ticket);
         }
-        while self.pending.len() < MAX_INSPECTIONS {
+        // A request that waits for its turn in the client would use up its timeout there.
+        let limit = match self.client.is_sequential() {
+            true => 1,
+            false => MAX_INSPECTIONS,
+        };
+        while self.pending.len() < limit {
             let Some((_, ticket)) = self.waiting.pop_first() else {
                 break;
             };

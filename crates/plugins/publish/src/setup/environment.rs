@@ -141,7 +141,12 @@ pub fn from_environment(
     if let Some(text) = all.text("docker-host")
         && !set_docker_host(&text)
     {
-        let why = format!("{text} (a URL such as unix:///var/run/docker.sock)");
+        // The part before an @ may contain a password.
+        let shown = match text.rsplit_once('@') {
+            Some((_, host)) => format!("...@{host}"),
+            None => text,
+        };
+        let why = format!("{shown} (a URL such as unix:///var/run/docker.sock)");
         refuse(all.invalid("docker-host", &why));
     }
     let mut publishers = Vec::new();
