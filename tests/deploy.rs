@@ -7,6 +7,7 @@ mod dashboard;
 mod dependencies;
 mod features;
 pub(crate) mod files;
+mod helm;
 mod import_cycles;
 mod kubernetes;
 mod layers;
