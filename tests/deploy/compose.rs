@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::files::{succeed, with_extension};
+use super::files::{deploy, succeed, with_extension};
 use crate::support::needs;
 
 /// The variables that users must set, for all Compose files together.
@@ -48,6 +48,29 @@ fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()
             "{}",
             file.display()
         );
+    }
+    Ok(())
+}
+
+#[test]
+fn each_compose_file_builds_the_image_or_takes_its_name_from_a_variable() -> anyhow::Result<()> {
+    if !needs(&["docker-compose"]) {
+        return Ok(());
+    }
+    let mut files = with_extension("compose", "yml")?;
+    files.extend(["pools/compose.yml", "esddns/compose.yml"].map(deploy));
+    let image = "registry.example.org/portolan:1";
+    let further = [
+        ("PORTOLAN_IMAGE", image),
+        ("TARGET_DOMAIN_FQDN", "example.org"),
+        ("API_KEY", "example"),
+    ];
+    let variables = [&VARIABLES[..], &further].concat();
+    for file in files {
+        let text = succeed(&mut compose(&file.display().to_string(), &variables))?;
+        for line in [format!("image: {image}"), "context: ".to_owned()] {
+            ensure!(text.contains(&line), "no {line} in {}", file.display());
+        }
     }
     Ok(())
 }

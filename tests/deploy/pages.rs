@@ -62,6 +62,8 @@ fn every_link_resolves() -> anyhow::Result<()> {
         "ARCHITECTURE.md",
         "CONTRIBUTING.md",
         "CHANGELOG.md",
+        "RELEASING.md",
+        "SECURITY.md",
     ];
     let mut files: Vec<_> = own.iter().map(|name| root.join(name)).collect();
     files.extend(files_below(&book)?);
