@@ -13,7 +13,7 @@ placeholder_url=https://portolan.invalid
 
 # Prints an error and exits.
 fail() {
-    echo "$0: $*" >&2
+    echo "${0##*/}: $*" >&2
     exit 1
 }
 

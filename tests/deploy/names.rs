@@ -86,6 +86,9 @@ fn registrable_names_are_told_from_reserved_ones() {
 /// Returns the first address or image name in a line that contains the project's name and is not
 /// below a reserved domain.
 fn registrable_name(line: &str) -> Option<&str> {
+    if !line.contains("portolan") {
+        return None;
+    }
     let words = line
         .split(|c: char| !c.is_ascii_alphanumeric() && !"._-/:".contains(c))
         .flat_map(|word| word.split(":-"))
