@@ -43,7 +43,7 @@ enum TableBuilderCommand {
     /// Removes a layer and all its records from the table.
     Remove(TableLayerId, oneshot::Sender<()>),
     /// Registers an observer of the table until it is dropped.
-    Observe(Weak<dyn TableObserver>),
+    Observe(Weak<dyn TableObserver>, oneshot::Sender<()>),
     /// Requests the rows of a name with their sources.
     Explain(Name, oneshot::Sender<Vec<RecordServingStatus>>),
     /// Requests a listing of all rows.
@@ -116,6 +116,15 @@ impl TableBuilderHandle {
         tasks: &TaskTracker,
         stop: CancellationToken,
     ) -> prometheus::Result<Self> {
+        let (handle, task) = Self::new(builder, registry)?;
+        tasks.spawn(task.run(stop));
+        Ok(handle)
+    }
+
+    fn new(
+        builder: TableBuilder,
+        registry: &Registry,
+    ) -> prometheus::Result<(Self, TableBuilderTask)> {
         let (batches, batches_in) = mpsc::channel(MAX_QUEUED_BATCHES);
         let (commands, commands_in) = mpsc::channel(MAX_QUEUED_COMMANDS);
         let change_log = NameChangeLog::default();
@@ -131,12 +140,12 @@ impl TableBuilderHandle {
             retired: false,
             change_log: change_log.clone(),
         };
-        tasks.spawn(task.run(stop));
-        Ok(Self {
+        let handle = Self {
             batches,
             commands,
             change_log,
-        })
+        };
+        Ok((handle, task))
     }
 
     /// Returns the channel on which sources send their changes.
@@ -162,15 +171,12 @@ impl TableBuilderHandle {
             .await;
     }
 
-    /// Registers an observer. It is notified only of later changes, so it must read the current
-    /// table itself.
+    /// Registers an observer, which is notified of every snapshot that is published after this
+    /// returns. It must then read the current table itself.
     pub async fn add_observer(&self, observer: Weak<dyn TableObserver>) {
-        // If the builder task has ended, the process is exiting anyway.
-        drop(
-            self.commands
-                .send(TableBuilderCommand::Observe(observer))
-                .await,
-        );
+        // Without waiting for the reply, the observer could miss a snapshot that is being built.
+        self.request(|done| TableBuilderCommand::Observe(observer, done))
+            .await;
     }
 
     /// Returns all rows of a name in the latest snapshot, with their sources and the reasons why
@@ -255,7 +261,10 @@ impl TableBuilderTask {
                 self.publish();
                 let _ = done.send(());
             }
-            TableBuilderCommand::Observe(observer) => self.observers.push(observer),
+            TableBuilderCommand::Observe(observer, done) => {
+                self.observers.push(observer);
+                let _ = done.send(());
+            }
             TableBuilderCommand::Explain(name, reply_tx) => {
                 let _ = reply_tx.send(self.builder.explain(&name));
             }
@@ -357,7 +366,7 @@ impl TableBuilderMetrics {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
     use super::*;
     use crate::{RecordRow, RecordSource, RecordTable, SourceRecordsUpdate};
@@ -409,6 +418,40 @@ mod tests {
         tokio::time::sleep(COALESCE_INTERVAL).await;
         assert_eq!(published.load(Ordering::Relaxed), 3);
         assert_eq!(table.load().serial(), before + 2);
+    }
+
+    /// An observer that remembers the serial of the last snapshot that it has read.
+    struct SerialObserver(Arc<RecordTable>, AtomicU32);
+
+    impl TableObserver for SerialObserver {
+        fn on_table_change(&self) {
+            self.1.store(self.0.load().serial(), Ordering::Relaxed);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_observer_that_is_added_while_a_snapshot_is_built_does_not_miss_it() {
+        let table = Arc::new(RecordTable::new());
+        let builder = TableBuilder::new(Arc::clone(&table));
+        let (handle, mut task) = TableBuilderHandle::new(builder, &Registry::new()).unwrap();
+        task.builder
+            .add_layer(TableLayerId(0), TableLayerOptions::default());
+        task.apply(batch(TableLayerId(0), "a.test", &Arc::default()));
+
+        let observer = Arc::new(SerialObserver(Arc::clone(&table), AtomicU32::new(0)));
+        let observe = async {
+            let weak = Arc::<SerialObserver>::downgrade(&observer);
+            handle.add_observer(weak).await;
+            observer.on_table_change();
+        };
+        // The task does not read its commands until it has published the snapshot.
+        let build = async {
+            task.publish();
+            let command = task.commands.recv().await.unwrap();
+            task.execute(command);
+        };
+        tokio::join!(biased; observe, build);
+        assert_eq!(observer.1.load(Ordering::Relaxed), table.load().serial());
     }
 
     #[tokio::test(start_paused = true)]
