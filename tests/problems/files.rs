@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, Signal};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{clock, eventually};
 use tempfile::TempDir;
 
 use super::{await_cleared, await_raised};
@@ -187,7 +187,12 @@ fn a_file_that_takes_long_to_load_is_a_problem_meanwhile() -> anyhow::Result<()>
         .spawn()?;
     let output = lease.stdout.as_mut().context("no output")?;
     output.read_exact(&mut [0]).context("no lease")?;
+    let started = clock();
     let site = serve(&format!("hosts {}", path.display()), &[])?;
+    ensure!(
+        started.elapsed().as_secs() >= 1,
+        "the server did not wait for the file before it opened its ports"
+    );
     await_raised(&site, "file_loading", "lines")?;
     // This closes its input.
     lease.wait()?;

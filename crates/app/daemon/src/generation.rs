@@ -14,6 +14,7 @@ use std::time::Duration;
 use portolan_config::ValidatedConfig;
 use portolan_target::WanDiscoverySettings;
 use portolan_telemetry::errors::QueryErrorLogger;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use self::build::ConfigGenerationBuilder;
@@ -22,6 +23,10 @@ use self::next::{PendingConfigGeneration, StateKeptAcrossReloads};
 use crate::services::SharedServices;
 use crate::source::RunningRecordSource;
 use crate::{clusters, pools, wan};
+
+/// The minimum time for which a new configuration waits for its files. Until a hosts file is read,
+/// a container or an upstream could answer for a name that the file overrides.
+const FILE_LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The running state of one configuration.
 pub(crate) struct ConfigGeneration {
@@ -49,7 +54,8 @@ impl ConfigGeneration {
     }
 
     /// Builds the running state for `config` and starts its new record sources, without changing
-    /// what is served. Waits up to `load_timeout` for the new sources to load.
+    /// what is served. Waits up to `load_timeout` for the new sources to load, and for files at
+    /// least [`FILE_LOAD_TIMEOUT`].
     ///
     /// # Errors
     ///
@@ -67,15 +73,21 @@ impl ConfigGeneration {
             .await
         {
             Ok(()) => {
-                let all = async {
-                    for source in next.retained.sources.all() {
-                        source.loaded().await;
-                    }
-                };
-                // Sources that miss the timeout are served once they have loaded.
-                drop(tokio::time::timeout(load_timeout, all).await);
+                let started = Instant::now();
+                for source in next.retained.sources.all() {
+                    let limit = if source.is_local() {
+                        load_timeout.max(FILE_LOAD_TIMEOUT)
+                    } else {
+                        load_timeout
+                    };
+                    // A source that misses the timeout is served once it has loaded.
+                    drop(timeout_at(started + limit, source.loaded()).await);
+                }
                 clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters)
                     .await;
+                for startup in &next.startups {
+                    startup.finish_if_loaded();
+                }
                 Ok(next)
             }
             Err(error) => {
@@ -94,6 +106,7 @@ impl ConfigGeneration {
             stop,
             activated,
             plan: _,
+            startups: _,
             lameduck,
             reporters,
             blocks,

@@ -38,8 +38,8 @@ use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, s
 use crate::services::{SharedServices, cores};
 use crate::signals::{SignalListener, SignalRequest};
 
-/// The maximum time that startup waits for record sources to load before answering queries. Names
-/// that load later are served once they arrive.
+/// The maximum time that startup waits for container engines and API servers before answering
+/// queries. Names that load later are served once they arrive.
 const START_LOAD_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The time allowed for queries in flight after the shutdown signal.

@@ -22,6 +22,13 @@ pub(crate) struct AwaitedRecordSources {
     complete: Vec<watch::Receiver<bool>>,
 }
 
+/// The startup phase of a server block, and the conditions that end it.
+#[derive(Debug, Default)]
+pub(crate) struct BlockStartup {
+    pub(crate) progress: SourceStartupProgress,
+    conditions: Vec<watch::Receiver<bool>>,
+}
+
 /// The time that a query for an unknown name waits for sources to load. Clients give up after 5 s.
 const FIRST_LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -40,11 +47,7 @@ impl AwaitedRecordSources {
     }
 
     /// Returns the block's startup state, and spawns a task that advances it as the sources load.
-    pub(crate) fn track(
-        self,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> SourceStartupProgress {
+    pub(crate) fn track(self, tasks: &TaskTracker, stop: &CancellationToken) -> BlockStartup {
         let Self {
             began,
             mut loads,
@@ -53,10 +56,13 @@ impl AwaitedRecordSources {
         loads.retain(|load| !*load.borrow());
         complete.retain(|load| !*load.borrow());
         let Some(began) = began.filter(|_| !loads.is_empty() || !complete.is_empty()) else {
-            return SourceStartupProgress::default();
+            return BlockStartup::default();
         };
-        let startup = SourceStartupProgress::begin(began + FIRST_LOAD_TIMEOUT);
-        let progress = startup.clone();
+        let progress = SourceStartupProgress::begin(began + FIRST_LOAD_TIMEOUT);
+        let startup = BlockStartup {
+            progress: progress.clone(),
+            conditions: loads.iter().chain(&complete).cloned().collect(),
+        };
         tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
             // A source that is late is treated like one that failed.
             drop(timeout_at(began + FIRST_LOAD_TIMEOUT, wait_for_all(&mut loads)).await);
@@ -69,6 +75,16 @@ impl AwaitedRecordSources {
             progress.finish();
         }));
         startup
+    }
+}
+
+impl BlockStartup {
+    /// Ends the startup phase if all sources have loaded. The task that tracks them may not run
+    /// before the first query arrives, which would then get a short TTL.
+    pub(crate) fn finish_if_loaded(&self) {
+        if self.conditions.iter().all(|it| *it.borrow()) {
+            self.progress.finish();
+        }
     }
 }
 
@@ -92,8 +108,24 @@ mod tests {
         };
         for awaited in [AwaitedRecordSources::default(), loaded] {
             let startup = awaited.track(&TaskTracker::new(), &CancellationToken::new());
-            assert!(startup.is_over());
+            assert!(startup.progress.is_over());
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn startup_can_end_before_its_task_has_run() {
+        let (load, loads) = watch::channel(false);
+        let awaited = AwaitedRecordSources {
+            began: Some(Instant::now()),
+            loads: vec![loads],
+            complete: Vec::new(),
+        };
+        let startup = awaited.track(&TaskTracker::new(), &CancellationToken::new());
+        startup.finish_if_loaded();
+        assert!(startup.progress.is_waiting());
+        load.send_replace(true);
+        startup.finish_if_loaded();
+        assert!(startup.progress.is_over());
     }
 
     #[tokio::test(start_paused = true)]
@@ -107,6 +139,7 @@ mod tests {
             complete: vec![complete],
         };
         let startup = awaited.track(&TaskTracker::new(), &CancellationToken::new());
+        let startup = startup.progress;
         let after = |duration| tokio::time::sleep_until(began + duration);
         let second = Duration::from_secs(1);
         after(FIRST_LOAD_TIMEOUT - second).await;

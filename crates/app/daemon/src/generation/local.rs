@@ -50,10 +50,13 @@ impl ServerBlockSources {
             derived.extend(config.derived_layer(layer, network));
         }
         layers.append(&mut derived);
+        let startup = awaited.track(&services.tasks, &services.stop);
+        let progress = startup.progress.clone();
+        next.startups.push(startup);
         Ok(Self {
             layers,
             sources: all,
-            startup: awaited.track(&services.tasks, &services.stop),
+            startup: progress,
             lookups: sources.iter().find_map(|source| source.lookups()),
         })
     }

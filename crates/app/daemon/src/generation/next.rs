@@ -19,6 +19,7 @@ use super::upstreams::RetainedCaches;
 use crate::clusters::RunningClusterMember;
 use crate::location::ListenerConfigLocations;
 use crate::source::RecordSourceIdentity;
+use crate::startup::BlockStartup;
 
 /// The record sources, cluster members and caches of a running configuration, which a reload may
 /// reuse.
@@ -43,6 +44,8 @@ pub(crate) struct PendingConfigGeneration {
     pub(super) activated: CancellationToken,
     /// The DNS listeners and admin endpoints to open.
     pub(crate) plan: ListenPlan,
+    /// The startup phases of the server blocks.
+    pub(super) startups: Vec<BlockStartup>,
     /// The time to keep serving after the shutdown signal.
     pub(super) lameduck: Duration,
     /// The reporters of the `errors` directives.
@@ -79,6 +82,7 @@ impl PendingConfigGeneration {
             stop: stop.child_token(),
             activated: CancellationToken::new(),
             plan: ListenPlan::default(),
+            startups: Vec::new(),
             lameduck: Duration::ZERO,
             reporters: Vec::new(),
             blocks: Vec::new(),

@@ -103,6 +103,8 @@ pub(crate) struct RecordSourceHandles {
     /// The election that decides which cluster member publishes to external DNS servers; `None`
     /// unless the source belongs to a cluster.
     pub(crate) election: Option<PublisherElection>,
+    /// Whether the source can load its records without the network.
+    pub(crate) is_local: bool,
 }
 
 /// The loading progress of one input of a source, such as an engine or a directive's files.
@@ -138,6 +140,7 @@ impl RecordSourceHandles {
         Self {
             loads: vec![files],
             inspector,
+            is_local: true,
             ..Self::default()
         }
     }

@@ -238,6 +238,7 @@ impl DockerSourceConfig {
         });
         let (loads, engines): (Vec<_>, Vec<_>) = engines.unzip();
         Ok(RecordSourceHandles {
+            is_local: false,
             awaited: member.map(|member| member.settled()).into_iter().collect(),
             on_served: attachment.map(|attachment| {
                 share_on_served(attachment, &loads, publish_input.as_ref(), context)

@@ -119,6 +119,11 @@ impl RunningRecordSource {
         }
     }
 
+    /// Returns whether the source can load its records without the network.
+    pub(crate) fn is_local(&self) -> bool {
+        self.handles.is_local
+    }
+
     /// Notifies the source that queries are now routed to it.
     pub(crate) fn serve(&self) {
         if let Some(on_served) = &self.handles.on_served {
