@@ -13,6 +13,9 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 
+use crate::lookup::look_up;
+use crate::tcp::connect_tcp;
+
 /// Timeout for connecting, including name resolution and the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -96,17 +99,25 @@ impl HostPort {
         config: &Arc<ClientConfig>,
         name: &str,
     ) -> io::Result<Box<dyn ByteStream>> {
-        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        let connector = TlsConnector::from(Arc::clone(config));
-        let stream = self.connect().await?;
-        Ok(Box::new(connector.connect(name, stream).await?))
+        handshake(self.connect().await?, config, name).await
     }
 
     async fn connect(&self) -> io::Result<TcpStream> {
-        let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
-        stream.set_nodelay(true)?;
-        Ok(stream)
+        let found = look_up(&self.host, self.port).await;
+        let unresolved = |error| io::Error::other(format!("cannot resolve {}: {error}", self.host));
+        connect_tcp(found.map_err(unresolved)?.addresses, CONNECT_TIMEOUT).await
     }
+}
+
+/// Starts TLS on `stream`, and verifies the server's certificate against `name`.
+pub(crate) async fn handshake(
+    stream: impl ByteStream + 'static,
+    config: &Arc<ClientConfig>,
+    name: &str,
+) -> io::Result<Box<dyn ByteStream>> {
+    let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+    let connector = TlsConnector::from(Arc::clone(config));
+    Ok(Box::new(connector.connect(name, stream).await?))
 }
 
 impl fmt::Display for HostPort {

@@ -4,18 +4,20 @@ use std::io;
 
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::header::{HOST, HeaderValue};
-use hyper::{Request, Response};
+use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
+use hyper::{Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::ServerEndpoint;
+use crate::address::{ByteStream, ServerEndpoint, handshake};
+use crate::proxy::{HttpProxy, ProxyError};
 
 /// An HTTP/1.1 client for one server, which opens a new connection for each request.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
     address: ServerEndpoint,
+    proxy: Option<HttpProxy>,
     /// Tracks the connection tasks, so that shutdown can wait for them.
     tracker: TaskTracker,
     /// Closes the connections at shutdown.
@@ -35,6 +37,9 @@ pub enum HttpError {
     /// The request cannot be written as HTTP.
     #[error(transparent)]
     Request(#[from] hyper::http::Error),
+    /// The request cannot pass the proxy.
+    #[error(transparent)]
+    Proxy(#[from] ProxyError),
     /// The body exceeds the given limit in bytes.
     #[error("the response is larger than {0} bytes")]
     BodyTooLarge(usize),
@@ -48,9 +53,17 @@ impl HttpClient {
     pub fn new(address: ServerEndpoint, tracker: &TaskTracker, cancel: &CancellationToken) -> Self {
         Self {
             address,
+            proxy: None,
             tracker: tracker.clone(),
             cancel: cancel.clone(),
         }
+    }
+
+    /// Sends the requests to a TCP or TLS server through `proxy`, if there is one. The caller must
+    /// then apply a timeout to [`Self::send`].
+    #[must_use]
+    pub fn with_proxy(self, proxy: Option<HttpProxy>) -> Self {
+        Self { proxy, ..self }
     }
 
     /// Sends a request whose URI is a path with an optional query, and waits for the response
@@ -73,7 +86,7 @@ impl HttpClient {
             }
         };
         request.headers_mut().insert(HOST, host);
-        let stream = self.address.connect().await?;
+        let stream = Box::pin(self.connect(&mut request)).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         let cancel = self.cancel.clone();
         self.tracker.spawn(async move {
@@ -83,7 +96,41 @@ impl HttpClient {
                 _ = connection => {}
             }
         });
-        Ok(sender.send_request(request).await?)
+        let response = sender.send_request(request).await?;
+        match (&self.proxy, response.status()) {
+            (Some(proxy), status @ StatusCode::PROXY_AUTHENTICATION_REQUIRED) => {
+                Err(proxy.failed(format!("answers {status}")).into())
+            }
+            _ => Ok(response),
+        }
+    }
+
+    /// Opens the connection for `request`, and addresses the request to the proxy if that reads it.
+    async fn connect(
+        &self,
+        request: &mut Request<String>,
+    ) -> Result<Box<dyn ByteStream>, HttpError> {
+        Ok(match (&self.proxy, &self.address) {
+            (Some(proxy), ServerEndpoint::Tls(server, config)) => {
+                handshake(proxy.tunnel(server).await?, config, &server.host).await?
+            }
+            (Some(proxy), ServerEndpoint::TlsWithName(server, config, name)) => {
+                handshake(proxy.tunnel(server).await?, config, name).await?
+            }
+            // Proxies usually allow tunnels only to port 443, so plain HTTP uses the absolute form
+            // (RFC 9112 §3.2.2).
+            (Some(proxy), ServerEndpoint::Tcp(server)) => {
+                let absolute = Uri::try_from(format!("http://{server}{}", request.uri()));
+                *request.uri_mut() = absolute.map_err(hyper::http::Error::from)?;
+                if let Some(authorization) = proxy.authorization.clone() {
+                    request
+                        .headers_mut()
+                        .insert(PROXY_AUTHORIZATION, authorization);
+                }
+                proxy.connect().await?
+            }
+            _ => self.address.connect().await?,
+        })
     }
 }
 
@@ -97,7 +144,7 @@ mod tests {
     use tokio::net::{TcpListener, UnixListener};
 
     use super::*;
-    use crate::{ByteStream, HostPort, authorities, client_config, read_body};
+    use crate::{HostPort, authorities, client_config, read_body};
 
     #[tokio::test]
     async fn a_request_is_sent_over_a_unix_socket() {

@@ -1,4 +1,7 @@
-//! HTTP and TLS clients, with certificate loading and retry backoff.
+//! HTTP and TLS clients, with host name lookups, certificate loading and retry backoff.
+//!
+//! [`look_up`] resolves every host name that the server itself needs, and [`connect_tcp`] connects
+//! to one of the addresses.
 //!
 //! [`HttpClient`] sends requests to a [`ServerEndpoint`]; [`read_body`] and [`BodyLineReader`] read
 //! responses up to a size limit. [`client_config`] sets up TLS with ring, also for protocols other
@@ -14,7 +17,11 @@ mod body;
 mod certificates;
 mod get;
 mod http;
+mod lookup;
+mod proxy;
+mod resolv_conf;
 mod ssh;
+mod tcp;
 mod trust;
 mod udp;
 
@@ -27,6 +34,11 @@ pub use certificates::{
 };
 pub use get::GetRequest;
 pub use http::{HttpClient, HttpError};
+pub use lookup::{HostAddresses, LookupError, look_up, look_up_at, look_up_blocking};
+pub use proxy::{HttpProxy, ProxyError};
 pub use ssh::{SshDestination, SshDestinationError, SshError, SshHttpClient};
+pub use tcp::connect_tcp;
 pub use trust::TlsVerification;
 pub use udp::connect_udp;
+
+pub use self::resolv_conf::ResolvConf;
