@@ -152,11 +152,11 @@ fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow:
     let port = upstream.addr().port();
     let site = start(&format!(
         "hosts {{\n 192.0.2.7 nas.example.org\n fallthrough\n}}\n\
-         forward . dns.invalid:{port} {{\n resolver {resolver}\n}}"
+         forward . dns.test:{port} {{\n resolver {resolver}\n}}"
     ))?;
     site.ports
         .await_address("nas.example.org", [192, 0, 2, 7])?;
-    await_raised(&site, "upstream_unresolved", "dns.invalid")?;
+    await_raised(&site, "upstream_unresolved", "dns.test")?;
     await_raised(&site, "no_upstream", "does not resolve")?;
     ensure_down(&site, 1)?;
 

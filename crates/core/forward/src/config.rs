@@ -108,7 +108,7 @@ pub enum UpstreamConfig {
     /// The `nameserver` lines of a file in the format of resolv.conf(5). The file is watched: a
     /// change takes effect within [`crate::stanza::resolv_conf::CHECK_INTERVAL`].
     File(PathBuf),
-    /// A host name, resolved at construction and every minute.
+    /// A host name, resolved at construction and again when its TTL expires.
     Hostname {
         /// The host name.
         host: String,
@@ -119,7 +119,7 @@ pub enum UpstreamConfig {
     Encrypted {
         /// The protocol to use.
         transport: EncryptedTransport,
-        /// An IP address, or a host name that is resolved at construction and every minute.
+        /// An IP address, or a host name that is resolved like [`Self::Hostname`].
         host: String,
         /// The port to use on each of the host's addresses.
         port: u16,

@@ -225,7 +225,7 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
 
 #[cfg(test)]
 mod tests {
-    use std::net::{IpAddr, SocketAddr};
+    use std::net::SocketAddr;
 
     use portolan_testkit::upstream::FakeUpstream;
     use prometheus::Registry;
@@ -235,9 +235,6 @@ mod tests {
     use super::*;
     use crate::stanza::lookup::addresses;
     use crate::{ForwardConfig, ForwardContext, ForwardMetrics, UpstreamConfig};
-
-    /// The system resolves this name to 127.0.0.1 without a query, like one in `/etc/hosts`.
-    const SYSTEM_NAME: &str = "127.1";
 
     #[tokio::test]
     async fn a_name_goes_only_to_the_upstreams_that_it_is_forwarded_to() {
@@ -269,11 +266,11 @@ mod tests {
             resolver,
             upstreams: vec![stanza.upstreams.load().all().to_vec()],
         };
-        let found = addresses(SYSTEM_NAME, |_| servers(Vec::new())).await;
-        assert_eq!(found, Ok(vec![IpAddr::from([127, 0, 0, 1])]));
+        let found = addresses("dns.localhost", 53, |_| servers(Vec::new())).await;
+        assert!(found.unwrap().addresses[0].ip().is_loopback());
 
         let silent = FakeUpstream::black_hole().await.unwrap();
-        let found = addresses(SYSTEM_NAME, |_| servers(vec![silent.addr()])).await;
+        let found = addresses("dns.test", 53, |_| servers(vec![silent.addr()])).await;
         found.unwrap_err();
         assert_eq!(upstream.count(), 0);
     }

@@ -56,8 +56,12 @@ pub(crate) enum ResolvedUpstreamAddresses {
     File(PathBuf, Vec<SocketAddr>),
 }
 
-/// The interval at which the host names of upstreams are resolved.
-const LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
+/// The shortest time between two successful lookups of an upstream's host name, whatever its TTL.
+const MIN_LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The longest time between two lookups of an upstream's host name. Docker's DNS gives containers a
+/// TTL of ten minutes, although their addresses can change at any time.
+const MAX_LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The initial delay before retrying an upstream host name or resolv.conf file that yields no
 /// address.
@@ -162,9 +166,10 @@ impl UpstreamAddressSource {
 impl UpstreamHost {
     /// Resolves the name. If that yields no address, the previous ones are kept.
     async fn look_up(&mut self, servers: impl FnOnce(&Name) -> BootstrapServers) {
-        let result = lookup::addresses(&self.name, servers).await;
-        let found = result.iter().flatten();
-        let found: Vec<_> = found.map(|ip| SocketAddr::new(*ip, self.port)).collect();
+        let (found, ttl, error) = match lookup::addresses(&self.name, self.port, servers).await {
+            Ok(found) => (found.addresses, found.ttl, None),
+            Err(error) => (Vec::new(), None, Some(error)),
+        };
         // Servers return the addresses in any order; only a different set is a change.
         let is_same =
             found.len() == self.addrs.len() && found.iter().all(|it| self.addrs.contains(it));
@@ -174,10 +179,12 @@ impl UpstreamHost {
             }
             self.addrs = found;
         }
-        self.error = result.err();
+        self.error = error;
         let delay = match self.addrs.is_empty() {
             true => self.backoff.next(rand::random()),
-            false => LOOKUP_INTERVAL,
+            false => ttl.map_or(MAX_LOOKUP_INTERVAL, |ttl| {
+                ttl.clamp(MIN_LOOKUP_INTERVAL, MAX_LOOKUP_INTERVAL)
+            }),
         };
         self.due = Instant::now() + delay;
     }
@@ -338,8 +345,33 @@ mod tests {
 
     use portolan_proto::Rtype;
     use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
+    use portolan_testkit::wait::TEST_TIMEOUT;
 
     use super::*;
+
+    #[tokio::test]
+    async fn the_ttl_sets_the_next_lookup_within_limits() {
+        for (ttl, seconds) in [(0, 5), (20, 20), (600, 60)] {
+            let resolver = FakeUpstream::start(move |query| match query.qtype {
+                Rtype::A => ReplyBuilder::to(query).a([127, 0, 0, 1], ttl).send(),
+                _ => ReplyBuilder::to(query).soa(60, 60).send(),
+            });
+            let resolver = resolver.await.unwrap();
+            let servers = |_: &Name| BootstrapServers {
+                resolver: vec![resolver.addr()],
+                ..BootstrapServers::default()
+            };
+            let mut origin = UpstreamAddressSource::host("dns.test", 53, UpstreamEncryption::None);
+            let (before, delay) = (Instant::now(), Duration::from_secs(seconds));
+            while origin.awaits_look_up() {
+                origin.check(servers).await;
+                tokio::task::yield_now().await;
+                assert!(before.elapsed() < TEST_TIMEOUT, "{origin:?}");
+            }
+            let expected = before + delay..=Instant::now() + delay;
+            assert!(expected.contains(&origin.due().unwrap()), "TTL {ttl}");
+        }
+    }
 
     #[tokio::test]
     async fn a_host_name_is_resolved_again_when_due() {
@@ -360,7 +392,7 @@ mod tests {
             resolver: vec![resolver.addr()],
             ..BootstrapServers::default()
         };
-        let mut origin = UpstreamAddressSource::host("dns.invalid", 53, UpstreamEncryption::None);
+        let mut origin = UpstreamAddressSource::host("dns.test", 53, UpstreamEncryption::None);
         origin.check(servers).await;
         last.store(2, Ordering::Relaxed);
         origin.check(servers).await;

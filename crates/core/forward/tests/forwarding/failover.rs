@@ -725,7 +725,11 @@ async fn host_names_are_resolved_through_the_resolver() {
     .await;
     setup.query(&question("a.example")).await.unwrap();
     setup.query(&question("b.example")).await.unwrap();
-    assert_eq!(resolver.count(), 2, "one A and one AAAA");
+    // A query that is sent again keeps its ID.
+    let queries = resolver.queries();
+    let queries: std::collections::HashSet<_> =
+        queries.iter().map(|it| (it.qtype, it.id)).collect();
+    assert_eq!(queries.len(), 2, "one A and one AAAA");
     assert_eq!(upstream.count(), 2);
 }
 

@@ -1,9 +1,9 @@
 //! Parses the upstreams of `forward`: addresses, host names and files.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use portolan_client::ResolvConf;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::foreign_syntax;
 use portolan_corefile::foreign_syntax::hostname;
@@ -56,9 +56,9 @@ pub(super) fn count(
     let UpstreamConfig::File(path) = upstream else {
         return 1;
     };
-    match read_resolv_conf(path) {
-        Ok(text) => {
-            let count = nameservers(&text).len();
+    match ResolvConf::read(path) {
+        Ok(conf) => {
+            let count = conf.name_servers.len();
             if count == 0 {
                 let message = format!("'{}' lists no name server", path.display());
                 sink.warn(position, message);
@@ -118,30 +118,6 @@ fn parse_server(
     })
 }
 
-/// Reads a file in `resolv.conf` format, up to `MAX_RESOLV_CONF` octets.
-fn read_resolv_conf(path: &Path) -> io::Result<String> {
-    let bytes = portolan_text::file::read(path, MAX_RESOLV_CONF)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-/// Returns the name servers in a `resolv.conf` text, with the interface of link-local ones.
-fn nameservers(text: &str) -> Vec<(IpAddr, Option<String>)> {
-    text.lines()
-        .filter_map(|line| {
-            let mut fields = line.split_whitespace();
-            if fields.next()? != "nameserver" {
-                return None;
-            }
-            let server = fields.next()?;
-            let (address, scope) = match server.split_once('%') {
-                Some((address, scope)) => (address, Some(scope.to_owned())),
-                None => (server, None),
-            };
-            address.parse().ok().map(|address| (address, scope))
-        })
-        .collect()
-}
-
 /// Splits `HOST[%ZONE][:PORT]`. An IPv6 address with a port is enclosed in brackets together with
 /// its zone.
 fn split(text: &str) -> Option<(&str, Option<&str>, Option<&str>)> {
@@ -195,9 +171,6 @@ fn is_path(text: &str) -> bool {
 fn not_address(text: &str) -> String {
     format!("failed to resolve {text:?}: not an IP address, host name or file")
 }
-
-/// The size limit of a `resolv.conf` file, in octets.
-const MAX_RESOLV_CONF: u64 = 64 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -306,21 +279,5 @@ mod tests {
             let error = parse(text).expect_err(text);
             assert!(error.contains(fragment), "{text}: {error}");
         }
-    }
-
-    #[test]
-    fn nameserver_lines_are_read() {
-        let text =
-            "# comment\nsearch a\nnameserver 192.0.2.1\n nameserver fe80::1%eth0\nnameserver x\n";
-        assert_eq!(
-            nameservers(text),
-            [
-                ("192.0.2.1".parse().expect("an address"), None),
-                (
-                    "fe80::1".parse().expect("an address"),
-                    Some("eth0".to_owned())
-                ),
-            ]
-        );
     }
 }
