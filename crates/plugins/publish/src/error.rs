@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use portolan_client::{LookupError, ProxyError};
 use portolan_proto::{Name, Rcode};
 use portolan_zone::TransferError;
 
@@ -15,8 +16,8 @@ pub enum PublishError {
     Unresolved {
         /// The host name.
         host: String,
-        /// The error from the system resolver.
-        error: io::Error,
+        /// The reason why the lookup failed.
+        error: LookupError,
     },
     /// The connection to the server failed.
     #[error("cannot connect to {server}: {error}")]
@@ -26,6 +27,9 @@ pub enum PublishError {
         /// The error from the operating system.
         error: io::Error,
     },
+    /// The request cannot pass the HTTP proxy.
+    #[error(transparent)]
+    Proxy(#[from] ProxyError),
     /// The connection was interrupted.
     #[error("the connection to the server was interrupted: {0}")]
     Io(#[from] io::Error),
@@ -111,6 +115,10 @@ impl PublishError {
             Self::Unreachable { .. } | Self::Timeout(..) => {
                 "check the address and port, and that the server and any firewall in between \
                  accept TCP connections"
+            }
+            Self::Proxy(_) => {
+                "check the address and the credentials in HTTPS_PROXY or HTTP_PROXY, and the \
+                 proxy's log; to bypass the proxy, add the provider's host to NO_PROXY"
             }
             Self::UnknownKey(_) => {
                 "use the same key name and algorithm as in the DNS server's configuration"

@@ -1,9 +1,10 @@
 //! A connection to an RFC 2136 server, with one request in flight at a time.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_client::{ByteStream, HostPort};
+use portolan_client::{ByteStream, HostPort, connect_tcp, look_up};
 use portolan_proto::{Message, Name, Rcode, ResponseWriter, Rtype, TsigRecord};
 use portolan_tsig::{TsigExchange, TsigKey, TsigVerifyError, unix_seconds};
 use portolan_zone::TransferError;
@@ -46,7 +47,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_mins(10);
 const BADTIME: [u8; 2] = 18_u16.to_be_bytes();
 
 impl DynamicUpdateSession {
-    /// Resolves the server's host and connects to the first address that accepts.
+    /// Resolves the server's host and connects to one of its addresses.
     pub(super) async fn open(
         server: &HostPort,
         config: &PublisherConfig,
@@ -54,25 +55,23 @@ impl DynamicUpdateSession {
         let key = config.key.as_ref().map(|it| it.key.clone());
         let response_timeout = config.timeout;
         let connecting = async {
-            let host = (server.host.as_str(), server.port);
-            let addresses = tokio::net::lookup_host(host).await;
-            let addresses: Vec<_> = addresses
-                .map_err(|error| PublishError::Unresolved {
-                    host: server.host.clone(),
-                    error,
-                })?
-                .collect();
-            let stream = TcpStream::connect(&*addresses).await;
-            stream.map_err(|error| PublishError::Unreachable {
-                server: server.to_string(),
+            let found = look_up(&server.host, server.port).await;
+            let found = found.map_err(|error| PublishError::Unresolved {
+                host: server.host.clone(),
                 error,
+            })?;
+            let stream = connect_tcp(found.addresses, response_timeout).await;
+            stream.map_err(|error| match error.kind() {
+                ErrorKind::TimedOut => PublishError::Timeout(server.to_string(), response_timeout),
+                _ => PublishError::Unreachable {
+                    server: server.to_string(),
+                    error,
+                },
             })
         };
         let stream = timeout(response_timeout, connecting).await;
         let stream =
             stream.map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??;
-        // Each message is written in one piece, so Nagle's algorithm would only add delay.
-        stream.set_nodelay(true)?;
         let stream = match config.tls {
             true => {
                 let encrypted =

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{HeaderMap, Method, Request, StatusCode, header};
-use portolan_client::{HttpClient, HttpError, ServerEndpoint, read_body};
+use portolan_client::{HttpClient, HttpError, HttpProxy, ServerEndpoint, read_body};
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_rustls::rustls::ClientConfig;
@@ -238,8 +238,9 @@ impl ProviderApiClient {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.secret));
         }
         let request = request.body(body.map(Value::to_string).unwrap_or_default())?;
+        let proxy = HttpProxy::from_environment(&self.endpoint.server, self.endpoint.is_encrypted)?;
         let end = CancellationToken::new();
-        let client = HttpClient::new(address, &self.tasks, &end);
+        let client = HttpClient::new(address, &self.tasks, &end).with_proxy(proxy);
         let _end = end.drop_guard();
         let (head, body) = client.send(request).await?.into_parts();
         let octets = read_body(body, MAX_BODY_OCTETS).await?;
@@ -276,6 +277,7 @@ impl ProviderApiClient {
                 server: self.endpoint.server.to_string(),
                 error,
             },
+            HttpError::Proxy(error) => PublishError::Proxy(error),
             HttpError::BodyTooLarge(_) => PublishError::Malformed("it is too long"),
             other => PublishError::Io(io::Error::other(other)),
         }
