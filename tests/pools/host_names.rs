@@ -104,17 +104,12 @@ pub(crate) fn with_hosts(
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     namespace.enter(|| {
-        let script = "set -e; for file in hosts nsswitch.conf resolv.conf; \
+        let script = "set -e; for file in hosts resolv.conf; \
                       do mount --bind $file /etc/$file; done; exec \"$0\" -log-format text";
         let ports = ServerPorts::choose();
         let process = ProcessBuilder::new("unshare")
             .args(["--mount", "sh", "-c", script, BINARY])
-            .env("RESOLV_MULTI", "on")
             .file("hosts", &padded(hosts))
-            .file(
-                "nsswitch.conf",
-                "passwd: files\ngroup: files\nhosts: files\n",
-            )
             .file(
                 "resolv.conf",
                 "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n",

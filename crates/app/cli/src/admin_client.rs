@@ -4,10 +4,11 @@
 mod socket;
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use portolan_client::look_up_blocking;
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
 
@@ -242,13 +243,9 @@ fn connect(address: &str) -> anyhow::Result<(TcpStream, SocketAddr)> {
 /// host. A wildcard address needs no name lookup, which matters because the resolver may be this
 /// very server.
 fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
-    let found = || {
-        let found = address.to_socket_addrs();
-        found.with_context(|| format!("cannot resolve {address}"))
-    };
-    let Some((host @ ("" | "0.0.0.0" | "[::]"), port)) = address.rsplit_once(':') else {
-        return Ok(found()?.collect());
-    };
+    let (host, port) = address
+        .rsplit_once(':')
+        .with_context(|| format!("{address}: missing port number"))?;
     let port: u16 = port
         .parse()
         .with_context(|| format!("{address}: invalid port number"))?;
@@ -259,7 +256,13 @@ fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     Ok(match host {
         "" => vec![v4, v6],
         "0.0.0.0" => vec![v4],
-        _ => vec![v6],
+        "[::]" => vec![v6],
+        _ => {
+            let found = look_up_blocking(host.trim_matches(['[', ']']), port);
+            found
+                .with_context(|| format!("cannot resolve {address}"))?
+                .addresses
+        }
     })
 }
 

@@ -195,6 +195,8 @@ fn targets(config: LogConfig) -> Targets {
                 // memberlist logs errors that any remote host can trigger. The cluster code logs
                 // the relevant ones itself.
                 ("memberlist", LevelFilter::OFF),
+                // hickory logs every stray datagram. The caller of a lookup reports its failure.
+                ("hickory", LevelFilter::OFF),
             ]
             .map(|(target, level)| (target, level.min(threshold))),
         )

@@ -1,13 +1,13 @@
 //! Resolves the configured seeds to addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::net::lookup_host;
+use portolan_client::{HostAddresses, look_up};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::config::SeedAddress;
 
@@ -25,8 +25,8 @@ struct SeedResolutionState {
     addresses: Vec<SocketAddr>,
     /// The error, if the latest lookup failed.
     failure: Option<String>,
-    /// Whether a lookup is in flight. Only one may be, because a hanging lookup blocks a thread.
-    busy: bool,
+    /// The time until which the addresses are used without another lookup.
+    fresh_until: Option<Instant>,
 }
 
 /// The result of the latest lookup of a seed.
@@ -39,8 +39,12 @@ pub(crate) struct SeedLookup {
     pub(crate) failure: Option<String>,
 }
 
-/// The time to wait for lookups.
+/// The time after which a lookup is cancelled.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The longest time for which the addresses of a seed are reused. Docker's DNS gives containers a
+/// TTL of ten minutes, although their addresses can change at any time.
+const MAX_TTL: Duration = Duration::from_secs(10);
 
 /// Maximum number of seeds that are resolved.
 pub(crate) const MAX_SEEDS: usize = 64;
@@ -55,27 +59,16 @@ impl SeedResolver {
         let seeds: BTreeSet<&SeedAddress> = seeds.iter().take(MAX_SEEDS).collect();
         self.known().retain(|seed, _| seeds.contains(seed));
         let mut lookups = JoinSet::new();
-        for seed in &seeds {
-            if let Ok(ip) = address(&seed.host) {
-                let found = vec![SocketAddr::new(ip, seed.port)];
-                self.known().entry((*seed).clone()).or_default().addresses = found;
-            } else if self.begin(seed) {
-                lookups.spawn(self.clone().look_up((*seed).clone()));
+        for &seed in &seeds {
+            let fresh_until = self.known().entry(seed.clone()).or_default().fresh_until;
+            if fresh_until.is_none_or(|until| until <= Instant::now()) {
+                lookups.spawn(self.clone().look_up(seed.clone()));
             }
         }
-        let all = async { while lookups.join_next().await.is_some() {} };
-        // Lookups that finish later are used by the next call.
-        let late = timeout(LOOKUP_TIMEOUT, all).await.is_err();
-        lookups.detach_all();
-        let mut known = self.known();
-        let mut addresses = BTreeSet::new();
-        for seed in seeds {
-            let known = known.entry(seed.clone()).or_default();
-            if late && known.busy {
-                known.failure = Some("timed out".to_owned());
-            }
-            addresses.extend(known.addresses.iter().copied());
-        }
+        while lookups.join_next().await.is_some() {}
+        let known = self.known();
+        let states = seeds.into_iter().filter_map(|seed| known.get(seed));
+        let addresses: BTreeSet<_> = states.flat_map(|it| &it.addresses).copied().collect();
         addresses.into_iter().collect()
     }
 
@@ -89,28 +82,19 @@ impl SeedResolver {
         self.known().iter().map(lookup).collect()
     }
 
-    /// Marks a lookup as in flight. Returns `false` if one already is.
-    fn begin(&self, seed: &SeedAddress) -> bool {
-        let mut known = self.known();
-        let known = known.entry(seed.clone()).or_default();
-        !std::mem::replace(&mut known.busy, true)
-    }
-
-    /// Resolves a seed without a timeout and stores the result.
+    /// Resolves a seed and stores the result.
     async fn look_up(self, seed: SeedAddress) {
-        let found = lookup_host((seed.host.as_str(), seed.port)).await;
+        let host = seed.host.trim_start_matches('[').trim_end_matches(']');
+        let result = timeout(LOOKUP_TIMEOUT, look_up(host, seed.port)).await;
         let mut known = self.known();
         // The seed may have been removed in the meantime.
         let Some(known) = known.get_mut(&seed) else {
             return;
         };
-        known.busy = false;
-        match found {
-            Ok(found) => {
-                let found: BTreeSet<SocketAddr> = found.take(MAX_ADDRESSES).collect();
-                known.found(&seed, found.into_iter().collect());
-            }
-            Err(error) => known.failure = Some(error.to_string()),
+        match result {
+            Ok(Ok(found)) => known.found(&seed, found, Instant::now()),
+            Ok(Err(error)) => known.failure = Some(error.to_string()),
+            Err(_) => known.failure = Some("timed out".to_owned()),
         }
     }
 
@@ -121,11 +105,7 @@ impl SeedResolver {
 
 impl SeedResolutionState {
     /// Stores the addresses that a lookup returned.
-    fn found(&mut self, seed: &SeedAddress, addresses: Vec<SocketAddr>) {
-        if addresses.is_empty() {
-            self.failure = Some("no address".to_owned());
-            return;
-        }
+    fn found(&mut self, seed: &SeedAddress, found: HostAddresses, now: Instant) {
         if self.failure.take().is_some() {
             tracing::info!(
                 plugin = "docker-cluster",
@@ -133,18 +113,18 @@ impl SeedResolutionState {
                 "cluster seed can be looked up again"
             );
         }
-        self.addresses = addresses;
+        let addresses: BTreeSet<_> = found.addresses.into_iter().take(MAX_ADDRESSES).collect();
+        self.addresses = addresses.into_iter().collect();
+        self.fresh_until = found.ttl.map(|ttl| now + ttl.min(MAX_TTL));
     }
-}
-
-/// Parses a host as an IP address, with or without brackets.
-fn address(host: &str) -> Result<IpAddr, std::net::AddrParseError> {
-    host.trim_start_matches('[').trim_end_matches(']').parse()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A name whose lookup fails without a query.
+    const UNRESOLVABLE: &str = "no..name";
 
     #[tokio::test]
     async fn addresses_and_host_names_are_all_resolved() {
@@ -174,30 +154,42 @@ mod tests {
     #[tokio::test]
     async fn failed_lookup_keeps_the_previous_addresses() {
         let seeds = SeedResolver::default();
-        let gone = seed("no-such-name.invalid", 7946);
+        let gone = seed(UNRESOLVABLE, 7946);
         assert!(seeds.resolve(std::slice::from_ref(&gone)).await.is_empty());
         let failure = seeds.known()[&gone].failure.clone();
         assert!(failure.is_some());
 
         let address = "192.0.2.7:7946".parse().unwrap();
-        seeds
-            .known()
-            .get_mut(&gone)
-            .unwrap()
-            .found(&gone, vec![address]);
+        store(&seeds, &gone, address, 0);
         assert_eq!(seeds.known()[&gone].failure, None);
         assert_eq!(seeds.resolve(std::slice::from_ref(&gone)).await, [address]);
         assert_eq!(seeds.resolve(&[]).await, []);
         assert!(seeds.known().is_empty());
     }
 
-    #[tokio::test]
-    async fn hanging_lookup_is_not_started_again() {
-        let seeds = SeedResolver::default();
-        let slow = seed("slow.example.org", 7946);
-        assert!(seeds.begin(&slow));
-        assert!(!seeds.begin(&slow));
-        assert!(seeds.resolve(&[slow]).await.is_empty());
+    #[tokio::test(start_paused = true)]
+    async fn addresses_are_reused_for_their_ttl_up_to_a_limit() {
+        let (seeds, wanted) = (SeedResolver::default(), [seed(UNRESOLVABLE, 7946)]);
+        let address = "192.0.2.7:7946".parse().unwrap();
+        for (ttl, reused) in [(5, 5), (600, 10)] {
+            store(&seeds, &wanted[0], address, ttl);
+            for (seconds, is_looked_up) in [(reused - 1, false), (1, true)] {
+                tokio::time::advance(Duration::from_secs(seconds)).await;
+                assert_eq!(seeds.resolve(&wanted).await, [address]);
+                assert_eq!(seeds.lookups()[0].failure.is_some(), is_looked_up);
+            }
+        }
+    }
+
+    /// Stores an address as if a lookup had just returned it.
+    fn store(seeds: &SeedResolver, seed: &SeedAddress, address: SocketAddr, ttl: u64) {
+        let found = HostAddresses {
+            addresses: vec![address],
+            ttl: Some(Duration::from_secs(ttl)),
+        };
+        let mut known = seeds.known();
+        let known = known.entry(seed.clone()).or_default();
+        known.found(seed, found, Instant::now());
     }
 
     fn seed(host: &str, port: u16) -> SeedAddress {

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::IpAddr;
-use std::pin::pin;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_client::{HostAddresses, look_up};
 use portolan_target::{MAX_HOST_ADDRESSES, PoolDefinition};
-use tokio::net::lookup_host;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -18,10 +17,10 @@ use crate::status::HostLookupStatus;
 /// The latest lookup result for each host name that is a target in a server block's pools.
 pub(crate) type HostLookups = BTreeMap<Arc<str>, HostLookupStatus>;
 
-/// The maximum number of lookups in progress in the process. Each occupies a thread.
+/// The maximum number of lookups in progress in the process. Each needs a few sockets.
 pub(crate) const MAX_LOOKUPS: usize = 32;
 
-/// The time after which a lookup is reported as failed. A later result is still used.
+/// The time after which a lookup is cancelled.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,38 +55,33 @@ pub(crate) fn spawn_lookups(
 }
 
 /// Queries the system's resolver, because only it knows `/etc/hosts` and the names of containers.
-async fn system_lookup(name: Arc<str>, permits: Arc<Semaphore>) -> io::Result<Vec<IpAddr>> {
+async fn system_lookup(name: Arc<str>, permits: Arc<Semaphore>) -> io::Result<HostAddresses> {
     let _permit = permits.acquire().await.map_err(io::Error::other)?;
-    Ok(lookup_host((&*name, 0)).await?.map(|it| it.ip()).collect())
+    match timeout(TIMEOUT, look_up(&name, 0)).await {
+        Ok(result) => result.map_err(io::Error::other),
+        Err(_) => Err(io::Error::other("the system's resolver timed out")),
+    }
 }
 
-async fn poll_host<F: Future<Output = io::Result<Vec<IpAddr>>>>(
+async fn poll_host<F: Future<Output = io::Result<HostAddresses>>>(
     name: Arc<str>,
     interval: Duration,
     hosts: watch::Sender<HostLookups>,
     lookup: impl Fn() -> F,
 ) {
-    let store = |result| {
-        let addresses = usable(result);
-        let is_ok = addresses.is_ok();
-        hosts.send_if_modified(|all| all.get_mut(&name).is_some_and(|it| update(it, addresses)));
-        is_ok
-    };
     let mut retry = FIRST_RETRY;
     loop {
-        // The system's resolver cannot be cancelled, so a second lookup would only take a second
-        // thread.
-        let mut pending = pin!(lookup());
-        let result = match timeout(TIMEOUT, &mut pending).await {
-            Ok(result) => result,
-            Err(_) => {
-                store(Err(io::Error::other("the system's resolver timed out")));
-                pending.await
-            }
-        };
-        if store(result) {
+        let result = lookup().await;
+        let ttl = result.as_ref().ok().and_then(|found| found.ttl);
+        let ips = |found: HostAddresses| found.addresses.iter().map(SocketAddr::ip).collect();
+        let addresses = usable(result.map(ips));
+        let is_ok = addresses.is_ok();
+        hosts.send_if_modified(|all| all.get_mut(&name).is_some_and(|it| update(it, addresses)));
+        if is_ok {
             retry = FIRST_RETRY;
-            sleep(interval).await;
+            // A TTL only shortens the interval: Docker's DNS gives containers ten minutes, although
+            // their addresses can change at any time.
+            sleep(ttl.map_or(interval, |ttl| ttl.max(MIN_INTERVAL).min(interval))).await;
         } else {
             sleep(retry).await;
             retry = (retry * 2).min(interval);
@@ -154,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn failed_lookups_back_off_and_a_slow_one_is_reported_but_not_repeated() {
+    async fn failed_lookups_back_off_and_a_ttl_shortens_the_interval() {
         let name: Arc<str> = "web".into();
         let (sender, mut hosts) = watch::channel(HostLookups::from([(
             Arc::clone(&name),
@@ -163,12 +157,17 @@ mod tests {
         let count = AtomicU8::new(0);
         let lookup = || async {
             let round = count.fetch_add(1, Ordering::Relaxed);
-            match round {
+            let ttl = match round {
                 1..=3 => return Err(io::Error::other("not found")),
-                5 => sleep(Duration::from_secs(30)).await,
-                _ => {}
-            }
-            Ok(vec![IpAddr::from([192, 0, 2, round])])
+                4 => Some(3),
+                5 => Some(0),
+                6 => Some(600),
+                _ => None,
+            };
+            Ok(HostAddresses {
+                addresses: vec![([192, 0, 2, round], 0).into()],
+                ttl: ttl.map(Duration::from_secs),
+            })
         };
         let observe = async {
             let start = Instant::now();
@@ -176,8 +175,9 @@ mod tests {
                 (0, 0, false),
                 (10_000, 0, true),
                 (13_500, 4, false),
-                (27_500, 4, true),
-                (53_500, 5, false),
+                (16_500, 5, false),
+                (17_500, 6, false),
+                (27_500, 7, false),
             ] {
                 hosts.changed().await.unwrap();
                 let host = hosts.borrow()["web"].clone();

@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use portolan_client::{GetRequest, HostPort, TlsVerification};
+use portolan_client::{GetRequest, HostPort, TlsVerification, look_up};
 use portolan_proto::is_global;
 use portolan_target::{
     InterfaceAddress, WanDiscoveryProtocol, WanDiscoveryServer, WanDiscoverySettings,
 };
 use serde_json::Value;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use crate::accept::accept;
@@ -69,8 +69,9 @@ pub(crate) async fn query_all(
 
 /// Queries one server for our address. Returns `None` if the server has no address of the family.
 async fn query_server(server: &WanDiscoveryServer, is_v6: bool) -> io::Result<Option<IpAddr>> {
-    let found = lookup_host((server.host.as_str(), server.port)).await?;
-    let found: Vec<SocketAddr> = found.filter(|it| it.is_ipv6() == is_v6).collect();
+    let found = look_up(&server.host, server.port).await;
+    let mut found = found.map_err(io::Error::other)?.addresses;
+    found.retain(|it| it.is_ipv6() == is_v6);
     // Choose at random, so that one dead address does not make the server fail every round.
     let Some(&address) = found.get(usize::from(rand::random::<u16>()) % found.len().max(1)) else {
         return Ok(None);

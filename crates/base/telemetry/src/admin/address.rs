@@ -3,8 +3,9 @@
 use std::io::{
     ErrorKind, {self},
 };
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use portolan_client::look_up_blocking;
 use socket2::{Domain, Protocol, Socket, Type};
 use thiserror::Error;
 
@@ -42,7 +43,6 @@ impl ListenAddress {
         let port: u16 = port.parse().map_err(|_| error("invalid port"))?;
         let ip = match host {
             "" | "::" => return Ok(Self::Every(port)),
-            // Do not rely on /etc/hosts, which a minimal image lacks.
             "localhost" => Ipv4Addr::LOCALHOST.into(),
             host => match host.parse::<IpAddr>() {
                 Ok(ip) => ip,
@@ -121,15 +121,9 @@ fn split_host_port(text: &str) -> Result<(&str, &str), &'static str> {
 
 /// Looks up a name; an IPv4 address is preferred, as in Go.
 fn look_up(host: &str, port: u16) -> Result<ListenAddress, String> {
-    let found = (host, port)
-        .to_socket_addrs()
-        .map_err(|error| error.to_string())?;
-    let found: Vec<SocketAddr> = found.collect();
-    let ipv4 = found.iter().find(|addr| addr.is_ipv4());
-    let chosen = ipv4
-        .or_else(|| found.first())
-        .ok_or("the name has no address")?;
-    Ok(ListenAddress::One(*chosen))
+    let found = look_up_blocking(host, port).map_err(|error| error.to_string())?;
+    let first = found.addresses.first().ok_or("the name has no address")?;
+    Ok(ListenAddress::One(*first))
 }
 
 /// Connections that may wait to be accepted.

@@ -166,6 +166,7 @@ fn levels_depend_on_the_target() {
         info!(target: "plugin", "plugin info");
         info!(target: "hyper::client", "library info");
         warn!(target: "hyper::client", "library warning");
+        warn!(target: "hickory_net::udp", "stray datagram");
         info!(target: "query", "query");
     };
     let debug = LogConfig {
