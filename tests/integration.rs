@@ -14,6 +14,7 @@ mod encrypted;
 mod gossip;
 mod kubernetes;
 mod observe;
+mod outgoing;
 mod pools;
 mod problems;
 mod publish;
