@@ -12,6 +12,8 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
+use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::der::{Decode as _, Encode as _};
 
 /// The usual paths of the system's CA bundle.
 const SYSTEM_AUTHORITIES: &[&str] = &[
@@ -55,9 +57,12 @@ enum PemError {
          mount does not exist"
     )]
     Directory,
-    /// The file is not valid PEM.
-    #[error(transparent)]
-    Malformed(#[from] pem::Error),
+    /// The parser's own error is left out, because it quotes a line that may contain a key.
+    #[error(
+        "the file is not valid PEM: a section needs base64 between its start and the section end, \
+         which must each be on a line of their own"
+    )]
+    Malformed,
     #[error(
         "the file contains no certificate: a PEM certificate begins with -----BEGIN \
          CERTIFICATE-----"
@@ -73,7 +78,9 @@ enum PemError {
     /// The key's algorithm or size is not supported.
     #[error("its key cannot be used: use P-256, P-384, or RSA of 2,048 to 4,096 bits")]
     UnsupportedKey,
-    /// The certificate is invalid or not X.509 version 3.
+    #[error("its certificate is not a valid X.509 certificate")]
+    InvalidClientCertificate,
+    /// A server's certificate is invalid or not X.509 version 3.
     #[error("its certificate must be X.509 version 3: reissue it with a subjectAltName ({0})")]
     InvalidCertificate(rustls::Error),
     /// The certificate does not match the key in the given file.
@@ -86,29 +93,57 @@ enum PemError {
 }
 
 impl CertificateKeyPaths<'_> {
-    /// Parses the contents of the certificate and key files.
+    /// Parses the contents of a server's certificate and key files.
     ///
     /// # Errors
     ///
     /// Fails if either is invalid or the certificate does not match the key.
     pub fn parse(self, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, CertificateError> {
-        let chain = chain(certificate).map_err(|cause| cause.in_file(self.certificate))?;
-        let private = private_key(key).map_err(|cause| cause.in_file(self.key))?;
-        let key = CertifiedKey::from_der(chain, private, &ring::default_provider());
-        key.map_err(|error| self.attribute_error(error))
+        let key = self.load(certificate, key)?;
+        let fault = match key.keys_match() {
+            Ok(()) => return Ok(key),
+            Err(rustls::Error::InconsistentKeys(_)) => PemError::KeyMismatch(self.key.to_owned()),
+            Err(error) => PemError::InvalidCertificate(error),
+        };
+        Err(fault.in_file(self.certificate))
     }
 
-    /// Attributes a rustls error to the certificate file or the key file.
-    fn attribute_error(self, error: rustls::Error) -> CertificateError {
-        match error {
-            rustls::Error::InconsistentKeys(_) => {
-                PemError::KeyMismatch(self.key.to_owned()).in_file(self.certificate)
+    /// Parses the contents of a client's certificate and key files.
+    ///
+    /// Only the server judges a client certificate, so this also accepts those that rustls would
+    /// not verify, such as X.509 version 1.
+    ///
+    /// # Errors
+    ///
+    /// Fails if either is malformed or the certificate does not match the key.
+    pub fn parse_client(
+        self,
+        certificate: &[u8],
+        key: &[u8],
+    ) -> Result<CertifiedKey, CertificateError> {
+        let key = self.load(certificate, key)?;
+        let is_match = match key.keys_match() {
+            Err(rustls::Error::InvalidCertificate(_)) => {
+                let certified = key.cert.first().and_then(|leaf| public_key(leaf));
+                let certified = certified
+                    .ok_or_else(|| PemError::InvalidClientCertificate.in_file(self.certificate))?;
+                key.key.public_key().is_some_and(|own| *own == *certified)
             }
-            rustls::Error::InvalidCertificate(_) => {
-                PemError::InvalidCertificate(error).in_file(self.certificate)
-            }
-            _ => PemError::UnsupportedKey.in_file(self.key),
+            result => result.is_ok(),
+        };
+        if !is_match {
+            return Err(PemError::KeyMismatch(self.key.to_owned()).in_file(self.certificate));
         }
+        Ok(key)
+    }
+
+    /// Decodes a chain and a key, without checking that they belong together.
+    fn load(self, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, CertificateError> {
+        let chain = chain(certificate).map_err(|cause| cause.in_file(self.certificate))?;
+        let key = private_key(key).map_err(|cause| cause.in_file(self.key))?;
+        let key = ring::sign::any_supported_type(&key)
+            .map_err(|_| PemError::UnsupportedKey.in_file(self.key))?;
+        Ok(CertifiedKey::new(chain, key))
     }
 }
 
@@ -136,7 +171,7 @@ pub fn client_config(
         return Ok(client_config_with(authorities, None));
     };
     let read = |path| read(path).map_err(|cause| cause.in_file(path));
-    let key = identity.parse(&read(identity.certificate)?, &read(identity.key)?)?;
+    let key = identity.parse_client(&read(identity.certificate)?, &read(identity.key)?)?;
     Ok(client_config_with(authorities, Some(key)))
 }
 
@@ -209,8 +244,9 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
 
 /// Parses the certificates of a PEM text. Fails if there are none.
 fn chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
-    let certificates: Vec<_> =
-        CertificateDer::pem_slice_iter(without_bom(text)).collect::<Result<_, _>>()?;
+    let certificates: Result<Vec<_>, _> =
+        CertificateDer::pem_slice_iter(without_bom(text)).collect();
+    let certificates = certificates.map_err(|_| PemError::Malformed)?;
     if certificates.is_empty() {
         return Err(PemError::NoCertificate);
     }
@@ -222,8 +258,15 @@ fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
     PrivateKeyDer::from_pem_slice(without_bom(text)).map_err(|error| match error {
         // A key of PKCS #1 with a passphrase has headers where base64 is expected.
         pem::Error::NoItemsFound | pem::Error::Base64Decode(_) => PemError::NoKey,
-        error => error.into(),
+        _ => PemError::Malformed,
     })
+}
+
+/// Returns the encoded `subjectPublicKeyInfo` of a certificate of any version (RFC 5280 §4.1).
+fn public_key(certificate: &[u8]) -> Option<Vec<u8>> {
+    let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
+    let key = certificate.tbs_certificate().subject_public_key_info();
+    key.to_der().ok()
 }
 
 /// Strips the byte order mark that Windows editors add.
@@ -245,7 +288,7 @@ const MAX_FILE: u64 = 16 << 20;
 mod tests {
     use std::fs;
 
-    use portolan_testkit::tls::{CertificateValidity, TestAuthority};
+    use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 
     use super::*;
 
@@ -296,11 +339,24 @@ mod tests {
         let bad_key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
         let from_windows = format!("\u{feff}{}", ours.certificate.replace('\n', "\r\n"));
         let locked = ours.key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
+        let (old, garbage) = (
+            PemIdentity::version_1("a").unwrap(),
+            bad_key.replace("PRIVATE KEY", "CERTIFICATE"),
+        );
+        let one_line = ours.key.replace('\n', "");
         let directory = tempfile::tempdir().unwrap();
         let (certificate, key) = (directory.path().join("cert"), directory.path().join("key"));
         for (certificate_text, key_text, expected) in [
             (&*ours.certificate, &*ours.key, None),
             (&from_windows, &ours.key, None),
+            (&old.certificate, &old.key, None),
+            (&old.certificate, &other.key, Some("does not match the key")),
+            (&garbage, &ours.key, Some("not a valid X.509 certificate")),
+            (
+                &ours.certificate,
+                &one_line,
+                Some("key: the file is not valid PEM"),
+            ),
             (&ours.certificate, &other.key, Some("cert: its certificate")),
             (
                 &ours.certificate,
@@ -335,5 +391,16 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_server_certificate_has_to_be_of_version_3() {
+        let (old, path) = (PemIdentity::version_1("a").unwrap(), Path::new("file"));
+        let paths = CertificateKeyPaths {
+            certificate: path,
+            key: path,
+        };
+        let refusal = paths.parse(old.certificate.as_bytes(), old.key.as_bytes());
+        assert!(refusal.unwrap_err().to_string().contains("version 3"));
     }
 }

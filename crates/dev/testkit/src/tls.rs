@@ -1,6 +1,7 @@
 //! A TLS proxy for fake servers, and valid and invalid test certificates.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
@@ -126,6 +127,31 @@ impl PemIdentity {
             certificate: certificate.pem(),
             key: key.serialize_pem(),
         })
+    }
+
+    /// Creates a self-signed X.509 version 1 certificate with `openssl`, because rcgen cannot.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `openssl` is missing or fails.
+    pub fn version_1(common_name: &str) -> anyhow::Result<Self> {
+        let (key, file) = (KeyPair::generate()?, tempfile::NamedTempFile::new()?);
+        std::fs::write(&file, key.serialize_pem())?;
+        // OpenSSL 3.2 and later need `-x509v1`, which earlier versions do not know.
+        for option in ["-x509v1", "-x509"] {
+            let output = Command::new("openssl")
+                .args(["req", "-new", option, "-config", "/dev/null", "-subj"])
+                .args([&format!("/CN={common_name}"), "-key"])
+                .arg(file.path())
+                .output()?;
+            if output.status.success() {
+                return Ok(Self {
+                    certificate: String::from_utf8(output.stdout)?,
+                    key: key.serialize_pem(),
+                });
+            }
+        }
+        anyhow::bail!("openssl cannot create a version 1 certificate")
     }
 }
 
