@@ -76,7 +76,8 @@ impl HttpProxy {
             .ok_or(ProxyError::InvalidUrl(name))
     }
 
-    fn parse(url: &str) -> Option<Self> {
+    /// Parses `http://[USER:PASSWORD@]HOST[:PORT]`. Returns `None` for any other URL.
+    pub fn parse(url: &str) -> Option<Self> {
         // After one of these characters, a part of the password would be taken for the host.
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
         let credentials = rest.rsplit_once('@').map_or("", |(before, _)| before);
