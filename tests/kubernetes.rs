@@ -4,6 +4,7 @@
 mod client;
 mod configuration;
 mod credentials;
+mod exec;
 mod explain;
 mod fixture;
 mod import;
@@ -11,8 +12,10 @@ mod ingresses;
 mod kubectl;
 mod outage;
 mod provider_specific;
+mod proxy;
 mod publish;
 mod real;
 mod routes;
+mod secure_api;
 mod services;
 mod zones;

@@ -104,19 +104,37 @@ fn a_domain_of_a_publisher_that_is_not_read_gives_a_warning() -> anyhow::Result<
 }
 
 #[test]
-fn unusable_kubeconfig_is_fatal_at_startup() -> anyhow::Result<()> {
+fn unusable_kubeconfig_is_fatal_at_startup_and_no_secret_is_quoted() -> anyhow::Result<()> {
     let server = "server: 'https://127.0.0.1:1'";
     let cluster = |more| kubeconfig(&format!("{server}, {more}"), "");
+    let user = |fields| kubeconfig(server, fields);
     for (text, remedy) in [
-        (kubeconfig(server, "exec: {command: x}"), "ServiceAccount"),
+        (user("exec: {args: [s3cret]}"), "needs a 'command'"),
         (
-            kubeconfig(server, "auth-provider: {name: x}"),
+            user("exec: {command: x, apiVersion: x, interactiveMode: Always}"),
             "ServiceAccount",
         ),
-        (kubeconfig(server, "username: x"), "ServiceAccount"),
-        (kubeconfig(server, "client-key-data: AAAA"), "set both"),
+        (
+            user("auth-provider: {name: gcp, config: {access-token: s3cret}}"),
+            "'exec' plugin",
+        ),
+        (user("username: x"), "set both 'username'"),
+        (user(r#"token: "s3cret\nx""#), "one line"),
+        (user(r#"token: s3cret, as: "a\nb""#), "single lines"),
+        (user("token: s3cret, as-groups: s3cret"), "line 14: a key"),
+        (user("token: s3cret, token: s3cret"), "repeated"),
+        (user("token: 's3cret"), "kubeconfig: line"),
+        (user("tokenFile: /dev/zero"), "not a regular file"),
+        (
+            format!("a: {}{}", "[".repeat(200), "]".repeat(200)),
+            "kubeconfig: ",
+        ),
+        (user("client-key-data: AAAA"), "set both"),
         (kubeconfig("", ""), "not a URL"),
-        (cluster("proxy-url: x"), "can reach directly"),
+        (
+            cluster("proxy-url: 'ftp://u:s3cret@127.0.0.1'"),
+            "'proxy-url'",
+        ),
         (cluster("insecure-skip-tls-verify: true"), "tls-server-name"),
         (
             cluster("certificate-authority-data: DATA+OMITTED!"),
@@ -134,9 +152,10 @@ fn unusable_kubeconfig_is_fatal_at_startup() -> anyhow::Result<()> {
                 ("kubeconfig", &text),
             ],
         )?;
+        let output = format!("{ended:?}");
         ensure!(
-            ended.code == Some(1) && format!("{ended:?}").contains(remedy),
-            "{ended:?}"
+            ended.code == Some(1) && output.contains(remedy) && !output.contains("s3cret"),
+            "{remedy}: {output}"
         );
     }
     Ok(())

@@ -1,18 +1,19 @@
-//! Tests of TLS and tokens, both from a kubeconfig and from a pod's service account.
+//! Tests of TLS, credentials and impersonation, both from a kubeconfig and from a pod's service account.
 
 use std::fs;
 
 use anyhow::ensure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
+use portolan_testkit::kubernetes::{FakeKubernetes, kubeconfig};
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::FakeUpstream;
 use serde_json::json;
 
-use super::fixture::{A2, KubernetesFixture, api, directive};
+use super::fixture::{A1, A2, KubernetesFixture, api, directive, until};
+use super::secure_api::{SecureApi, watch_services};
 use crate::cli::fixture::BINARY;
 use crate::server::ServerPorts;
 use crate::support::{needs, needs_root};
@@ -119,6 +120,68 @@ fn the_server_has_to_prove_its_name_and_the_token_stays_out_of_the_log() -> anyh
             .await_count("cannot reach the Kubernetes API", 1)?;
         ensure!(server.metric("errors_total", code)? > 0.0 && server.site.count(token) == 0);
     }
+    Ok(())
+}
+
+#[test]
+fn a_version_1_client_certificate_works_and_can_be_replaced_by_a_token() -> anyhow::Result<()> {
+    if !needs(&["haproxy", "openssl"]) {
+        return Ok(());
+    }
+    let client = PemIdentity::version_1("first")?;
+    let secure = SecureApi::start(&[&client])?;
+    let [certificate, key] = [client.certificate, client.key].map(|it| STANDARD.encode(it));
+    let user = format!("client-certificate-data: {certificate}, client-key-data: {key}");
+    let server = watch_services(&secure.kubeconfig(&user))?;
+    server.await_answer("web.prod", A1)?;
+    let path = server.site.process.directory().join("kubeconfig");
+    fs::write(path, secure.kubeconfig("token: second"))?;
+    secure.rotate();
+    server.await_answer("web.prod", A2)
+}
+
+#[test]
+fn the_fields_of_a_user_become_headers() -> anyhow::Result<()> {
+    if !needs(&["haproxy"]) {
+        return Ok(());
+    }
+    let impersonating = "token: first, as: dns, as-uid: '7', as-groups: [a, b], \
+                         as-user-extra: {example.org/scope: [c]}";
+    for (user, prefix, wanted) in [
+        (
+            impersonating,
+            "impersonate-",
+            "extra-example.org%2fscope: c,group: a,group: b,uid: 7,user: dns",
+        ),
+        ("username: a, password: b", "authorization: ", "Basic YTpi"),
+        (
+            "auth-provider: {name: oidc, config: {id-token: x}}",
+            "authorization: ",
+            "Bearer x",
+        ),
+        (
+            "token: 123, tokenFile: '', exec: {command: absent}",
+            "authorization: ",
+            "Bearer 123",
+        ),
+    ] {
+        let secure = SecureApi::start(&[])?;
+        let _server = watch_services(&secure.kubeconfig(user))?;
+        until("a request", || !secure.api.requests("").is_empty())?;
+        let found = secure.api.headers(prefix).join(",").replace(prefix, "");
+        ensure!(found == wanted, "{user}: {found}");
+    }
+    Ok(())
+}
+
+#[test]
+fn no_credentials_are_sent_over_plain_http() -> anyhow::Result<()> {
+    let api = api(&[service("web", A1)])?;
+    let cluster = format!("server: 'http://{}'", api.addr());
+    for user in ["token: first", "username: a, password: b"] {
+        watch_services(&kubeconfig(&cluster, user))?.await_answer("web.prod", A1)?;
+    }
+    ensure!(api.headers("authorization").is_empty() && !api.headers("accept").is_empty());
     Ok(())
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use self::control_plane::{ControlPlane, KEYS};
 use super::fixture::{A1, A2, ALL, BOTH, KubernetesFixture, directive, until};
+use super::secure_api::watch_services;
 
 /// One RBAC rule of a ClusterRole.
 pub(super) struct RbacRule {
@@ -73,11 +74,16 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     plane.set_status(&ingress("i7", "", A2))?;
     server.await_answer("i7", A2)?;
     for key in KEYS {
-        KubernetesFixture::start(&plane.administrator(key), &directive("resources Service"))?
-            .await_answer("web.prod", A1)?;
+        watch_services(&plane.administrator(key))?.await_answer("web.prod", A1)?;
     }
-    KubernetesFixture::start(&stranger, &directive("resources Service"))?
-        .await_output("status", &["forbids listing Service"])?;
+    let status = json!({"status": {"token": plane.kubectl("create token portolan -n prod")?}});
+    let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "printf", "args": ["%s", status.to_string()]});
+    watch_services(&plane.kubeconfig(&format!("exec: {exec}")))?.await_answer("web.prod", A1)?;
+    let impersonating = plane
+        .administrator("sec1")
+        .replace("client-key:", "as: nobody, client-key:");
+    watch_services(&impersonating)?.await_output("status", &["forbids listing Service"])?;
+    watch_services(&stranger)?.await_output("status", &["forbids listing Service"])?;
 
     let late = [
         gateway("g", "any", A2),

@@ -23,19 +23,23 @@ pub(super) struct ControlPlane {
     directory: TempDir,
 }
 
-/// The encodings of the administrators' private keys.
-pub(super) const KEYS: [&str; 3] = ["pkcs1", "sec1", "pkcs8"];
+/// The administrators: one for each encoding of a private key, and one whose certificate is X.509
+/// version 1, as in `MicroK8s`.
+pub(super) const KEYS: [&str; 4] = ["pkcs1", "sec1", "pkcs8", "v1"];
 
 /// A script that generates a CA and certificates for the server and the administrators.
 const CERTIFICATES: &str = "set -e
 openssl genrsa -traditional -out pkcs1.key 2048
 openssl genrsa -out pkcs8.key 2048
-for name in ca server sec1; do openssl ecparam -name prime256v1 -genkey -noout -out $name.key; done
+for name in ca server sec1 v1; do openssl ecparam -name prime256v1 -genkey -noout -out $name.key; done
 openssl req -x509 -key ca.key -subj /CN=ca -out ca.crt
 for name in server pkcs1 sec1 pkcs8; do
     openssl req -x509 -CA ca.crt -CAkey ca.key -key $name.key -subj /O=system:masters/CN=$name \
         -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1 -out $name.crt
-done";
+done
+v1='-config /dev/null -CA ca.crt -CAkey ca.key -key v1.key -subj /O=system:masters/CN=v1 -out v1.crt'
+openssl req -x509v1 $v1 || openssl req -x509 $v1
+openssl x509 -in v1.crt -text | grep -q 'Version: 1'";
 
 impl ControlPlane {
     /// Generates certificates and starts etcd and the API server.

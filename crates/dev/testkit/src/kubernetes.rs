@@ -4,7 +4,7 @@ mod connection;
 mod discovery;
 pub mod objects;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -65,6 +65,8 @@ struct FakeKubernetesState {
     hang_ups: usize,
     /// Method and target of each request.
     requests: Vec<String>,
+    /// The distinct header lines of all requests.
+    headers: BTreeSet<String>,
     is_stopped: bool,
 }
 
@@ -167,6 +169,13 @@ impl FakeKubernetes {
             .filter(|it| it.contains(text))
             .cloned()
             .collect()
+    }
+
+    /// Returns the distinct header lines received so far that start with `prefix`, in sorted order.
+    pub fn headers(&self, prefix: &str) -> Vec<String> {
+        let state = self.shared.lock();
+        let lines = state.headers.iter().filter(|it| it.starts_with(prefix));
+        lines.cloned().collect()
     }
 
     /// Modifies the state and wakes the open watches.

@@ -1,17 +1,24 @@
-//! Locates the API server and loads the credentials for it.
+//! Turns a kubeconfig context into the address, TLS configuration and headers of a request.
 
+use std::future::ready;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hyper::header::HeaderValue;
+use futures_util::FutureExt as _;
+use hyper::{HeaderMap, Request, Response, Uri};
+use kube_client::Config;
+use kube_client::client::ConfigExt as _;
+use kube_client::config::AuthInfo;
 use portolan_client::{
-    CertificateError, CertificateKeyPaths, HostPort, ServerEndpoint, client_config_with,
+    CertificateError, CertificateKeyPaths, HostPort, HttpProxy, ServerEndpoint, client_config_with,
     parse_authorities, system_authorities,
 };
+use tokio::time::Instant;
+use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
-use crate::kubeconfig::{
-    KubeconfigContext, {self},
-};
+use crate::exec::CredentialPlugin;
+use crate::kubeconfig::{self, KubeconfigContext, non_empty};
+use crate::retry::ApiRequestError;
 
 /// The source of an API server's address and credentials. Its files are read again for each
 /// request, because tokens and certificates are rotated; the context name stays fixed.
@@ -31,36 +38,69 @@ pub struct ApiCredentialError(String);
 /// The address and credentials for one request to the API server.
 pub(crate) struct ApiEndpoint {
     pub(crate) address: ServerEndpoint,
+    pub(crate) proxy: Option<HttpProxy>,
     /// The path prefix of the server's URL.
     pub(crate) prefix: String,
-    /// The value of the `Authorization` header.
-    pub(crate) authorization: Option<HeaderValue>,
+    /// The headers for authentication and impersonation.
+    pub(crate) headers: HeaderMap,
 }
 
-/// The directory in which a pod finds the files of its service account.
-const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The parsed `server` of a kubeconfig.
+struct ApiServerUrl {
+    is_tls: bool,
+    address: HostPort,
+    prefix: String,
+}
 
 impl ApiCredentialSource {
     /// Opens the context `name` of a kubeconfig or, without one, the pod's service account. Sends
-    /// no request.
+    /// no request and runs no credential plugin.
     ///
     /// # Errors
     ///
     /// Fails if there is no kubeconfig and the process is not in a pod, or if a file is unreadable
     /// or invalid.
     pub fn open(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Self, ApiCredentialError> {
-        let context = context(kubeconfig, name)?;
+        let (url, context) = context(kubeconfig, name)?;
         let cluster = context.name.as_str().into();
-        endpoint(context)?;
+        endpoint(url, context)?;
         Ok(Self {
             kubeconfig: kubeconfig.map(Path::to_owned),
             cluster,
         })
     }
 
-    /// Reads the files again and returns the current address and credentials.
-    pub(crate) fn endpoint(&self) -> Result<ApiEndpoint, ApiCredentialError> {
-        endpoint(context(self.kubeconfig.as_deref(), Some(&self.cluster))?)
+    /// Reads the files again and returns the current address and credentials. `refused` is the
+    /// start of a request that has just got a 401.
+    pub(crate) async fn endpoint(
+        &self,
+        plugin: &CredentialPlugin,
+        refused: Option<Instant>,
+    ) -> Result<ApiEndpoint, ApiRequestError> {
+        let (url, mut context) = context(self.kubeconfig.as_deref(), Some(&self.cluster))?;
+        if let Some(settings) = &context.plugin {
+            let credentials = plugin.credentials(settings, refused).await;
+            let credentials = credentials.map_err(ApiRequestError::Plugin)?;
+            (context.user.token, context.identity) = (credentials.token, credentials.identity);
+        }
+        Ok(endpoint(url, context)?)
+    }
+}
+
+impl ApiServerUrl {
+    fn parse(text: &str) -> Option<Self> {
+        let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
+        let (host, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let (is_tls, port) = match scheme {
+            "https" => (true, 443),
+            "http" => (false, 80),
+            _ => return None,
+        };
+        Some(Self {
+            is_tls,
+            address: HostPort::parse(host, port)?,
+            prefix: prefix.trim_end_matches('/').to_owned(),
+        })
     }
 }
 
@@ -80,55 +120,49 @@ impl From<&str> for ApiCredentialError {
 fn context(
     kubeconfig: Option<&Path>,
     name: Option<&str>,
-) -> Result<KubeconfigContext, ApiCredentialError> {
-    if let Some(path) = kubeconfig {
-        return kubeconfig::read(path, name).map_err(ApiCredentialError);
+) -> Result<(ApiServerUrl, KubeconfigContext), ApiCredentialError> {
+    let mut context = kubeconfig
+        .map_or_else(kubeconfig::in_cluster, |path| kubeconfig::read(path, name))
+        .map_err(ApiCredentialError)?;
+    let url = ApiServerUrl::parse(context.cluster.server.as_deref().unwrap_or_default())
+        .ok_or("'server' in the kubeconfig is not a URL: use one such as https://192.0.2.1:6443")?;
+    if !url.is_tls {
+        // Never send credentials over plain HTTP.
+        (context.user.token, context.user.username, context.plugin) = (None, None, None);
     }
-    let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
-    let host = variable("KUBERNETES_SERVICE_HOST").ok_or(
-        "not running in a Kubernetes cluster (KUBERNETES_SERVICE_HOST is not set): add \
-             'kubeconfig PATH'",
-    )?;
-    let port = variable("KUBERNETES_SERVICE_PORT")
-        .and_then(|it| it.parse().ok())
-        .unwrap_or(443);
-    let file = |name| {
-        kubeconfig::file(Path::new(SERVICE_ACCOUNT).join(name)).map_err(|it| {
-            ApiCredentialError(format!("{it}: set automountServiceAccountToken: true"))
-        })
+    Ok((url, context))
+}
+
+/// Builds the address, TLS configuration and headers for the server of a context.
+fn endpoint(
+    url: ApiServerUrl,
+    context: KubeconfigContext,
+) -> Result<ApiEndpoint, ApiCredentialError> {
+    let address = if url.is_tls {
+        tls_endpoint(url.address, &context)?
+    } else {
+        ServerEndpoint::Tcp(url.address)
     };
-    Ok(KubeconfigContext {
-        name: "in-cluster".to_owned(),
-        server: format!("https://{}", HostPort { host, port }),
-        authority: Some(file("ca.crt")?),
-        token: Some(file("token")?.text),
-        ..KubeconfigContext::default()
+    let proxy = non_empty(context.cluster.proxy_url).map(|url| {
+        HttpProxy::parse(&url).ok_or(
+            "'proxy-url' is not the URL of an HTTP proxy: write http://HOST:PORT or \
+             http://USER:PASSWORD@HOST:PORT, and percent-encode special characters",
+        )
+    });
+    Ok(ApiEndpoint {
+        address,
+        proxy: proxy.transpose()?,
+        prefix: url.prefix,
+        headers: headers(context.user)
+            .ok_or("'as', 'as-uid', 'as-groups' and 'as-user-extra' have to be single lines")?,
     })
 }
 
-/// Builds the address, TLS configuration and credentials for the server of a context.
-fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ApiCredentialError> {
-    let no_url = "'server' in the kubeconfig is not a URL: use one such as https://192.0.2.1:6443";
-    let (scheme, rest) = context
-        .server
-        .split_once("://")
-        .unwrap_or(("https", &context.server));
-    let (host, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let port = match scheme {
-        "https" => 443,
-        "http" => 80,
-        _ => return Err(no_url.into()),
-    };
-    let server = HostPort::parse(host, port).ok_or(no_url)?;
-    let prefix = prefix.trim_end_matches('/').to_owned();
-    if scheme == "http" {
-        // Never send credentials over plain HTTP.
-        return Ok(ApiEndpoint {
-            address: ServerEndpoint::Tcp(server),
-            prefix,
-            authorization: None,
-        });
-    }
+/// Sets up TLS here rather than with kube-client, which refuses X.509 version 1 certificates.
+fn tls_endpoint(
+    server: HostPort,
+    context: &KubeconfigContext,
+) -> Result<ServerEndpoint, ApiCredentialError> {
     let authorities = match &context.authority {
         Some(file) => parse_authorities(&file.path, &file.text)?,
         None => system_authorities()?.ok_or("the kubeconfig needs a 'certificate-authority'")?,
@@ -138,18 +172,24 @@ fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ApiCredentialErro
             certificate: &chain.path,
             key: &key.path,
         }
-        .parse(&chain.text, &key.text)
+        .parse_client(&chain.text, &key.text)
     });
     let tls = Arc::new(client_config_with(authorities, key.transpose()?));
-    let name = context.server_name.unwrap_or_else(|| server.host.clone());
-    let token = context
-        .token
-        .map(|token| HeaderValue::from_bytes(&[b"Bearer ", token.trim_ascii()].concat()));
-    Ok(ApiEndpoint {
-        address: ServerEndpoint::TlsWithName(server, tls, name),
-        prefix,
-        authorization: token
-            .transpose()
-            .map_err(|_| "the token has to be one line of text")?,
-    })
+    let name = non_empty(context.cluster.tls_server_name.as_ref()).unwrap_or(&server.host);
+    let name = name.clone();
+    Ok(ServerEndpoint::TlsWithName(server, tls, name))
+}
+
+/// Returns the headers that kube-client's layers add to a request of `user`, or `None` if a value
+/// does not fit in a header. The layers do no I/O, because `user` names no file and no program.
+fn headers(user: AuthInfo) -> Option<HeaderMap> {
+    let mut config = Config::new(Uri::default());
+    config.auth_info = user;
+    let echo = |request: Request<String>| ready(Ok::<_, BoxError>(Response::new(request)));
+    let service = ServiceBuilder::new()
+        .option_layer(config.auth_layer().ok()?)
+        .layer(config.extra_headers_layer().ok()?)
+        .service_fn(echo);
+    let response = service.oneshot(Request::default()).now_or_never()?.ok()?;
+    Some(response.into_body().into_parts().0.headers)
 }

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use hyper::Request;
 use hyper::body::Incoming;
-use hyper::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER, USER_AGENT};
+use hyper::header::{ACCEPT, RETRY_AFTER, USER_AGENT};
 use portolan_client::{BodyLineReader, HttpClient, HttpError, read_body};
 use portolan_text::percent_encoded;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::access::ApiCredentialSource;
+use crate::exec::CredentialPlugin;
 use crate::json;
 use crate::kind::ResourceKind;
 use crate::object::{KubeObject, ObjectSet};
@@ -21,6 +22,7 @@ use crate::retry::ApiRequestError;
 /// An HTTP client for list and watch requests to one Kubernetes API server.
 pub(crate) struct ApiServerClient {
     pub(crate) access: ApiCredentialSource,
+    pub(crate) plugin: CredentialPlugin,
     /// The keys of the labels and annotations to keep when objects are parsed. A key that ends in
     /// `/` is a prefix.
     pub(crate) keys: Vec<String>,
@@ -145,20 +147,17 @@ impl ApiServerClient {
     /// Sends a GET request. Retries once after a 401, because the credentials may just have been
     /// rotated.
     async fn get(&self, target: &str) -> Result<Incoming, ApiRequestError> {
-        let mut was_refused = false;
+        let (started, mut refused) = (Instant::now(), None);
         loop {
-            let endpoint = self
-                .access
-                .endpoint()
-                .map_err(|it| ApiRequestError::Credentials(it.to_string()))?;
+            let endpoint = self.access.endpoint(&self.plugin, refused).await?;
             let mut request = Request::get(endpoint.prefix + target)
                 .header(ACCEPT, "application/json")
-                .header(USER_AGENT, "portolan");
-            if let Some(authorization) = endpoint.authorization {
-                request = request.header(AUTHORIZATION, authorization);
-            }
-            let request = request.body(String::new()).map_err(HttpError::from)?;
-            let client = HttpClient::new(endpoint.address, &self.tasks, &self.stop);
+                .header(USER_AGENT, "portolan")
+                .body(String::new())
+                .map_err(HttpError::from)?;
+            request.headers_mut().extend(endpoint.headers);
+            let client = HttpClient::new(endpoint.address, &self.tasks, &self.stop)
+                .with_proxy(endpoint.proxy);
             let response = timeout(REQUEST_TIMEOUT, client.send(request))
                 .await
                 .map_err(|_| ApiRequestError::Timeout)??;
@@ -168,7 +167,7 @@ impl ApiServerClient {
                 .and_then(|it| it.to_str().ok()?.parse().ok());
             match response.status().as_u16() {
                 200 => return Ok(response.into_body()),
-                401 if !was_refused => was_refused = true,
+                401 if refused.is_none() => refused = Some(started),
                 code => return Err(ApiRequestError::Status(code, wait.unwrap_or(0))),
             }
         }

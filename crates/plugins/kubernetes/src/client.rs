@@ -10,6 +10,7 @@ use tokio_util::task::TaskTracker;
 use crate::access::ApiCredentialSource;
 use crate::api::ApiServerClient;
 use crate::directive::K8sGateway;
+use crate::exec::CredentialPlugin;
 use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
 use crate::watcher::{ResourceKindWatcher, WatchSnapshot, WatcherContext};
@@ -51,7 +52,8 @@ impl KubernetesClients {
     }
 
     /// Returns a suitable existing client for a directive, or creates one. Its tasks end at the
-    /// latest when `stop` is cancelled.
+    /// latest when `stop` is cancelled. A credential plugin waits until `has_final_user` is true,
+    /// so that it does not run with privileges that the process is about to drop.
     ///
     /// # Errors
     ///
@@ -60,6 +62,7 @@ impl KubernetesClients {
         &self,
         access: ApiCredentialSource,
         config: &K8sGateway,
+        has_final_user: watch::Receiver<bool>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> prometheus::Result<Arc<KubernetesClient>> {
@@ -79,6 +82,7 @@ impl KubernetesClients {
         };
         let api = ApiServerClient {
             access,
+            plugin: CredentialPlugin::new(has_final_user),
             keys,
             tasks: tasks.clone(),
             stop: stop.clone(),

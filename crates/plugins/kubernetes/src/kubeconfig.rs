@@ -1,175 +1,277 @@
-//! Reads one context from a kubeconfig in YAML or JSON.
+//! Loads one context from a kubeconfig, or from the service account of a pod.
+//!
+//! kube-client parses the kubeconfig. The files that it names are read here, because the library
+//! reads without a size limit and would block on a named pipe.
 
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_yaml::{NodeId, YamlDocument};
+use kube_client::config::{
+    AuthInfo, Cluster, ExecAuthCluster, ExecConfig, ExecInteractiveMode, Kubeconfig,
+    KubeconfigError,
+};
+use portolan_client::HostPort;
+use secrecy::{ExposeSecret as _, SecretString};
 
-/// The server address and credentials of one kubeconfig context.
-#[derive(Default)]
+/// The server and credentials of one kubeconfig context.
 pub(crate) struct KubeconfigContext {
     pub(crate) name: String,
-    /// The URL of the API server.
-    pub(crate) server: String,
-    /// The name to verify in the server's certificate, if it differs from the host.
-    pub(crate) server_name: Option<String>,
+    pub(crate) cluster: Cluster,
+    /// The token, password and impersonation settings. They name no file and no program.
+    pub(crate) user: AuthInfo,
     /// The trusted CA certificates, or `None` to use those of the system.
     pub(crate) authority: Option<CredentialFile>,
     /// The client certificate and its private key.
     pub(crate) identity: Option<(CredentialFile, CredentialFile)>,
-    pub(crate) token: Option<Vec<u8>>,
+    /// The credential plugin, if the user has no other credentials.
+    pub(crate) plugin: Option<ExecConfig>,
 }
 
-/// The content of a file or of inline kubeconfig data, with its origin for error messages.
+/// The content of a file or of inline data, with its origin for error messages.
+#[derive(Clone)]
 pub(crate) struct CredentialFile {
-    /// The path of the file, or the kubeconfig key of inline data.
+    /// The path of the file, or the key of inline data.
     pub(crate) path: PathBuf,
     pub(crate) text: Vec<u8>,
-}
-
-/// An optional mapping within a kubeconfig document.
-#[derive(Clone, Copy)]
-struct KubeconfigSection<'d> {
-    document: &'d YamlDocument<'d>,
-    /// The mapping's node, or `None` if it is missing.
-    node: Option<NodeId>,
-    /// The base directory for relative paths.
-    directory: &'d Path,
 }
 
 /// The maximum size of a kubeconfig or credential file, in bytes.
 const MAX_FILE: u64 = 4 << 20;
 
-/// The remedy for an unsupported authentication method.
-const USE_TOKEN: &str = "give the user the 'token' or 'tokenFile' of a ServiceAccount";
+/// The directory in which a pod finds the files of its service account.
+const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Reads the context `name`, or the current one, from a kubeconfig. Errors never quote a secret.
 pub(crate) fn read(path: &Path, name: Option<&str>) -> Result<KubeconfigContext, String> {
     let text = file(path.to_owned())?.text;
-    let context = parse(
-        &String::from_utf8_lossy(&text),
-        path.parent().unwrap_or(path),
-        name,
-    );
-    context.map_err(|error| format!("{}: {error}", path.display()))
+    parse(String::from_utf8_lossy(&text).trim_start_matches('\u{feff}'))
+        .and_then(|kubeconfig| select(kubeconfig, name, path.parent().unwrap_or(path)))
+        .map_err(|error| format!("{}: {error}", path.display()))
 }
 
-pub(crate) fn file(path: PathBuf) -> Result<CredentialFile, String> {
-    match portolan_text::file::read(&path, MAX_FILE) {
-        Ok(text) => Ok(CredentialFile { path, text }),
-        Err(error) => Err(format!("{}: {error}", path.display())),
+/// Reads the service account of the pod that the process runs in.
+///
+/// `Config::incluster` also requires the file `namespace`, which a projected volume may lack.
+pub(crate) fn in_cluster() -> Result<KubeconfigContext, String> {
+    let variable = |name| non_empty(std::env::var(name).ok());
+    let host = variable("KUBERNETES_SERVICE_HOST").ok_or(
+        "not running in a Kubernetes cluster (KUBERNETES_SERVICE_HOST is not set): add \
+         'kubeconfig PATH'",
+    )?;
+    let port = variable("KUBERNETES_SERVICE_PORT")
+        .and_then(|it| it.parse().ok())
+        .unwrap_or(443);
+    let cluster = Cluster {
+        server: Some(format!("https://{}", HostPort { host, port })),
+        certificate_authority: Some("ca.crt".to_owned()),
+        ..Cluster::default()
+    };
+    let user = AuthInfo {
+        token_file: Some("token".to_owned()),
+        ..AuthInfo::default()
+    };
+    load("in-cluster", cluster, user, Path::new(SERVICE_ACCOUNT))
+        .map_err(|error| format!("{error}: set automountServiceAccountToken: true"))
+}
+
+/// Trims a bearer token and checks that it fits in a header, because kube-client would panic.
+pub(crate) fn bearer_token(text: &str) -> Result<SecretString, &'static str> {
+    let token = text.trim_ascii();
+    if token.contains(char::is_control) {
+        return Err("the token has to be one line of text");
     }
+    Ok(token.into())
 }
 
-/// Parses the context `name`, or the current one, from the text of a kubeconfig.
-fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<KubeconfigContext, String> {
-    let document =
-        portolan_yaml::parse(text.trim_start_matches('\u{feff}')).map_err(|it| it.to_string())?;
-    let root = KubeconfigSection {
-        document: &document,
-        node: document.root(),
-        directory,
-    };
-    let name = name
-        .or_else(|| root.text("current-context"))
-        .ok_or("the kubeconfig has no 'current-context': add a context name after the path")?;
-    let context = root.named("context", name)?;
-    let cluster = root.named("cluster", context.text("cluster").unwrap_or_default())?;
-    let user = match context.text("user") {
-        Some(name) => root.named("user", name)?,
-        None => KubeconfigSection { node: None, ..root },
-    };
-    for (section, key, remedy) in [
-        (user, "exec", USE_TOKEN),
-        (user, "auth-provider", USE_TOKEN),
-        (user, "username", USE_TOKEN),
-        (user, "as", USE_TOKEN),
-        (
-            cluster,
-            "proxy-url",
-            "set 'server' to an address that this host can reach directly",
-        ),
-        (
-            cluster,
-            "insecure-skip-tls-verify",
-            "set 'certificate-authority', and 'tls-server-name' if the name differs",
-        ),
-    ] {
-        if section.get(key).node.is_some() && section.text(key) != Some("false") {
-            return Err(format!("'{key}' is not supported: {remedy}"));
+/// Treats an empty value as missing, as kubectl does.
+pub(crate) fn non_empty<T: AsRef<str>>(value: Option<T>) -> Option<T> {
+    value.filter(|it| !it.as_ref().is_empty())
+}
+
+fn parse(text: &str) -> Result<Kubeconfig, String> {
+    // The library's message quotes the neighboring lines, which may contain a token.
+    Kubeconfig::from_yaml(text).map_err(|error| {
+        if let Err(syntax) = portolan_yaml::parse(text) {
+            return syntax.to_string();
         }
-    }
-    let (certificate, key) = (user.pem("client-certificate")?, user.pem("client-key")?);
-    if certificate.is_some() != key.is_some() {
-        return Err("set both 'client-certificate' and 'client-key'".to_owned());
-    }
-    Ok(KubeconfigContext {
-        name: name.to_owned(),
-        server: cluster.text("server").unwrap_or_default().to_owned(),
-        server_name: cluster.text("tls-server-name").map(str::to_owned),
-        authority: cluster.pem("certificate-authority")?,
-        identity: certificate.zip(key),
-        token: match user.text("tokenFile") {
-            Some(path) => Some(file(directory.join(path))?.text),
-            None => user.text("token").map(Vec::from),
-        },
+        let location = match error {
+            KubeconfigError::Parse(error) => error.location(),
+            _ => None,
+        };
+        let line = location.map_or_else(String::new, |it| format!("line {}: ", it.line()));
+        format!(
+            "{line}a key is missing or repeated, or a value has the wrong type: check the file \
+             with 'kubectl config view --kubeconfig PATH'"
+        )
     })
 }
 
-impl<'d> KubeconfigSection<'d> {
-    /// Returns the value of `key`. A null or empty value is treated as missing.
-    fn get(self, key: &str) -> Self {
-        let node = self
-            .node
-            .and_then(|map| self.document.value(map, key).ok()?);
-        let node = node.filter(|it| !matches!(self.document.text(*it), Some("" | "~" | "null")));
-        Self { node, ..self }
-    }
+/// Loads the context `name`, or the current one. Paths are relative to `directory`.
+fn select(
+    kubeconfig: Kubeconfig,
+    name: Option<&str>,
+    directory: &Path,
+) -> Result<KubeconfigContext, String> {
+    let name = name
+        .or_else(|| non_empty(kubeconfig.current_context.as_deref()))
+        .ok_or("the kubeconfig has no 'current-context': add a context name after the path")?;
+    let contexts = kubeconfig.contexts.into_iter();
+    let context = find("context", name, contexts.map(|it| (it.name, it.context)))?;
+    let clusters = kubeconfig.clusters.into_iter();
+    let clusters = clusters.map(|it| (it.name, it.cluster));
+    let cluster = find("cluster", &context.cluster, clusters)?;
+    let users = kubeconfig.auth_infos.into_iter();
+    let user = match non_empty(context.user) {
+        Some(user) => find("user", &user, users.map(|it| (it.name, it.auth_info)))?,
+        None => AuthInfo::default(),
+    };
+    load(name, cluster, user, directory)
+}
 
-    /// Returns the string value of `key`.
-    fn text(self, key: &str) -> Option<&'d str> {
-        self.document.text(self.get(key).node?)
-    }
-
-    /// Finds the context, cluster or user (`what`) with the given name.
-    fn named(self, what: &str, name: &str) -> Result<Self, String> {
-        let list = self.get(&format!("{what}s")).node;
-        let items = list.map_or(&[][..], |list| self.document.items(list));
-        let mut others = Vec::new();
-        for item in items {
-            let item = Self {
-                node: Some(*item),
-                ..self
-            };
-            match item.text("name") {
-                Some(own) if own == name => return Ok(item.get(what)),
-                other => others.extend(other),
-            }
+/// Finds the context, cluster or user (`what`) with the given name.
+fn find<T: Default>(
+    what: &str,
+    name: &str,
+    entries: impl Iterator<Item = (String, Option<T>)>,
+) -> Result<T, String> {
+    let mut others = Vec::new();
+    for (own, entry) in entries {
+        if own == name {
+            return Ok(entry.unwrap_or_default());
         }
-        Err(format!(
-            "there is no {what} {name:?}: use one of {others:?}"
-        ))
+        others.push(own);
     }
+    Err(format!(
+        "there is no {what} {name:?}: use one of {others:?}"
+    ))
+}
 
-    /// Returns the decoded value of `KEY-data` or, without it, the content of the file that `KEY`
-    /// names.
-    fn pem(self, key: &str) -> Result<Option<CredentialFile>, String> {
-        let inline = format!("{key}-data");
-        let Some(data) = self.text(&inline) else {
-            return self
-                .text(key)
-                .map(|path| file(self.directory.join(path)))
-                .transpose();
+/// Checks the settings of a cluster and a user, and reads the files that they name.
+fn load(
+    name: &str,
+    cluster: Cluster,
+    mut user: AuthInfo,
+    directory: &Path,
+) -> Result<KubeconfigContext, String> {
+    if cluster.insecure_skip_tls_verify == Some(true) {
+        return Err("'insecure-skip-tls-verify' is not supported: set \
+                    'certificate-authority', and 'tls-server-name' if the name differs"
+            .to_owned());
+    }
+    let authority = pem(
+        "certificate-authority-data",
+        cluster.certificate_authority_data.as_deref(),
+        cluster.certificate_authority.as_deref(),
+        directory,
+    )?;
+    let certificate = pem(
+        "client-certificate-data",
+        user.client_certificate_data.take().as_deref(),
+        user.client_certificate.take().as_deref(),
+        directory,
+    )?;
+    let key = pem(
+        "client-key-data",
+        user.client_key_data.as_ref().map(|it| it.expose_secret()),
+        user.client_key.take().as_deref(),
+        directory,
+    )?;
+    if certificate.is_some() != key.is_some() {
+        return Err("set both 'client-certificate' and 'client-key'".to_owned());
+    }
+    user.username = non_empty(user.username);
+    if user.username.is_some() && user.password.is_none() {
+        return Err("set both 'username' and 'password'".to_owned());
+    }
+    user.impersonate = non_empty(user.impersonate);
+    user.token = take_token(&mut user, directory)?;
+    // As in kubectl, other credentials take precedence over a plugin.
+    let is_needed = user.token.is_none() && user.username.is_none() && key.is_none();
+    let plugin = user.exec.take().filter(|_| is_needed);
+    let plugin = plugin.map(|it| prepare_plugin(it, &cluster, authority.as_ref(), directory));
+    Ok(KubeconfigContext {
+        name: name.to_owned(),
+        cluster,
+        user,
+        authority,
+        identity: certificate.zip(key),
+        plugin: plugin.transpose()?,
+    })
+}
+
+/// Removes all sources of a bearer token from `user`, and returns the token that applies.
+fn take_token(user: &mut AuthInfo, directory: &Path) -> Result<Option<SecretString>, String> {
+    let path = non_empty(user.token_file.take());
+    let inline = user.token.take().map(|it| it.expose_secret().to_owned());
+    let text = match (path, non_empty(inline), user.auth_provider.take()) {
+        (Some(path), ..) => String::from_utf8_lossy(&file(directory.join(path))?.text).into_owned(),
+        (None, Some(token), _) => token,
+        (None, None, Some(mut provider)) => provider.config.remove("id-token").ok_or(
+            "'auth-provider' is supported only with an 'id-token': replace it with the provider's \
+             'exec' plugin",
+        )?,
+        (None, None, None) => return Ok(None),
+    };
+    Ok(Some(bearer_token(&text)?))
+}
+
+/// Checks the settings of a credential plugin, and adds its full path and the cluster's details.
+fn prepare_plugin(
+    mut plugin: ExecConfig,
+    cluster: &Cluster,
+    authority: Option<&CredentialFile>,
+    directory: &Path,
+) -> Result<ExecConfig, &'static str> {
+    let command = non_empty(plugin.command.as_deref())
+        .filter(|_| non_empty(plugin.api_version.as_deref()).is_some())
+        .ok_or("'exec' needs a 'command' and an 'apiVersion'")?;
+    if plugin.interactive_mode == Some(ExecInteractiveMode::Always) {
+        return Err(
+            "'interactiveMode: Always' is not supported, because the server has no terminal: use \
+             a plugin that needs no input, or the token of a ServiceAccount",
+        );
+    }
+    // A bare name is looked up in PATH.
+    if command.contains('/') {
+        plugin.command = Some(directory.join(command).display().to_string());
+    }
+    if plugin.provide_cluster_info {
+        let inline = Cluster {
+            certificate_authority: None,
+            certificate_authority_data: authority.map(|it| STANDARD.encode(&it.text)),
+            ..cluster.clone()
         };
-        match STANDARD.decode(data.split_whitespace().collect::<String>()) {
-            Ok(text) => Ok(Some(CredentialFile {
-                path: inline.into(),
-                text,
-            })),
-            Err(_) => Err(format!(
-                "'{inline}' is not base64: take it from 'kubectl config view --raw'"
-            )),
-        }
+        plugin.cluster = ExecAuthCluster::try_from(&inline).ok();
+    }
+    Ok(plugin)
+}
+
+/// Returns the decoded `data` of the key `key` or, without it, the content of the file at `path`.
+fn pem(
+    key: &str,
+    data: Option<&str>,
+    path: Option<&str>,
+    directory: &Path,
+) -> Result<Option<CredentialFile>, String> {
+    let Some(data) = non_empty(data) else {
+        let path = non_empty(path);
+        return path.map(|path| file(directory.join(path))).transpose();
+    };
+    match STANDARD.decode(data.split_whitespace().collect::<String>()) {
+        Ok(text) => Ok(Some(CredentialFile {
+            path: key.into(),
+            text,
+        })),
+        Err(_) => Err(format!(
+            "'{key}' is not base64: take it from 'kubectl config view --raw'"
+        )),
+    }
+}
+
+fn file(path: PathBuf) -> Result<CredentialFile, String> {
+    match portolan_text::file::read(&path, MAX_FILE) {
+        Ok(text) => Ok(CredentialFile { path, text }),
+        Err(error) => Err(format!("{}: {error}", path.display())),
     }
 }

@@ -15,6 +15,7 @@ mod access;
 mod api;
 mod client;
 pub mod directive;
+mod exec;
 mod handle;
 mod inventory;
 mod json;

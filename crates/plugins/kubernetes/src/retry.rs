@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use portolan_client::{Backoff, HttpError};
 
+use crate::access::ApiCredentialError;
+
 /// The reason why a list or watch request to the Kubernetes API failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ApiRequestError {
@@ -25,8 +27,11 @@ pub(crate) enum ApiRequestError {
     #[error("{0}")]
     Protocol(&'static str),
     /// The credential files are unreadable or invalid.
+    #[error(transparent)]
+    Credentials(#[from] ApiCredentialError),
+    /// The credential plugin of the kubeconfig returned no credentials.
     #[error("{0}")]
-    Credentials(String),
+    Plugin(String),
 }
 
 /// The retry policy of one watcher: exponential backoff, with special delays for some errors.
@@ -66,7 +71,7 @@ impl ApiRequestError {
             | Self::Http(HttpError::BodyTooLarge(_) | HttpError::LineTooLong(_)) => "protocol",
             Self::Http(_) => "connect",
             Self::Timeout => "timeout",
-            Self::Credentials(_) => "credentials",
+            Self::Credentials(_) | Self::Plugin(_) => "credentials",
         };
         word.to_owned()
     }
@@ -80,9 +85,13 @@ impl ApiRequestError {
             Self::Credentials(_) => {
                 "allow the user that the server runs as to read the credential files"
             }
+            Self::Plugin(_) => {
+                "run the 'exec' command of the kubeconfig as the server's user to see its messages"
+            }
             Self::Http(HttpError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 "check 'certificate-authority' and 'tls-server-name'"
             }
+            Self::Http(HttpError::Proxy(_)) => "check 'proxy-url', and the log of the proxy",
             Self::Status(..)
             | Self::NotInstalled
             | Self::Protocol(_)

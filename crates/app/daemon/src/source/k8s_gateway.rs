@@ -93,9 +93,13 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
     fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
             let (parts, config) = (context.parts, self.directive.value.clone());
-            let client = self
-                .clients
-                .client(self.access()?, &config, &parts.tasks, &parts.stop)?;
+            let client = self.clients.client(
+                self.access()?,
+                &config,
+                parts.has_final_user.subscribe(),
+                &parts.tasks,
+                &parts.stop,
+            )?;
             context.add_layer(WildcardDepth::Any, None).await;
             let publish_input = (!self.publishers.is_empty()).then(PublishedRecordSource::default);
             let sink = KubernetesRecordSink {

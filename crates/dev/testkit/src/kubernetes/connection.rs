@@ -33,6 +33,7 @@ pub(super) fn serve(mut stream: &TcpStream, shared: &FakeKubernetesShared) -> io
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let mut state = shared.lock();
     state.requests.push(line.to_owned());
+    state.headers.extend(head.iter().skip(1).cloned());
     let request = KINDS.iter().find_map(|kind| {
         let version = *state.versions.get(kind.name)?;
         Some(ListOrWatchRequest {
