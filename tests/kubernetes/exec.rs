@@ -5,13 +5,16 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
+use portolan_testkit::kubernetes::objects::ingress;
 use portolan_testkit::tls::PemIdentity;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::fixture::{A1, A2, ALL, KubernetesFixture, api, directive, until};
+use super::publish::ACCOUNT;
 use super::secure_api::{SecureApi, watch_services};
 use crate::cli::fixture::run;
+use crate::publish::mock::{MockProviders, TOKEN};
 use crate::server::TestServer;
 use crate::support::{needs, needs_root};
 
@@ -138,6 +141,27 @@ fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::R
         .ports
         .await_address("web.prod.example.org", [192, 0, 2, 1])?;
     ensure!(plugin.runs() == ["65534"], "{:?}", plugin.runs());
+    Ok(())
+}
+
+#[test]
+fn publish_once_runs_the_plugin() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()?.filter(|_| needs(&["haproxy"])) else {
+        return Ok(());
+    };
+    let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
+    plugin.prints(&json!({"token": "first"}))?;
+    secure.api.put(&ingress("a", "a.example.org", A1));
+    let directives = directive("publish_only") + &mock.directive(ACCOUNT, "");
+    let corefile = format!(". {{; {directives} }}").replace(';', "\n");
+    let config = secure.kubeconfig(&plugin.user("sh"));
+    let files = [
+        ("Corefile", &*corefile),
+        ("kubeconfig", &config),
+        ("token", TOKEN),
+    ];
+    run(&["publish", "--once"], &files)?.ensure_code(0)?;
+    ensure!(plugin.runs().len() == 1, "{:?}", plugin.runs());
     Ok(())
 }
 

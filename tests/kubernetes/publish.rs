@@ -350,7 +350,7 @@ fn containers_and_objects_share_a_publisher_and_names_all_adds_the_answers() -> 
 }
 
 /// The account on the mock provider.
-const ACCOUNT: &str = "cloudflare";
+pub(super) const ACCOUNT: &str = "cloudflare";
 
 /// Starts an API server with `objects`, and a server that both serves and publishes them.
 fn both(

@@ -74,6 +74,8 @@ async fn run_cycles(
     metrics: &MetricsRegistry,
 ) -> anyhow::Result<PublishRunResult> {
     let mut services = SharedServices::new(metrics, &Readiness::default(), &Handle::current())?;
+    // This command never changes its user.
+    services.sources.has_final_user.send_replace(true);
     if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
         let mut public = services.sources.wan.public();
         services
