@@ -57,25 +57,19 @@ fn providers_are_reached_through_a_proxy_that_resolves_their_names() -> anyhow::
         let identity = authority.issue(&["provider.test"], CertificateValidity::Current)?;
         let api = SocketAddr::from(([127, 0, 0, 1], mock.port));
         let https = runtime.block_on(TlsFront::start(&identity, api))?;
-        let requests = start_proxy(api, https.addr())?;
+        let requests = start_proxy(https.addr())?;
         let command = command()
             .env("HTTPS_PROXY", PROXY)
-            .env("http_proxy", PROXY)
             .file("ca.pem", authority.pem());
-        let _server = publisher(command, &both_schemes(&mock))?;
+        let _server = publisher(command, &unresolvable_provider(&mock))?;
 
         mock.await_values("gandi", "app", "A 198.51.100.1")?;
-        mock.await_values("webhook", "app", "A 198.51.100.1")?;
         let requests = requests
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
         ensure!(
             requests.contains("CONNECT provider.test:443 "),
-            "{requests}"
-        );
-        ensure!(
-            requests.contains("GET http://provider.test:80/webhook"),
             "{requests}"
         );
         ensure!(!requests.contains(TOKEN), "{requests}");
@@ -88,7 +82,7 @@ fn a_failing_proxy_is_reported_without_its_credentials() -> anyhow::Result<()> {
     for (url, symptoms) in [
         (
             "http://user:hunter2@127.0.0.1:3128",
-            ["authorization required", "127.0.0.1:3128 answers 407"],
+            ["authorization required", "127.0.0.1:3128"],
         ),
         (
             "http://user:hunter2@127.0.0.1:3129",
@@ -96,7 +90,7 @@ fn a_failing_proxy_is_reported_without_its_credentials() -> anyhow::Result<()> {
         ),
         (
             "socks5://user:hunter2@127.0.0.1:3128",
-            ["HTTPS_PROXY is not a usable", "HTTP_PROXY is not a usable"],
+            ["HTTPS_PROXY is not a usable", "write http://HOST:PORT"],
         ),
     ] {
         isolated("", || {
@@ -104,12 +98,12 @@ fn a_failing_proxy_is_reported_without_its_credentials() -> anyhow::Result<()> {
                 return Ok(());
             };
             let api = SocketAddr::from(([127, 0, 0, 1], mock.port));
-            start_proxy(api, api)?;
+            start_proxy(api)?;
             let command = command()
                 .env("HTTPS_PROXY", url)
-                .env("HTTP_PROXY", url)
                 .file("ca.pem", TestAuthority::new()?.pem());
-            let (site, _engine) = publisher(command, &format!("debug; {}", both_schemes(&mock)))?;
+            let (site, _engine) =
+                publisher(command, &format!("debug; {}", unresolvable_provider(&mock)))?;
             for symptom in symptoms {
                 await_raised(&site, "publish_fails", symptom)?;
             }
@@ -141,16 +135,15 @@ fn publisher(
     Ok((start(command, &format!("{docker}; {directives}"))?, engine))
 }
 
-/// Returns a directive for a provider over HTTPS and one over HTTP, at a name without an address.
-fn both_schemes(mock: &MockProviders) -> String {
+/// Returns a directive for a provider over HTTPS, at a name without an address.
+fn unresolvable_provider(mock: &MockProviders) -> String {
     let url = format!("http://127.0.0.1:{}", mock.port);
-    let directive = |account, new| mock.directive(account, "").replace(&url, new);
-    directive("gandi", "https://provider.test") + &directive("webhook", "http://provider.test")
+    mock.directive("gandi", "")
+        .replace(&url, "https://provider.test")
 }
 
-/// Starts a proxy at [`PROXY`] that passes requests to `http` and tunnels to `https`. Returns the
-/// headers that it receives.
-fn start_proxy(http: SocketAddr, https: SocketAddr) -> anyhow::Result<Arc<Mutex<String>>> {
+/// Starts a proxy at [`PROXY`] that tunnels to `target`. Returns the headers that it receives.
+fn start_proxy(target: SocketAddr) -> anyhow::Result<Arc<Mutex<String>>> {
     let listener = TcpListener::bind("127.0.0.1:3128")?;
     let requests = Arc::new(Mutex::new(String::new()));
     let log = Arc::clone(&requests);
@@ -166,12 +159,8 @@ fn start_proxy(http: SocketAddr, https: SocketAddr) -> anyhow::Result<Arc<Mutex<
         if !head.contains(CREDENTIALS) {
             return client.write_all(b"HTTP/1.1 407 Who are you\r\nContent-Length: 0\r\n\r\n");
         }
-        let is_tunnel = head.starts_with("CONNECT ");
-        let mut server = TcpStream::connect(if is_tunnel { https } else { http })?;
-        match is_tunnel {
-            true => client.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?,
-            false => server.write_all(head.as_bytes())?,
-        }
+        let server = TcpStream::connect(target)?;
+        client.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
         relay(client, server);
         Ok(())
     };

@@ -126,7 +126,7 @@ fn engines_providers_and_other_servers_are_found_by_name() -> anyhow::Result<()>
         // Nothing listens at the proxy's address, so only direct connections work.
         let command = own_resolver()
             .env("HTTP_PROXY", "http://127.0.0.1:3128")
-            .env("NO_PROXY", "provider.test");
+            .env("HTTPS_PROXY", "http://127.0.0.1:3128");
         let directives = format!(
             "hosts /dev/null {{; 127.0.0.1 engine.test ip.test provider.test; \
                192.0.2.8 web.test; fallthrough; }}; \

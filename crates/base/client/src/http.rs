@@ -4,8 +4,8 @@ use std::io;
 
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
-use hyper::{Request, Response, StatusCode, Uri};
+use hyper::header::{HOST, HeaderValue};
+use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -59,7 +59,7 @@ impl HttpClient {
         }
     }
 
-    /// Sends the requests to a TCP or TLS server through `proxy`, if there is one. The caller must
+    /// Sends the requests to a TLS server through `proxy`, if there is one. The caller must
     /// then apply a timeout to [`Self::send`].
     #[must_use]
     pub fn with_proxy(self, proxy: Option<HttpProxy>) -> Self {
@@ -86,7 +86,7 @@ impl HttpClient {
             }
         };
         request.headers_mut().insert(HOST, host);
-        let stream = Box::pin(self.connect(&mut request)).await?;
+        let stream = Box::pin(self.connect()).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         let cancel = self.cancel.clone();
         self.tracker.spawn(async move {
@@ -96,38 +96,16 @@ impl HttpClient {
                 _ = connection => {}
             }
         });
-        let response = sender.send_request(request).await?;
-        match (&self.proxy, response.status()) {
-            (Some(proxy), status @ StatusCode::PROXY_AUTHENTICATION_REQUIRED) => {
-                Err(proxy.failed(format!("answers {status}")).into())
-            }
-            _ => Ok(response),
-        }
+        Ok(sender.send_request(request).await?)
     }
 
-    /// Opens the connection for `request`, and addresses the request to the proxy if that reads it.
-    async fn connect(
-        &self,
-        request: &mut Request<String>,
-    ) -> Result<Box<dyn ByteStream>, HttpError> {
+    async fn connect(&self) -> Result<Box<dyn ByteStream>, HttpError> {
         Ok(match (&self.proxy, &self.address) {
             (Some(proxy), ServerEndpoint::Tls(server, config)) => {
                 handshake(proxy.tunnel(server).await?, config, &server.host).await?
             }
             (Some(proxy), ServerEndpoint::TlsWithName(server, config, name)) => {
                 handshake(proxy.tunnel(server).await?, config, name).await?
-            }
-            // Proxies usually allow tunnels only to port 443, so plain HTTP uses the absolute form
-            // (RFC 9112 §3.2.2).
-            (Some(proxy), ServerEndpoint::Tcp(server)) => {
-                let absolute = Uri::try_from(format!("http://{server}{}", request.uri()));
-                *request.uri_mut() = absolute.map_err(hyper::http::Error::from)?;
-                if let Some(authorization) = proxy.authorization.clone() {
-                    request
-                        .headers_mut()
-                        .insert(PROXY_AUTHORIZATION, authorization);
-                }
-                proxy.connect().await?
             }
             _ => self.address.connect().await?,
         })

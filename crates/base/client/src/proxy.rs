@@ -1,4 +1,7 @@
-//! The HTTP proxy that `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` choose for a server.
+//! The HTTP proxy that `HTTPS_PROXY` and `NO_PROXY` choose for a server.
+//!
+//! `HTTP_PROXY` is ignored. A server without TLS is on the local network, often in the next
+//! container, and a proxy would see the token of each request.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -19,7 +22,7 @@ use crate::tcp::Prepared;
 pub struct HttpProxy {
     address: HostPort,
     /// The value of `Proxy-Authorization`, which is marked as sensitive.
-    pub(crate) authorization: Option<HeaderValue>,
+    authorization: Option<HeaderValue>,
 }
 
 /// The reason why a request cannot pass the proxy.
@@ -41,29 +44,25 @@ pub enum ProxyError {
 const TUNNEL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl HttpProxy {
-    /// Returns the proxy that the environment specifies for `server`, if any.
+    /// Returns the proxy that the environment specifies for an HTTPS server, if any.
     ///
     /// # Errors
     ///
     /// Fails if the variable that applies is not the URL of an HTTP proxy.
-    pub fn from_environment(server: &HostPort, is_tls: bool) -> Result<Option<Self>, ProxyError> {
+    pub fn from_environment(server: &HostPort) -> Result<Option<Self>, ProxyError> {
         let variable = |name: &str| Some(std::env::var_os(name)?.to_string_lossy().into_owned());
-        Self::choose(server, is_tls, variable)
+        Self::choose(server, variable)
     }
 
     fn choose(
         server: &HostPort,
-        is_tls: bool,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, ProxyError> {
         let first_set = |names: [&'static str; 2]| {
             let mut values = names.into_iter().filter_map(|it| Some((it, variable(it)?)));
             values.find(|(_, value)| !value.is_empty())
         };
-        let Some((name, url)) = first_set(match is_tls {
-            true => ["HTTPS_PROXY", "https_proxy"],
-            false => ["HTTP_PROXY", "http_proxy"],
-        }) else {
+        let Some((name, url)) = first_set(["HTTPS_PROXY", "https_proxy"]) else {
             return Ok(None);
         };
         let (_, exceptions) = first_set(["NO_PROXY", "no_proxy"]).unwrap_or_default();
@@ -94,7 +93,7 @@ impl HttpProxy {
     }
 
     /// Connects to the proxy itself.
-    pub(crate) async fn connect(&self) -> Result<Box<dyn ByteStream>, ProxyError> {
+    async fn connect(&self) -> Result<Box<dyn ByteStream>, ProxyError> {
         let stream = ServerEndpoint::Tcp(self.address.clone()).connect().await;
         stream.map_err(|error| self.failed(format!("cannot be reached: {error}")))
     }
@@ -119,7 +118,7 @@ impl HttpProxy {
     }
 
     /// Returns an error for what the proxy did, which is given as a verb phrase.
-    pub(crate) fn failed(&self, symptom: String) -> ProxyError {
+    fn failed(&self, symptom: String) -> ProxyError {
         ProxyError::Failed(self.address.clone(), symptom)
     }
 }
@@ -145,15 +144,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_scheme_chooses_the_variable() {
-        let both = [("HTTPS_PROXY", "http://a:1"), ("HTTP_PROXY", "b:2")];
-        assert_eq!(choose("api.test", true, &both), "a:1");
-        assert_eq!(choose("api.test", false, &both), "b:2");
+    fn only_the_variables_for_https_apply() {
+        let both = [("HTTPS_PROXY", "a:1"), ("https_proxy", "http://b:2")];
+        assert_eq!(choose("api.test", &both), "a:1");
         let lower = [("HTTPS_PROXY", ""), ("https_proxy", "http://[fd00::1]/")];
-        assert_eq!(choose("api.test", true, &lower), "[fd00::1]:80");
-        assert_eq!(choose("api.test", false, &lower), "direct");
-        let all = [("ALL_PROXY", "socks5://a:1")];
-        assert_eq!(choose("api.test", true, &all), "direct");
+        assert_eq!(choose("api.test", &lower), "[fd00::1]:80");
+        let all = [("ALL_PROXY", "socks5://a:1"), ("HTTP_PROXY", "http://b:2")];
+        assert_eq!(choose("api.test", &all), "direct");
     }
 
     #[test]
@@ -170,8 +167,8 @@ mod tests {
             ("api.test", "*", "direct"),
             ("192.0.2.1", "*", "direct"),
         ] {
-            let variables = [("HTTP_PROXY", "http://a:1"), ("no_proxy", exceptions)];
-            assert_eq!(choose(host, false, &variables), expected, "{host}");
+            let variables = [("HTTPS_PROXY", "http://a:1"), ("no_proxy", exceptions)];
+            assert_eq!(choose(host, &variables), expected, "{host}");
         }
     }
 
@@ -189,7 +186,7 @@ mod tests {
             "http://user:1234/secret@a:1",
             "http://user:1234#secret@a:1",
         ] {
-            assert_eq!(choose("api.test", true, &[("HTTPS_PROXY", url)]), expected);
+            assert_eq!(choose("api.test", &[("HTTPS_PROXY", url)]), expected);
         }
     }
 
@@ -205,9 +202,9 @@ mod tests {
     }
 
     /// Returns the address of the proxy for `host`, `direct`, or the error.
-    fn choose(host: &str, is_tls: bool, variables: &[(&str, &str)]) -> String {
+    fn choose(host: &str, variables: &[(&str, &str)]) -> String {
         let variable = |name: &str| Some(variables.iter().find(|it| it.0 == name)?.1.to_owned());
-        match HttpProxy::choose(&HostPort::parse(host, 443).unwrap(), is_tls, variable) {
+        match HttpProxy::choose(&HostPort::parse(host, 443).unwrap(), variable) {
             Ok(Some(proxy)) => proxy.address.to_string(),
             Ok(None) => "direct".to_owned(),
             Err(error) => error.to_string(),

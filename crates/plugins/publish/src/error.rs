@@ -117,8 +117,8 @@ impl PublishError {
                  accept TCP connections"
             }
             Self::Proxy(_) => {
-                "check the address and the credentials in HTTPS_PROXY or HTTP_PROXY, and the \
-                 proxy's log; to bypass the proxy, add the provider's host to NO_PROXY"
+                "check the address and the credentials in HTTPS_PROXY, and the proxy's log; to \
+                 bypass the proxy, add the provider's host to NO_PROXY"
             }
             Self::UnknownKey(_) => {
                 "use the same key name and algorithm as in the DNS server's configuration"

@@ -238,7 +238,10 @@ impl ProviderApiClient {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.secret));
         }
         let request = request.body(body.map(Value::to_string).unwrap_or_default())?;
-        let proxy = HttpProxy::from_environment(&self.endpoint.server, self.endpoint.is_encrypted)?;
+        let proxy = match self.endpoint.is_encrypted {
+            true => HttpProxy::from_environment(&self.endpoint.server)?,
+            false => None,
+        };
         let end = CancellationToken::new();
         let client = HttpClient::new(address, &self.tasks, &end).with_proxy(proxy);
         let _end = end.drop_guard();
