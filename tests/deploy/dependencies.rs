@@ -205,12 +205,12 @@ fn restricted_crates_are_used_only_by_their_listed_dependents() {
         let users = TREE.uses.iter().filter(|(_, used)| used == name);
         let users: BTreeSet<&String> = users.map(|(user, _)| user).collect();
         // A rule about an unused crate would check nothing.
-        assert!(!users.is_empty(), "nobody uses {name}");
+        assert!(!users.is_empty(), "no crate uses {name}");
         let unlisted: Vec<_> = users
             .iter()
             .filter(|user| !wrappers.contains(**user))
             .collect();
-        assert!(unlisted.is_empty(), "{unlisted:?} must not know {name}");
+        assert!(unlisted.is_empty(), "{unlisted:?} must not depend on {name}");
     }
 }
 
