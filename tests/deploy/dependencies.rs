@@ -210,7 +210,10 @@ fn restricted_crates_are_used_only_by_their_listed_dependents() {
             .iter()
             .filter(|user| !wrappers.contains(**user))
             .collect();
-        assert!(unlisted.is_empty(), "{unlisted:?} must not depend on {name}");
+        assert!(
+            unlisted.is_empty(),
+            "{unlisted:?} must not depend on {name}"
+        );
     }
 }
 
