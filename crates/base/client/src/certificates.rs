@@ -110,7 +110,7 @@ impl CertificateKeyPaths<'_> {
 
     /// Parses the contents of a client's certificate and key files.
     ///
-    /// Only the server judges a client certificate, so this also accepts those that rustls would
+    /// Only the server verifies a client certificate, so this also accepts those that rustls would
     /// not verify, such as X.509 version 1.
     ///
     /// # Errors

@@ -166,7 +166,7 @@ impl SshHttpClient {
         self.tracker.spawn(async move {
             let run = Box::pin(supervise(&mut child, http, stderr));
             if let Some(Some(error)) = cancel.run_until_cancelled(run).await {
-                // Nobody waits for the error if no request was under way.
+                // The receiver may be gone if no request was in progress.
                 drop(report.send(error));
             }
             // This also reaps the process. It can fail only if the process has already exited.

@@ -12,8 +12,8 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use tokio::net::TcpStream;
 use tower_service::Service;
 
-/// A service that returns a value that is already there, for the steps of hyper-util's connectors
-/// that the caller has taken itself.
+/// A service that returns a stored value once. It passes resolved addresses or an open connection
+/// to a connector of hyper-util, which expects a service that produces them.
 #[derive(Clone)]
 pub(crate) struct Prepared<T>(pub(crate) Option<T>);
 
@@ -44,7 +44,8 @@ pub async fn connect_tcp(
         Ok(stream) => return Ok(stream.into_inner()),
         Err(error) => error,
     };
-    // Callers choose their advice by the error of the system, which the connector only lends.
+    // Callers suggest a fix based on the OS error. The connector exposes it only by reference, so
+    // it is rebuilt here.
     let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
     Err(match cause.map(|it| (it.raw_os_error(), it.kind())) {
         Some((Some(code), _)) => io::Error::from_raw_os_error(code),

@@ -29,7 +29,7 @@ pub struct DockerConfig {
     pub member: Arc<str>,
     /// The address of the engine's API.
     pub endpoint: EngineEndpoint,
-    /// Whether the process has dropped the privileges that it is going to drop.
+    /// Whether the process has switched to its final user, or has no switch to make.
     pub has_final_user: watch::Receiver<bool>,
     /// The patterns from which names are derived, if any are configured.
     pub derived: Option<NamePatternConfig>,

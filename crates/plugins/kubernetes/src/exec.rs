@@ -24,7 +24,7 @@ use crate::kubeconfig::{CredentialFile, bearer_token, non_empty};
 /// The runner of one cluster's credential plugin. All watchers share it, and at most one process
 /// runs at a time.
 pub(crate) struct CredentialPlugin {
-    /// Whether the process has dropped the privileges that it is going to drop.
+    /// Whether the process has switched to its final user, or has no switch to make.
     has_final_user: watch::Receiver<bool>,
     last: Mutex<Option<PluginRun>>,
 }
@@ -78,7 +78,7 @@ impl CredentialPlugin {
     ) -> Result<PluginCredentials, String> {
         let (settings, asked) = (json!([plugin, plugin.cluster]), Instant::now());
         let mut last = self.last.lock().await;
-        #[expect(clippy::disallowed_methods, reason = "this is a shell")]
+        #[expect(clippy::disallowed_methods, reason = "credentials expire by the clock")]
         let now = SystemTime::now();
         if let Some(run) = &*last
             && run.settings == settings

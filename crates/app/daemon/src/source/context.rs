@@ -27,8 +27,8 @@ pub(crate) struct RecordSourceServices {
     pub(crate) pools: PoolRegistry,
     /// The gate that delays `/ready` until sources have loaded.
     pub(crate) readiness: ReadinessGate,
-    /// Whether the process has dropped the privileges that it is going to drop. Sources start no
-    /// other program before that.
+    /// Whether the process has switched to its final user, or has no switch to make. Sources start
+    /// no other program before that.
     pub(crate) has_final_user: watch::Sender<bool>,
     /// Tracks the tasks of all sources.
     pub(crate) tasks: TaskTracker,

@@ -45,7 +45,7 @@ pub(super) enum QueryFailure {
 
 /// hickory's sockets to one name server.
 ///
-/// They go to the full socket address, because hickory's configuration has no room for the
+/// They connect to the full socket address, because hickory's configuration cannot hold the
 /// interface of a link-local address.
 #[derive(Clone)]
 struct NameServerSockets {

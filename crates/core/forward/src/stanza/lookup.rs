@@ -26,9 +26,9 @@ pub(crate) struct BootstrapServers {
     pub(crate) upstreams: Vec<Vec<Arc<Upstream>>>,
 }
 
-/// Returns the addresses of a host, with `port`. If `resolver` is set, only its servers are queried. Otherwise
-/// the system's resolver comes first, because only it knows `/etc/hosts` and the names of
-/// containers, and then the upstreams. The error has the reason of each source.
+/// Returns the addresses of a host, with `port`. If `resolver` is set, only its servers are
+/// queried. Otherwise the system's resolver comes first, because only it knows `/etc/hosts` and the
+/// names of containers, and then the upstreams. The error has the reason of each source.
 pub(crate) async fn addresses(
     host: &str,
     port: u16,
