@@ -10,6 +10,7 @@ mod failure;
 mod fixture;
 mod hostile;
 mod joining;
+mod kills;
 mod lans;
 mod limits;
 mod members;

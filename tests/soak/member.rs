@@ -87,8 +87,7 @@ impl SoakMember {
         })
     }
 
-    /// Stops the server and checks that it exits cleanly, with no panics other than the known one
-    /// in memberlist.
+    /// Stops the server and checks that it exits cleanly and has not panicked.
     pub(super) fn stop(&mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::SIGTERM)?;
         let status = self
@@ -96,25 +95,11 @@ impl SoakMember {
             .wait()
             .ok()
             .context("the server does not end")?;
-        // A member recovers from this panic (docs/guides/cluster.md); the clients check the
-        // recovery.
-        let is_known = |line: &&str| {
-            // The task that leaves the cluster logs it again, without the source location.
-            let is_theirs =
-                line.contains("memberlist-core-0.8.5") || line.contains(r#""msg":"leave""#);
-            is_theirs && line.contains("index out of bounds")
-        };
         let log = self.log();
-        let panics = log.lines().filter(|line| line.contains("panic"));
-        let (known, others): (Vec<_>, Vec<_>) = panics.partition(is_known);
-        println!(
-            "member {}: {} panics of memberlist",
-            self.number,
-            known.len()
-        );
+        let panics: Vec<&str> = log.lines().filter(|line| line.contains("panic")).collect();
         ensure!(
-            status.success() && others.is_empty(),
-            "{status}, {others:?}"
+            status.success() && panics.is_empty(),
+            "{status}, {panics:?}"
         );
         Ok(())
     }

@@ -79,7 +79,6 @@ pub(crate) fn stacktrace(config: &ValidatedConfig) -> bool {
 pub(crate) fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
     std::panic::set_hook(Box::new(move |panic| {
         panics.inc();
-        portolan_cluster::note_panic();
         if stacktrace.load(Ordering::Relaxed) {
             let stack = Backtrace::force_capture();
             tracing::error!(plugin = "errors", %stack, "panic: {panic}");

@@ -297,43 +297,6 @@ mod tests {
         cluster.ended().await;
     }
 
-    #[tokio::test]
-    async fn a_member_joins_anew_after_a_panic_on_its_thread() {
-        let (one, other) = (
-            start("127.44.21.4:7946").await,
-            start("127.44.21.5:7946").await,
-        );
-        other.reconfigure(ClusterSettings {
-            seeds: vec![SeedAddress {
-                host: "127.44.21.4".to_owned(),
-                port: 7946,
-            }],
-            ..ClusterSettings::default()
-        });
-        let before = next_id(&other, "").await;
-
-        one._runtime
-            .run(async { crate::note_panic() })
-            .await
-            .unwrap();
-
-        assert_ne!(next_id(&other, &before).await, before);
-    }
-
-    /// Waits until `cluster` knows the member at 127.44.21.4 by an ID other than `before`.
-    async fn next_id(cluster: &ClusterHandle, before: &str) -> String {
-        let is_it = |it: &&MemberStatus| {
-            it.address.as_deref() == Some("127.44.21.4:7946") && it.id != before
-        };
-        for _ in 0..300 {
-            if let Some(member) = cluster.members().iter().find(is_it) {
-                return member.id.clone();
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("{:?}", cluster.members());
-    }
-
     /// Starts a member whose only seed does not exist.
     async fn start(bind: &str) -> ClusterHandle {
         let config = ClusterConfig {

@@ -1,20 +1,21 @@
 //! SWIM membership and gossip, built on the memberlist crate.
 //!
-//! This is the only module that uses memberlist: none of its types leave the module, and it is
-//! instantiated once, here. The submodules add what memberlist lacks:
+//! This is the only module that uses memberlist: none of its types leave the module. The
+//! submodules add what memberlist lacks:
 //!
-//! - [`transport`] owns the sockets and limits who may connect, how many at once and for how long.
+//! - [`sockets`] and [`transport`] limit who may connect, how many at once and for how long.
 //!   [`guard`] reads from connections so that neither an endless length prefix nor a length of four
 //!   gigabytes reaches memberlist (both crash it).
 //! - [`delegate`] receives memberlist's callbacks. It never waits, because memberlist cancels a
 //!   waiting delegate midway and the event is lost.
 //! - [`queue`] holds the messages to gossip.
+//! - [`renewal`] forgets dead members, which memberlist cannot do safely.
 //!
 //! Messages carry no sender; a message that needs one must include it.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -23,8 +24,11 @@ use delegate::GossipDelegate;
 use gate::GossipAdmissionGate;
 use ipnet::IpNet;
 use memberlist::Memberlist;
+use memberlist_core::Options;
 use memberlist_proto::{MaybeResolvedAddress, SecretKey};
 use queue::BroadcastQueue;
+use renewal::RenewalTimer;
+use sockets::GossipSockets;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
@@ -38,24 +42,33 @@ mod gate;
 mod guard;
 mod options;
 mod queue;
+mod renewal;
+mod sockets;
 mod transport;
 
 #[cfg(test)]
 mod tests;
 
-/// A handle to this member's SWIM membership and gossip. Clones share the same instance.
+/// A handle to this member's SWIM membership and gossip. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct GossipNode {
-    list: Memberlist<GossipTransport, GossipDelegate>,
+    /// The memberlist instance that is in use.
+    list: Arc<ArcSwap<MemberlistInstance>>,
+    sockets: Arc<GossipSockets>,
+    /// The options of every instance, without the keys.
+    options: Arc<Options>,
+    renewal: Arc<Mutex<RenewalTimer>>,
     /// The messages waiting to be gossiped.
     queue: Arc<BroadcastQueue>,
     /// The admission control for connections and datagrams.
     gate: Arc<GossipAdmissionGate>,
     /// The counters of dropped events and rejected members.
     counts: Arc<delegate::GossipDelegateCounters>,
-    /// Tracks joins that continue after their caller has timed out.
+    /// Tracks joins that continue after their caller has timed out, and replaced instances.
     tracker: TaskTracker,
 }
+
+type MemberlistInstance = Memberlist<GossipTransport, GossipDelegate>;
 
 /// The start-up configuration of the gossip layer.
 #[derive(Clone)]
@@ -190,6 +203,15 @@ impl GossipNode {
         events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
     ) -> Result<Self, GossipStartError> {
+        Self::start_with(options::timing(), config, events, exchange).await
+    }
+
+    async fn start_with(
+        timing: Options,
+        config: GossipConfig,
+        events: mpsc::Sender<GossipEvent>,
+        exchange: Arc<ArcSwap<Bytes>>,
+    ) -> Result<Self, GossipStartError> {
         let keys = config
             .keys
             .iter()
@@ -205,13 +227,13 @@ impl GossipNode {
         ));
         let queue = Arc::new(BroadcastQueue::default());
         let counts = Arc::default();
-        let transport = transport::GossipTransportOptions {
-            id: config.id.shared(),
-            bind: config.bind,
-            advertise: config.advertise,
-            max_packet: options::max_packet(&label, encrypted),
-            gate: Arc::clone(&gate),
-        };
+        let sockets = GossipSockets::open(config.bind, config.advertise, &gate)
+            .map_err(|error| GossipStartError::Listen(config.bind, error.to_string()))?;
+        let sockets = Arc::new(sockets);
+        let max_packet = options::max_packet(&label, encrypted);
+        let (transport, inbox) =
+            GossipTransport::with_inbox(config.id.shared(), max_packet, &gate, &sockets, None);
+        sockets.deliver_to(inbox);
         let delegate = GossipDelegate::new(
             config.id,
             events,
@@ -220,27 +242,35 @@ impl GossipNode {
             Arc::clone(&gate),
             Arc::clone(&counts),
         );
-        let options = options::options(label, &keys);
+        let keyless = timing.with_label(label);
+        let options = options::with_keys(keyless.clone(), &keys);
         let list = Box::pin(Memberlist::with_delegate(delegate, transport, options))
             .await
             .map_err(|error| GossipStartError::Listen(config.bind, error.to_string()))?;
         let gossip = Self {
-            list,
+            list: Arc::new(ArcSwap::from_pointee(list)),
+            sockets,
+            options: Arc::new(keyless),
+            renewal: Arc::default(),
             queue,
             gate,
             counts,
             tracker: TaskTracker::new(),
         };
-        if encrypted && !gossip.list.encryption_enabled() {
+        if encrypted && !gossip.list().encryption_enabled() {
             gossip.shutdown().await;
             return Err(GossipStartError::Plaintext);
         }
         Ok(gossip)
     }
 
+    fn list(&self) -> Arc<MemberlistInstance> {
+        self.list.load_full()
+    }
+
     #[cfg(test)]
     pub(crate) fn address(&self) -> SocketAddr {
-        *self.list.advertise_address()
+        self.sockets.advertise
     }
 
     /// Gossips a message, which must fit into a datagram. Has no effect without other members.
@@ -257,9 +287,9 @@ impl GossipNode {
         message: Bytes,
     ) -> Result<(), SendError> {
         let sent = if reliable {
-            Box::pin(self.list.send_reliable(&to, message)).await
+            Box::pin(self.list().send_reliable(&to, message)).await
         } else {
-            Box::pin(self.list.send(&to, message)).await
+            Box::pin(self.list().send(&to, message)).await
         };
         sent.map_err(|error| SendError(error.to_string()))
     }
@@ -268,13 +298,20 @@ impl GossipNode {
     /// after [`JOIN_TIMEOUT`].
     pub(crate) async fn join(&self, to: SocketAddr) -> Result<(), JoinError> {
         // Spawn the join, so that a timeout does not cancel memberlist midway.
-        let list = self.list.clone();
+        let node = self.clone();
         let joining = self.tracker.spawn(async move {
-            let join = list.join(MaybeResolvedAddress::resolved(to));
-            Box::pin(join).await.map_err(|error| error.to_string())
+            loop {
+                let list = node.list();
+                let join = list.join(MaybeResolvedAddress::resolved(to));
+                Box::pin(join).await.map_err(|error| error.to_string())?;
+                // What an instance learns after it was replaced is lost.
+                if list.delegate().is_some_and(GossipDelegate::is_active) {
+                    return Ok::<(), String>(());
+                }
+            }
         });
         match timeout(JOIN_TIMEOUT, joining).await {
-            Ok(Ok(Ok(_))) => Ok(()),
+            Ok(Ok(Ok(()))) => Ok(()),
             Ok(Ok(Err(error))) => Err(options::join_error(&error)),
             Ok(Err(_)) => Err(JoinError::Unreachable("stopped".to_owned())),
             Err(_) => Err(JoinError::Unreachable("timed out".to_owned())),
@@ -283,7 +320,7 @@ impl GossipNode {
 
     /// Returns the live members, including this one.
     pub(crate) async fn online(&self) -> Vec<(MemberId, SocketAddr, ProtocolFeatures)> {
-        let members = self.list.online_members().await;
+        let members = self.list().online_members().await;
         let entry = |member: &delegate::MemberlistNode| {
             let features = ProtocolFeatures::read(member.meta());
             Some((MemberId::parse(member.id())?, *member.address(), features))
@@ -299,7 +336,7 @@ impl GossipNode {
             .map(|key| secret_key(key))
             .collect::<Result<Vec<_>, usize>>()
             .map_err(KeyChangeError::Length)?;
-        match (self.list.keyring(), keys.first()) {
+        match (self.list().keyring(), keys.first()) {
             (None, None) => Ok(()),
             (None, Some(_)) | (Some(_), None) => Err(KeyChangeError::Restart),
             (Some(ring), Some(first)) => {
@@ -341,30 +378,15 @@ impl GossipNode {
     /// Announces that we are leaving, and waits until at least one member has been sent that.
     /// Nothing can be sent afterwards.
     pub(crate) async fn leave(&self, within: Duration) {
-        // With no other member there is no one to notify, and the index bug described in `panics`
-        // would not correct itself.
-        if self.list.num_members().await < 2 {
-            return;
-        }
-        // As a task of its own, so that a panic does not end the caller.
-        let list = self.list.clone();
-        let leaving = self.tracker.spawn(async move {
-            if let Err(error) = Box::pin(list.leave(within)).await {
-                tracing::debug!(%error, "leave");
-            }
-        });
-        match timeout(within, leaving).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::debug!(%error, "leave"),
-            Err(_) => tracing::debug!("timed out while leaving the cluster"),
+        if let Err(error) = Box::pin(self.list().leave(within)).await {
+            tracing::debug!(%error, "leave");
         }
     }
 
     /// Stops gossip and frees the port. Other members consider us failed unless we left first.
     pub(crate) async fn shutdown(&self) {
-        if let Err(error) = Box::pin(self.list.shutdown()).await {
-            tracing::debug!(%error, "shutdown");
-        }
+        stop(&self.list()).await;
+        self.sockets.close().await;
         self.tracker.close();
     }
 }
@@ -372,6 +394,13 @@ impl GossipNode {
 impl fmt::Debug for GossipNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("GossipNode").finish_non_exhaustive()
+    }
+}
+
+/// Ends the tasks of a memberlist instance. The sockets stay open.
+async fn stop(list: &MemberlistInstance) {
+    if let Err(error) = Box::pin(list.shutdown()).await {
+        tracing::debug!(%error, "shutdown");
     }
 }
 

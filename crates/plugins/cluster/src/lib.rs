@@ -42,7 +42,6 @@ mod local_sources;
 mod member;
 mod metrics;
 mod notice_reporter;
-mod panics;
 mod problems;
 mod replication;
 mod secret;
@@ -63,6 +62,5 @@ pub use config::{
 };
 pub use member::MemberStatus;
 pub use metrics::ClusterMetrics;
-pub use panics::note_panic;
 pub use start_error::ClusterStartError;
 pub use versions::{ZoneVersion, ZoneVersionExchange};

@@ -327,7 +327,7 @@ impl ClusterTask {
         self.report_records();
         self.announce_versions(false).await;
         self.follow_address().await;
-        self.recover().await;
+        self.gossip.forget_dead(now()).await;
     }
 
     /// Sends our health check results for `pool` targets to other members, and passes the tally of

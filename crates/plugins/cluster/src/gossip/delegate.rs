@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -44,6 +44,9 @@ pub(super) struct GossipDelegate {
     counts: Arc<GossipDelegateCounters>,
     /// The live members.
     present: Mutex<BTreeMap<MemberId, SocketAddr>>,
+    /// Whether the delegate's instance is the one in use. An instance that is being filled, or that
+    /// has been replaced, only passes messages on.
+    is_active: AtomicBool,
 }
 
 /// The counters of gossip events and members that were dropped or rejected, and the size of the
@@ -92,6 +95,45 @@ impl GossipDelegate {
             gate,
             counts,
             present: Mutex::default(),
+            is_active: AtomicBool::new(true),
+        }
+    }
+
+    /// Creates an inactive delegate for the instance that is to replace this delegate's instance.
+    pub(super) fn successor(&self) -> Self {
+        Self {
+            me: self.me.clone(),
+            events: self.events.clone(),
+            exchange: Arc::clone(&self.exchange),
+            queue: Arc::clone(&self.queue),
+            gate: Arc::clone(&self.gate),
+            counts: Arc::clone(&self.counts),
+            present: Mutex::default(),
+            is_active: AtomicBool::new(false),
+        }
+    }
+
+    /// Makes `successor` the active delegate instead of this one.
+    pub(super) fn hand_over(&self, successor: &Self) {
+        self.is_active.store(false, Ordering::Release);
+        successor.is_active.store(true, Ordering::Release);
+        self.queue.set_members(successor.present().len());
+    }
+
+    /// Returns whether both delegates know the same live members.
+    pub(super) fn has_members_of(&self, other: &Self) -> bool {
+        *self.present() == *other.present()
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.is_active.load(Ordering::Acquire)
+    }
+
+    /// Reports a change of membership, after which there are `members` live members.
+    fn report_change(&self, event: GossipEvent, members: usize) {
+        if self.is_active() {
+            self.queue.set_members(members);
+            self.send_event(event);
         }
     }
 
@@ -171,9 +213,8 @@ impl EventDelegate for GossipDelegate {
             present.insert(id.clone(), *node.address());
             present.len()
         };
-        self.queue.set_members(members);
         let features = ProtocolFeatures::read(node.meta());
-        self.send_event(GossipEvent::Joined(id, *node.address(), features));
+        self.report_change(GossipEvent::Joined(id, *node.address(), features), members);
     }
 
     async fn notify_leave(&self, node: MemberlistNode) {
@@ -185,8 +226,7 @@ impl EventDelegate for GossipDelegate {
             present.remove(&id);
             present.len()
         };
-        self.queue.set_members(members);
-        self.send_event(GossipEvent::Left(id));
+        self.report_change(GossipEvent::Left(id), members);
     }
 
     async fn notify_update(&self, _node: MemberlistNode) {}
@@ -249,11 +289,18 @@ impl NodeDelegate for GossipDelegate {
     }
 
     async fn local_state(&self, _join: bool) -> Bytes {
-        Bytes::clone(&self.exchange.load())
+        // Two instances of this member must not take each other for peers.
+        if self.is_active() {
+            Bytes::clone(&self.exchange.load())
+        } else {
+            Bytes::new()
+        }
     }
 
     async fn merge_remote_state(&self, octets: &[u8], _join: bool) {
-        self.send_message(GossipEvent::Exchange(Bytes::copy_from_slice(octets)));
+        if self.is_active() {
+            self.send_message(GossipEvent::Exchange(Bytes::copy_from_slice(octets)));
+        }
     }
 }
 

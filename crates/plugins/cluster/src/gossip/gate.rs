@@ -275,6 +275,11 @@ impl GossipAdmissionGate {
         is_news
     }
 
+    /// Returns the current keys, of which the first encrypts.
+    pub(super) fn keys(&self) -> Vec<SecretKey> {
+        lock(&self.keys).clone()
+    }
+
     pub(super) fn set_keys(&self, keys: &[SecretKey]) {
         *lock(&self.keys) = keys.to_vec();
     }

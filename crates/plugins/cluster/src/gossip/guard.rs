@@ -5,6 +5,7 @@
 //! `0f 01 ff ff ff 00` makes it allocate four gigabytes. So this reader passes nothing on until the
 //! whole length has arrived and is within the limits.
 
+use std::fmt::Debug;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -14,16 +15,16 @@ use std::time::Duration;
 use bytes::{Buf as _, BytesMut};
 use memberlist_core::transport::Connection;
 use memberlist_proto::{ProtoReader, ProtoWriter};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{
+    AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf,
+};
 use tokio::time::{Instant, timeout_at};
 
 use super::gate::{
     BufferReservation, ConnectionPermit, ENCRYPTED, GossipAdmissionGate, GossipPrefixMatch, LABELED,
 };
 
-/// A TCP connection for memberlist, with a deadline and validated message lengths.
+/// A connection for memberlist, with a deadline and validated message lengths.
 #[derive(Debug)]
 pub(super) struct GossipConnection {
     reader: GossipStreamReader,
@@ -33,7 +34,7 @@ pub(super) struct GossipConnection {
 /// The read half of a gossip TCP connection, which validates the length prefixes of messages.
 #[derive(Debug)]
 pub(super) struct GossipStreamReader {
-    half: OwnedReadHalf,
+    half: ReadHalf<Box<dyn ByteStream>>,
     /// Data that was received but not yet consumed.
     buffer: BytesMut,
     /// The time at which the connection times out.
@@ -59,13 +60,18 @@ pub(super) struct GossipStreamReader {
 /// The write half of a gossip TCP connection, which enforces the connection's deadline.
 #[derive(Debug)]
 pub(super) struct GossipStreamWriter {
-    half: OwnedWriteHalf,
+    half: WriteHalf<Box<dyn ByteStream>>,
     /// The time at which the connection times out.
     deadline: Instant,
     /// The permit that counts an inbound connection against the connection limits; `None` for an
     /// outbound one.
     _permit: Option<Arc<ConnectionPermit>>,
 }
+
+/// A TCP connection, or a pipe between two memberlist instances of this member.
+pub(super) trait ByteStream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> ByteStream for T {}
 
 /// The maximum lifetime of a connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,7 +99,7 @@ const MAX_VARINT: usize = 5;
 impl GossipConnection {
     /// Wraps a connection with `peer`. Inbound connections come with a `permit`.
     pub(super) fn new(
-        stream: TcpStream,
+        stream: impl ByteStream + 'static,
         peer: SocketAddr,
         gate: Arc<GossipAdmissionGate>,
         permit: Option<ConnectionPermit>,
@@ -101,7 +107,8 @@ impl GossipConnection {
         let deadline = Instant::now() + CONNECTION_TIMEOUT;
         let inbound = permit.is_some();
         let permit = permit.map(Arc::new);
-        let (reader, writer) = stream.into_split();
+        let stream: Box<dyn ByteStream> = Box::new(stream);
+        let (reader, writer) = tokio::io::split(stream);
         Self {
             reader: GossipStreamReader {
                 half: reader,

@@ -78,11 +78,10 @@ pub(super) fn max_packet(label: &Label, encrypted: bool) -> usize {
     (MAX_UDP_PAYLOAD - encryption - label.encoded_overhead()).min(MAX_PACKET)
 }
 
-/// Builds memberlist's options. Its own `lan()` has two values swapped, so that detecting a silent
-/// host would take 13 seconds.
-pub(super) fn options(label: Label, keys: &[SecretKey]) -> Options {
-    let options = Options::lan()
-        .with_label(label)
+/// Builds memberlist's timing options. Its own `lan()` has two values swapped, so that detecting a
+/// silent host would take 13 seconds.
+pub(super) fn timing() -> Options {
+    Options::lan()
         .with_probe_interval(PROBE_INTERVAL)
         .with_probe_timeout(PROBE_TIMEOUT)
         .with_timeout(STREAM_TIMEOUT)
@@ -90,7 +89,13 @@ pub(super) fn options(label: Label, keys: &[SecretKey]) -> Options {
         .with_suspicion_max_timeout_mult(UNCONFIRMED_MULTIPLIER)
         .with_gossip_interval(Duration::from_millis(100))
         .with_push_pull_interval(Duration::from_secs(15))
-        .with_dead_node_reclaim_time(Duration::from_secs(1));
+        .with_dead_node_reclaim_time(Duration::from_secs(1))
+        // memberlist must never remove a dead member itself: see `renewal`.
+        .with_gossip_to_the_dead_time(Duration::MAX)
+}
+
+/// Adds encryption to `options`, unless there are no keys.
+pub(super) fn with_keys(options: Options, keys: &[SecretKey]) -> Options {
     let Some(first) = keys.first() else {
         return options;
     };
@@ -202,6 +207,11 @@ mod tests {
     fn suspicion(members: u32) -> Duration {
         let scale = f64::from(members).log10().max(1.0);
         (PROBE_INTERVAL * u32::try_from(SUSPICION_MULTIPLIER).unwrap()).mul_f64(scale)
+    }
+
+    #[test]
+    fn memberlist_never_removes_a_dead_member_itself() {
+        assert_eq!(timing().gossip_to_the_dead_time(), Duration::MAX);
     }
 
     #[test]

@@ -8,6 +8,8 @@ use tokio::time::{Instant, sleep};
 use super::*;
 use crate::features::ProtocolFeatures;
 
+mod dead_members;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_join_talk_and_leave() {
     for keys in [vec![], vec![KEY.to_vec()]] {
@@ -517,10 +519,16 @@ impl TestNode {
     }
 
     async fn with(config: GossipConfig) -> Self {
+        Self::with_timing(options::timing(), config).await
+    }
+
+    async fn with_timing(timing: Options, config: GossipConfig) -> Self {
         let (sender, events) = mpsc::channel(10_000);
         let id = config.id.clone();
         let exchange = Arc::new(ArcSwap::from_pointee(Bytes::from(id.as_str().to_owned())));
-        let gossip = GossipNode::start(config, sender, exchange).await.unwrap();
+        let gossip = GossipNode::start_with(timing, config, sender, exchange)
+            .await
+            .unwrap();
         Self { id, gossip, events }
     }
 

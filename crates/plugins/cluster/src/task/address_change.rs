@@ -16,7 +16,6 @@ use crate::advertise::AdvertisedAddress;
 use crate::config::ClusterConfig;
 use crate::gossip::GossipNode;
 use crate::member::MemberId;
-use crate::panics::take_panic;
 use crate::shared::report_not_started;
 use crate::start_error::ClusterStartError;
 
@@ -62,21 +61,12 @@ impl ClusterTask {
         }
     }
 
-    /// Restarts the membership layer at the same address if one of its tasks has panicked.
-    pub(super) async fn recover(&mut self) {
-        if take_panic() {
-            self.move_to(self.advertised.clone()).await;
-        }
-    }
-
     /// Leaves the cluster and rejoins under a new ID at the address `next`.
     async fn move_to(&mut self, next: AdvertisedAddress) {
         let actions = self.replication.leave_for(MOVE_HOLD, now());
         self.perform(actions).await;
         self.gossip.leave(GOSSIP_LEAVE_TIMEOUT).await;
         self.gossip.shutdown().await;
-        // Earlier panics belong to the instance that is being replaced.
-        take_panic();
         let me = MemberId::new(&self.config.name, rand::random());
         let reporter = ProblemReporter::new();
         let gossip = loop {

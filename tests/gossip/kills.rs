@@ -1,0 +1,76 @@
+//! A long test that kills members of many small clusters: `just soak-kills`.
+
+use std::env;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::cluster::{TestCluster, TestNode};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
+
+use super::fixture::binary;
+
+/// The environment variable with the path to another binary to test.
+const CHOSEN_BINARY: &str = "PORTOLAN_SOAK_BINARY";
+
+/// The number of clusters. They have two or three members, because memberlist's defect is most
+/// likely to affect a small cluster.
+const CLUSTERS: usize = 40;
+
+/// The number of times that a member of each cluster is killed.
+const ROUNDS: usize = 5;
+
+/// The time within which a killed member is declared dead and then forgotten.
+const ROUND_TIME: Duration = Duration::from_secs(45);
+
+#[test]
+#[ignore = "takes five minutes: just soak-kills"]
+fn two_hundred_kills_cause_no_panic_and_no_wrong_answer() -> anyhow::Result<()> {
+    let program = env::var_os(CHOSEN_BINARY).map_or_else(|| binary().to_owned(), PathBuf::from);
+    let mut clusters = Vec::new();
+    for number in 0..CLUSTERS {
+        let mut cluster = TestCluster::on_loopback(&program, 2 + number % 2)?;
+        for node in cluster.nodes_mut() {
+            node.settings.directives.push("debug".to_owned());
+        }
+        cluster.start()?;
+        clusters.push(cluster);
+    }
+    let mut wrong = Vec::new();
+    for round in 0..ROUNDS {
+        for cluster in &mut clusters {
+            let all = cluster.all();
+            let node = cluster.node_mut(round % all.len());
+            node.kill()?;
+            node.start()?;
+            node.await_ready()?;
+            cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+        }
+        let start = clock();
+        while start.elapsed() < ROUND_TIME {
+            for cluster in &clusters {
+                let all = cluster.all();
+                let diff = cluster.answer_diff(&all, &cluster.expected(&all))?;
+                wrong.extend((!diff.is_match()).then(|| diff.to_string()));
+            }
+            pause(Duration::from_millis(500));
+        }
+    }
+
+    let nodes: Vec<&TestNode> = clusters.iter().flat_map(TestCluster::nodes).collect();
+    let lines: Vec<String> = nodes.iter().flat_map(|node| node.lines()).collect();
+    let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
+    let kills = CLUSTERS * ROUNDS;
+    let (panics, renewals) = (count("panic: "), count("forgot dead members"));
+    let rejoins = count("Cluster started") - nodes.len() - kills;
+    println!(
+        "{kills} kills: {panics} panics, {rejoins} rejoins, {} wrong answers, {renewals} renewals",
+        wrong.len()
+    );
+    ensure!(
+        panics == 0 && rejoins == 0 && wrong.is_empty(),
+        "{wrong:#?}"
+    );
+    ensure!(renewals >= kills, "dead members are not forgotten");
+    Ok(())
+}
