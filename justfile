@@ -147,25 +147,18 @@ test-install *arguments:
     cargo install --locked --git "file://$checkout" --rev "$(git -C "$checkout" rev-parse HEAD)" --root "$root" {{ arguments }} portolan
     "$checkout/scripts/smoke-test" "$root/bin/portolan"
 
-# The static binary of the first release: target/first-release/first.
-[private]
-first-release target=(arch() + "-unknown-linux-musl"):
-    #!/usr/bin/env bash
-    set -euo pipefail
-    made="{{ target }} $(rustc --version)"
-    if [ "$(cat target/first-release/made 2>/dev/null)" = "$made" ]; then exit; fi
-    mkdir -p target/first-release
-    git archive 4c87155 | tar --extract --directory target/first-release
-    cd target/first-release
-    {{ quote(just_executable()) }} dist {{ target }}
-    cp dist/portolan first
-    echo "$made" >made
-
-# Test a cluster that is upgraded host by host from the first release. Needs root.
+# Test compatibility with each release of tests/releases.txt, also in a cluster. Needs root.
 [group('long tests')]
-old-member: first-release
-    PORTOLAN_OLD_MEMBER="$PWD/target/first-release/first" cargo nextest run --locked --test integration \
+old-member:
+    scripts/old-releases debug
+    PORTOLAN_RELEASES="$PWD/target/releases/debug" cargo nextest run --locked --test integration \
         -E 'test(/^gossip::mixed_versions::|^docker::(requests|swarm)::|^cli::released::/)'
+
+# PORTOLAN_SOAK_BINARY can name another build to test.
+# Kill 200 members of 40 small clusters, and look for panics and wrong answers.
+[group('long tests')]
+soak-kills:
+    cargo test --locked --test integration -- --ignored --nocapture gossip::kills
 
 # Test the promised times exactly, one test at a time. Needs an idle machine.
 [group('long tests')]
@@ -287,12 +280,17 @@ bench-peers *arguments: dist
     sync dist/portolan && dd if=dist/portolan iflag=nocache count=0 status=none
     cargo bench --locked --bench queries -- --binary dist/portolan --write docs/internals {{ arguments }}
 
-# Compare the cost of a query with the first release. Needs Valgrind and Knot DNS.
+# Compare the cost of a query with each release of tests/releases.txt. Needs Valgrind and Knot DNS.
 [group('benchmarks')]
-bench-release: dist first-release
-    cargo bench --locked --bench instructions -- --binary target/first-release/first,dist/portolan
-    cargo bench --locked --bench queries -- --binary dist/portolan,target/first-release/first \
-        --peers echo --scenario many,hit,miss --rounds 24 --milliseconds 100
+bench-release: dist
+    #!/usr/bin/env bash
+    set -euo pipefail
+    releases=$(scripts/old-releases dist)
+    for release in $releases; do
+        cargo bench --locked --bench instructions -- --binary "$release,dist/portolan"
+        cargo bench --locked --bench queries -- --binary "dist/portolan,$release" \
+            --peers echo --scenario many,hit,miss --rounds 24 --milliseconds 100
+    done
 
 # Measure signed answers, denials and transfers.
 [group('benchmarks')]

@@ -18,6 +18,7 @@ mod outgoing;
 mod pools;
 mod problems;
 mod publish;
+mod releases;
 mod server;
 mod soak;
 mod support;

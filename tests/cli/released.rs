@@ -1,9 +1,9 @@
-//! Tests that the configurations, scripts and dashboards of the first release (commit 4c87155)
-//! still work.
+//! Tests that the configurations, scripts and dashboards of the first release still work, as they
+//! do with every release of `tests/releases.txt`.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
+use std::fs;
 use std::process::Command;
-use std::{env, fs};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
@@ -17,6 +17,7 @@ use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::{get, request};
 use crate::observe::reference::documented;
+use crate::releases::with_each_release;
 use crate::server::{ServerPorts, TestServer};
 use crate::support::{needs, needs_root};
 
@@ -85,22 +86,20 @@ fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> an
             "joyride.host.name",
             "app.example.org",
         ));
-        // `just old-member` shows that the first release passes, too.
-        for binary in env::var_os("PORTOLAN_OLD_MEMBER")
-            .into_iter()
-            .chain([OsString::from(BINARY)])
-        {
+        let test = |binary: &OsStr| {
             for flags in [
                 "-conf Corefile -dns.port 53 -quiet=true -log-format text",
                 "serve --config portolan.toml -p 53",
             ] {
-                let mut server = start(&binary, flags, &engine)?;
-                use_as_scripts_do(&binary, &server)
-                    .with_context(|| format!("{binary:?} {flags}\n{}", server.output()))?;
+                let mut server = start(binary, flags, &engine)?;
+                use_as_scripts_do(binary, &server)
+                    .with_context(|| format!("{flags}\n{}", server.output()))?;
                 server.end()?;
             }
-        }
-        Ok(())
+            Ok(())
+        };
+        test(OsStr::new(BINARY))?;
+        with_each_release(|release| test(release.binary.as_os_str()))
     })
 }
 

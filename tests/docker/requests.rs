@@ -1,7 +1,6 @@
 //! Tests that the server sends no unnecessary requests to the engine, however containers are named.
 
 use std::collections::BTreeSet;
-use std::env;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -12,10 +11,8 @@ use tempfile::TempDir;
 
 use super::fake::{FakeEngine, container};
 use super::server::launch_server;
+use crate::releases::{Release, with_each_release};
 use crate::support::portolan;
-
-/// The environment variable with the path to the first release's binary.
-pub(super) const OLD_SERVER: &str = "PORTOLAN_OLD_MEMBER";
 
 /// A Corefile with names from labels. `MORE` is a placeholder for additional properties.
 const COREFILE: &str = "\
@@ -61,20 +58,21 @@ fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
 }
 
 #[test]
-fn first_release_sends_the_same_requests_except_for_restarts() -> anyhow::Result<()> {
-    let Some(old) = env::var_os(OLD_SERVER) else {
-        // CI does not have that binary either.
-        eprintln!("skipped: needs {OLD_SERVER}: just old-member");
-        return Ok(());
-    };
-    let old = record_requests(ProcessBuilder::new(old), "")?;
+fn releases_send_the_same_requests_except_for_restarts() -> anyhow::Result<()> {
+    with_each_release(compare_requests)
+}
+
+fn compare_requests(release: &Release) -> anyhow::Result<()> {
+    let old = record_requests(ProcessBuilder::new(&release.binary), "")?;
     let mut new = record_requests(portolan(), "")?;
-    // The first release does not check whether a container is restarting.
-    new.retain(|question| !question.contains("/named/") && !question.contains("/last/"));
-    let new = new.iter();
-    let new: BTreeSet<String> = new
-        .map(|it| it.replace("%2C%22restarting%22", ""))
-        .collect();
+    if release.is_first {
+        // The first release does not check whether a container is restarting.
+        new.retain(|question| !question.contains("/named/") && !question.contains("/last/"));
+        new = new
+            .iter()
+            .map(|it| it.replace("%2C%22restarting%22", ""))
+            .collect();
+    }
     // The order within a filter is irrelevant.
     let sorted = |questions: &BTreeSet<String>| -> BTreeSet<Vec<String>> {
         let words = |question: &String| {

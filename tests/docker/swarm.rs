@@ -1,7 +1,5 @@
 //! Tests with a swarm of three real engines and a cluster of servers, one on each node.
 
-use std::env;
-
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
@@ -9,11 +7,21 @@ use tempfile::TempDir;
 
 use super::engine::IMAGE;
 use super::machine::{SimulatedHost, SimulatedLan};
-use super::requests::OLD_SERVER;
+use crate::releases::with_each_release;
 use crate::support::portolan;
 
 #[test]
 fn service_name_resolves_on_all_nodes_and_follows_its_tasks() -> anyhow::Result<()> {
+    follow_a_service(portolan())
+}
+
+#[test]
+fn members_of_a_release_resolve_service_names() -> anyhow::Result<()> {
+    with_each_release(|release| follow_a_service(ProcessBuilder::new(&release.binary)))
+}
+
+/// Creates, moves and removes services in a swarm of three nodes, the last of which runs `last`.
+fn follow_a_service(last: ProcessBuilder) -> anyhow::Result<()> {
     let Some(site) = SimulatedLan::start(3)? else {
         return Ok(());
     };
@@ -29,12 +37,7 @@ fn service_name_resolves_on_all_nodes_and_follows_its_tasks() -> anyhow::Result<
     let servers = [
         serve(portolan(), manager, leader, "swarm")?,
         serve(portolan(), second, leader, "swarm")?,
-        serve(
-            env::var_os(OLD_SERVER).map_or_else(portolan, ProcessBuilder::new),
-            third,
-            leader,
-            "",
-        )?,
+        serve(last, third, leader, "")?,
     ];
     servers[1].wait_for_line("no swarm manager")?;
 

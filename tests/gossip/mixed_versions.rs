@@ -1,33 +1,74 @@
-//! Tests of clusters that mix the first release (commit 4c87155) with the current version during an
-//! upgrade.
+//! Tests of clusters that mix a released version with the current one during an upgrade.
 
+use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
-use std::{env, fs};
+use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::cluster::{TestCluster, TestNode, restart_all};
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 use tempfile::TempDir;
 
 use super::fixture::{binary, on_hosts};
 use crate::publish::fixture::container;
 use crate::publish::mock::MockProviders;
-
-/// The environment variable with the path to the first release's binary.
-const OLD_MEMBER: &str = "PORTOLAN_OLD_MEMBER";
+use crate::releases::{Release, with_each_release};
 
 /// The query rate at each node, in queries per second.
 const RATE: u32 = 50;
 
-/// The nodes that initially run the first release. Each follows a current node, which is restarted
+/// The nodes that initially run the release. Each follows a current node, which is restarted
 /// before it.
 const OLD: [usize; 2] = [1, 3];
 
 #[test]
 fn hosts_are_upgraded_one_by_one_and_no_name_is_lost() -> anyhow::Result<()> {
-    let Some((mut cluster, programs)) = with_old(4, &OLD)? else {
+    with_each_release(upgrade_a_mixed_cluster)
+}
+
+#[test]
+fn three_members_of_a_release_are_upgraded_and_lose_no_query() -> anyhow::Result<()> {
+    with_each_release(|release| {
+        let all = [0, 1, 2];
+        let Some((mut cluster, programs)) = with_old(release, all.len(), &all)? else {
+            return Ok(());
+        };
+        cluster.start()?;
+        upgrade(&mut cluster, &programs, &all)
+    })
+}
+
+#[test]
+fn members_of_a_release_do_not_notice_that_dead_members_are_forgotten() -> anyhow::Result<()> {
+    with_each_release(|release| {
+        let Some((mut cluster, _programs)) = with_old(release, 3, &[1])? else {
+            return Ok(());
+        };
+        let settings = &mut cluster.node_mut(0).settings;
+        settings.directives.push("debug".to_owned());
+        cluster.start()?;
+        cluster.node_mut(2).kill()?;
+        cluster.node(0).await_line(&["forgot dead members"])?;
+        for number in [0, 1] {
+            let name = format!("late{number}.cluster.test");
+            cluster.node_mut(number).run("late", &[&name]);
+        }
+        cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+        cluster.node_mut(2).start()?;
+        let all = cluster.all();
+        cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+        let current = &cluster.node(0).settings.name;
+        let is_failure = |line: &String| line.contains("member failed") && line.contains(current);
+        let old = cluster.node(1);
+        ensure!(!old.lines().iter().any(is_failure), "{}", old.output());
+        Ok(())
+    })
+}
+
+fn upgrade_a_mixed_cluster(release: &Release) -> anyhow::Result<()> {
+    let Some((mut cluster, programs)) = with_old(release, 4, &OLD)? else {
         return Ok(());
     };
     // Without a linger time, a restarting container's name would not be kept.
@@ -50,37 +91,24 @@ fn hosts_are_upgraded_one_by_one_and_no_name_is_lost() -> anyhow::Result<()> {
     host.enter(|| mock.await_values("webhook", "app", "A 10.0.0.3"))?;
     cluster.node(2).control().destroy("app");
     host.enter(|| mock.await_values("webhook", "app", ""))?;
-    share_a_container_that_is_being_restarted(&cluster)?;
+    share_a_container_that_is_being_restarted(&cluster, release)?;
     upgrade(&mut cluster, &programs, &OLD)
 }
 
-#[test]
-fn three_members_of_the_first_release_are_upgraded_and_lose_no_query() -> anyhow::Result<()> {
-    let all = [0, 1, 2];
-    let Some((mut cluster, programs)) = with_old(all.len(), &all)? else {
-        return Ok(());
-    };
-    cluster.start()?;
-    upgrade(&mut cluster, &programs, &all)
-}
-
-/// Creates a cluster in which the nodes in `numbers` run the first release, and a directory with
-/// symlinks to their binaries. Returns `None`, after printing a notice, if a prerequisite is
-/// missing.
-#[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
-fn with_old(count: usize, numbers: &[usize]) -> anyhow::Result<Option<(TestCluster, TempDir)>> {
-    let Some(old) = env::var_os(OLD_MEMBER) else {
-        // CI does not have that binary either.
-        eprintln!("skipped: needs {OLD_MEMBER}: just old-member");
-        return Ok(None);
-    };
+/// Creates a cluster in which the nodes in `numbers` run `release`, and a directory with symlinks
+/// to their binaries. Returns `None`, after printing a notice, if a prerequisite is missing.
+fn with_old(
+    release: &Release,
+    count: usize,
+    numbers: &[usize],
+) -> anyhow::Result<Option<(TestCluster, TempDir)>> {
     let Some(mut cluster) = on_hosts(count)? else {
         return Ok(None);
     };
     let programs = TempDir::new()?;
     for &number in numbers {
         let program = programs.path().join(number.to_string());
-        symlink(&old, &program)?;
+        symlink(&release.binary, &program)?;
         let node = cluster.node(number);
         let (node_host, settings) = (node.host().clone(), node.settings.clone());
         let mut node = TestNode::new(&program, node_host, settings)?;
@@ -137,9 +165,12 @@ fn upgrade(cluster: &mut TestCluster, programs: &TempDir, numbers: &[usize]) -> 
     Ok(())
 }
 
-/// Checks the name of a restarting container on a current node: current nodes keep serving it, and
-/// first-release nodes serve it once it runs again.
-fn share_a_container_that_is_being_restarted(cluster: &TestCluster) -> anyhow::Result<()> {
+/// Checks the name of a restarting container on a current node. Nodes of the first release serve it
+/// only once it runs again, and all others keep serving it.
+fn share_a_container_that_is_being_restarted(
+    cluster: &TestCluster,
+    release: &Release,
+) -> anyhow::Result<()> {
     let name = "crash.cluster.test";
     let node = cluster.node(0);
     let address = [node.settings.host_ip];
@@ -147,7 +178,13 @@ fn share_a_container_that_is_being_restarted(cluster: &TestCluster) -> anyhow::R
     engine.run(FakeContainer::new("crash", "joyride.host.name", name));
     cluster.await_propagation(&cluster.all(), name, &address, TEST_TIMEOUT)?;
     engine.fail("crash");
-    cluster.await_propagation(&OLD, name, &[], TEST_TIMEOUT)?;
+    if release.is_first {
+        cluster.await_propagation(&OLD, name, &[], TEST_TIMEOUT)?;
+    } else {
+        // A name that was not kept would be gone after the linger time.
+        pause(Duration::from_secs(2));
+        cluster.await_propagation(&OLD, name, &address, Duration::ZERO)?;
+    }
     cluster.await_propagation(&[0, 2], name, &address, TEST_TIMEOUT)?;
     engine.start("crash");
     cluster.await_propagation(&cluster.all(), name, &address, TEST_TIMEOUT)?;
