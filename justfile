@@ -155,7 +155,7 @@ old-member:
         -E 'test(/^gossip::mixed_versions::|^docker::(requests|swarm)::|^cli::released::/)'
 
 # PORTOLAN_SOAK_BINARY can name another build to test.
-# Kill 200 members of 40 small clusters, and look for panics and wrong answers.
+# Kill 200 members of ten small clusters, and look for panics and wrong answers.
 [group('long tests')]
 soak-kills:
     cargo test --locked --test integration -- --ignored --nocapture gossip::kills

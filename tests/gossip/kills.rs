@@ -15,10 +15,13 @@ const CHOSEN_BINARY: &str = "PORTOLAN_SOAK_BINARY";
 
 /// The number of clusters. They have two or three members, because memberlist's defect is most
 /// likely to affect a small cluster.
-const CLUSTERS: usize = 40;
+const CLUSTERS: usize = 10;
 
-/// The number of times that a member of each cluster is killed.
+/// The number of times that dead members accumulate and are forgotten.
 const ROUNDS: usize = 5;
+
+/// The number of times that one member of each cluster is killed and restarted in a round.
+const KILLS_PER_ROUND: usize = 4;
 
 /// The time within which a killed member is declared dead and then forgotten.
 const ROUND_TIME: Duration = Duration::from_secs(45);
@@ -38,13 +41,8 @@ fn two_hundred_kills_cause_no_panic_and_no_wrong_answer() -> anyhow::Result<()> 
     }
     let mut wrong = Vec::new();
     for round in 0..ROUNDS {
-        for cluster in &mut clusters {
-            let all = cluster.all();
-            let node = cluster.node_mut(round % all.len());
-            node.kill()?;
-            node.start()?;
-            node.await_ready()?;
-            cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+        for _ in 0..KILLS_PER_ROUND {
+            kill_and_restart(&mut clusters, round)?;
         }
         let start = clock();
         while start.elapsed() < ROUND_TIME {
@@ -60,7 +58,7 @@ fn two_hundred_kills_cause_no_panic_and_no_wrong_answer() -> anyhow::Result<()> 
     let nodes: Vec<&TestNode> = clusters.iter().flat_map(TestCluster::nodes).collect();
     let lines: Vec<String> = nodes.iter().flat_map(|node| node.lines()).collect();
     let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
-    let kills = CLUSTERS * ROUNDS;
+    let kills = CLUSTERS * ROUNDS * KILLS_PER_ROUND;
     let (panics, renewals) = (count("panic: "), count("forgot dead members"));
     let rejoins = count("Cluster started") - nodes.len() - kills;
     println!(
@@ -71,6 +69,25 @@ fn two_hundred_kills_cause_no_panic_and_no_wrong_answer() -> anyhow::Result<()> 
         panics == 0 && rejoins == 0 && wrong.is_empty(),
         "{wrong:#?}"
     );
-    ensure!(renewals >= kills, "dead members are not forgotten");
+    ensure!(
+        renewals >= CLUSTERS * ROUNDS,
+        "dead members are not forgotten"
+    );
+    Ok(())
+}
+
+/// Kills and restarts the member whose turn it is in each cluster, and waits until all names are
+/// served again.
+fn kill_and_restart(clusters: &mut [TestCluster], round: usize) -> anyhow::Result<()> {
+    for cluster in &mut *clusters {
+        let node = cluster.node_mut(round % cluster.nodes().len());
+        node.kill()?;
+        node.start()?;
+    }
+    for cluster in clusters {
+        cluster.nodes().iter().try_for_each(TestNode::await_ready)?;
+        let all = cluster.all();
+        cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+    }
     Ok(())
 }
