@@ -61,7 +61,7 @@ fn containers_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> 
     agree("rename")?;
 
     let options =
-        format!("--network container:{id} --health-cmd /bin/busybox --health-interval 1s");
+        format!("--network container:{id} --health-cmd /bin/busybox --health-interval 3s");
     let sidecar = pair.run("sidecar", &options)?;
     let sidecar_id = sidecar.id.clone();
     control.run(sidecar.with_health_check().in_network_of(&id));

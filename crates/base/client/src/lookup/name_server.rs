@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, select};
+use futures_util::future::{BoxFuture, Either, select};
 use hickory_resolver::Resolver;
 use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig};
 use hickory_resolver::net::runtime::{
@@ -73,7 +73,15 @@ pub(super) async fn addresses(
 ) -> Result<HostAddresses, QueryFailure> {
     let v4 = pin!(query(server, name, RecordType::A, options));
     let v6 = pin!(query(server, name, RecordType::AAAA, options));
-    match select(v4, v6).await.factor_first() {
+    let finished = select(v4, v6).await;
+    // Some servers drop AAAA queries or wrongly answer them with NXDOMAIN (RFC 4074 §4), so only
+    // the denial of the A query is final.
+    if let Either::Left((denial @ Err(QueryFailure::NoAddress(ResponseCode::NXDomain)), _)) =
+        finished
+    {
+        return denial;
+    }
+    match finished.factor_first() {
         (Ok(mut found), second) => {
             if let Ok(Ok(more)) = timeout(SECOND_FAMILY_WAIT, second).await {
                 found.addresses.extend(more.addresses);

@@ -140,6 +140,18 @@ async fn an_unanswered_aaaa_query_does_not_fail_the_lookup() {
 }
 
 #[tokio::test]
+async fn an_unanswered_aaaa_query_does_not_end_the_search() {
+    let server = start(|query| match query.qtype {
+        Rtype::A if query.qname.is_within(&"full.test".parse().unwrap()) => answer(query),
+        Rtype::A => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
+        _ => UpstreamAction::Drop,
+    })
+    .await;
+    let found = resolve("search empty.test full.test", &[server.addr()], "web").await;
+    assert_eq!(found, "192.0.2.1:0");
+}
+
+#[tokio::test]
 async fn a_truncated_answer_is_fetched_over_tcp_with_two_servers() {
     let script = |query: &ReceivedQuery| match query.tcp {
         true => answer(query),
