@@ -100,7 +100,9 @@ fn rdata() -> impl Strategy<Value = rr::RData> {
         name().prop_map(|name| rr::RData::PTR(PTR(name))),
         (any::<u16>(), name())
             .prop_map(|(preference, name)| rr::RData::MX(MX::new(preference, name))),
-        "[ -~]{0,40}".prop_map(|text| rr::RData::TXT(TXT::new(vec![text]))),
+        "[ -~]{0,40}".prop_map(|text| rr::RData::TXT(
+            TXT::try_new([text.into_bytes()].into_iter()).expect("a short text")
+        )),
         (name(), name(), any::<u32>(), any::<u32>()).prop_map(|(mname, rname, serial, minimum)| {
             rr::RData::SOA(SOA::new(mname, rname, serial, 7200, 1800, 86400, minimum))
         }),

@@ -53,6 +53,10 @@ impl EngineOutageCause {
         )
     }
 
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a table with one text for each cause"
+    )]
     pub(super) fn remedy(self) -> String {
         let text = match self {
             Self::NoSocket => {
