@@ -130,6 +130,8 @@ fn is_exempt(server: &HostPort, exceptions: &str) -> bool {
     if is_address && exceptions.split(',').any(|it| it.trim() == "*") {
         return true;
     }
+    // Go and many manuals write `*.lan` for `.lan`.
+    let exceptions = exceptions.replace("*.", ".");
     let exceptions = format!("localhost,127.0.0.0/8,::1,{exceptions}");
     let matcher = Matcher::builder().all("proxy").no(exceptions).build();
     uri(server).is_some_and(|uri| matcher.intercept(&uri).is_none())
@@ -160,6 +162,7 @@ mod tests {
             ("127.0.0.9", "", "direct"),
             ("[::1]", "", "direct"),
             ("api.lan", "example.org, .lan", "direct"),
+            ("api.lan", "*.lan", "direct"),
             ("api.example.org", "example.org", "direct"),
             ("badexample.org", "example.org", "a:1"),
             ("192.0.2.1", "192.0.2.0/24", "direct"),

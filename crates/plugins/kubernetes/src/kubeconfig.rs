@@ -42,10 +42,16 @@ const MAX_FILE: u64 = 4 << 20;
 /// The directory in which a pod finds the files of its service account.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
+impl CredentialFile {
+    /// Returns the text, whichever encoding an editor or PowerShell saved it in.
+    fn decode(self) -> String {
+        String::from_utf8_lossy(&portolan_text::decode(self.text)).into_owned()
+    }
+}
+
 /// Reads the context `name`, or the current one, from a kubeconfig. Errors never quote a secret.
 pub(crate) fn read(path: &Path, name: Option<&str>) -> Result<KubeconfigContext, String> {
-    let text = file(path.to_owned())?.text;
-    parse(String::from_utf8_lossy(&text).trim_start_matches('\u{feff}'))
+    parse(&file(path.to_owned())?.decode())
         .and_then(|kubeconfig| select(kubeconfig, name, path.parent().unwrap_or(path)))
         .map_err(|error| format!("{}: {error}", path.display()))
 }
@@ -205,7 +211,7 @@ fn take_token(user: &mut AuthInfo, directory: &Path) -> Result<Option<SecretStri
     let path = non_empty(user.token_file.take());
     let inline = user.token.take().map(|it| it.expose_secret().to_owned());
     let text = match (path, non_empty(inline), user.auth_provider.take()) {
-        (Some(path), ..) => String::from_utf8_lossy(&file(directory.join(path))?.text).into_owned(),
+        (Some(path), ..) => file(directory.join(path))?.decode(),
         (None, Some(token), _) => token,
         (None, None, Some(mut provider)) => provider.config.remove("id-token").ok_or(
             "'auth-provider' is supported only with an 'id-token': replace it with the provider's \
@@ -273,5 +279,31 @@ fn file(path: PathBuf) -> Result<CredentialFile, String> {
     match portolan_text::file::read(&path, MAX_FILE) {
         Ok(text) => Ok(CredentialFile { path, text }),
         Err(error) => Err(format!("{}: {error}", path.display())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_in_utf_16_read_like_clean_ones() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name, text: &str| {
+            let text = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
+            let octets = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+            std::fs::write(directory.path().join(name), octets).unwrap();
+        };
+        write("token", "secret");
+        write(
+            "config",
+            "current-context: lab\n\
+             contexts: [{name: lab, context: {cluster: lab, user: admin}}]\n\
+             clusters: [{name: lab, cluster: {server: 'https://192.0.2.1'}}]\n\
+             users: [{name: admin, user: {tokenFile: token}}]",
+        );
+        let context = read(&directory.path().join("config"), None).unwrap();
+        assert_eq!(context.cluster.server.unwrap(), "https://192.0.2.1");
+        assert_eq!(context.user.token.unwrap().expose_secret(), "secret");
     }
 }

@@ -80,13 +80,15 @@ impl ApiRequestError {
     pub(crate) fn hint(&self) -> &'static str {
         match self {
             Self::Status(401, _) => {
-                "renew the token or the client certificate; neither is sent to http://"
+                "renew the token or the client certificate, or the login that the 'exec' plugin uses; \
+                 credentials are sent only to https:// servers"
             }
             Self::Credentials(_) => {
                 "allow the user that the server runs as to read the credential files"
             }
             Self::Plugin(_) => {
-                "run the 'exec' command of the kubeconfig as the server's user to see its messages"
+                "check that the 'exec' command of the kubeconfig is in the server's PATH, and run it \
+                 as the server's user to see its messages"
             }
             Self::Http(HttpError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 "check 'certificate-authority' and 'tls-server-name'"

@@ -148,7 +148,7 @@ impl PublishError {
             }
             Self::Tls(_) => {
                 "check that the server offers TLS on this port, the name in its certificate, this \
-                 host's clock, and the authority ('tls CA-FILE' or SSL_CERT_FILE)"
+                 host's clock, and the authority (SSL_CERT_FILE, or 'tls CA-FILE' for rfc2136)"
             }
             Self::Token(_) => {
                 "check that the token is complete, has not expired, and is allowed from this address"
