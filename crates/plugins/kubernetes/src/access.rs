@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
 use crate::exec::CredentialPlugin;
-use crate::kubeconfig::{self, KubeconfigContext, non_empty};
+use crate::kubeconfig::{self, ApiCredentialError, KubeconfigContext, non_empty};
 use crate::retry::ApiRequestError;
 
 /// The source of an API server's address and credentials. Its files are read again for each
@@ -29,11 +29,6 @@ pub struct ApiCredentialSource {
     /// The name of the kubeconfig context.
     pub(crate) cluster: Arc<str>,
 }
-
-/// An error in locating an API server or loading its credentials.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct ApiCredentialError(String);
 
 /// The address and credentials for one request to the API server.
 pub(crate) struct ApiEndpoint {

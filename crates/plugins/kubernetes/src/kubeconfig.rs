@@ -36,6 +36,11 @@ pub(crate) struct CredentialFile {
     pub(crate) text: Vec<u8>,
 }
 
+/// An error in locating an API server or loading its credentials.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ApiCredentialError(pub(crate) String);
+
 /// The maximum size of a kubeconfig or credential file, in bytes.
 const MAX_FILE: u64 = 4 << 20;
 

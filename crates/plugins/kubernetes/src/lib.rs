@@ -32,11 +32,12 @@ mod stage;
 mod task;
 mod watcher;
 
-pub use access::{ApiCredentialError, ApiCredentialSource};
+pub use access::ApiCredentialSource;
 pub use client::{KubernetesClient, KubernetesClients};
 pub use directive::{K8sGateway, PLUGIN};
 pub use handle::{KubernetesHandle, KubernetesSourceError};
 pub use kind::ResourceKind;
+pub use kubeconfig::ApiCredentialError;
 pub use outcome::{SkippedNameReason, SkippedNamesReport};
 pub use records::ZoneRecords;
 pub use stage::K8sGatewayQueryStage;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_client::{Backoff, HttpError};
 
-use crate::access::ApiCredentialError;
+use crate::kubeconfig::ApiCredentialError;
 
 /// The reason why a list or watch request to the Kubernetes API failed.
 #[derive(Debug, thiserror::Error)]
