@@ -83,7 +83,7 @@ fn a_failing_plugin_is_a_problem_until_it_works() -> anyhow::Result<()> {
     let server = watch_services(&secure.kubeconfig(&plugin.user("sh")))?;
     server.await_output(
         "status",
-        &["plugin 'sh' failed (exit status: 1)", "Run the 'exec'"],
+        &["plugin 'sh' failed (exit status: 1)", "the server's PATH"],
     )?;
     ensure!(server.metric("errors_total", "credentials")? > 0.0);
     plugin.prints(&json!({"token": "first"}))?;
