@@ -163,7 +163,7 @@ impl TlsFront {
     /// Fails if the identity is invalid or no port is free.
     pub async fn start(identity: &PemIdentity, backend: SocketAddr) -> anyhow::Result<Self> {
         // The system chooses a port that is free for TCP, which another process may use for UDP.
-        let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
+        let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         for _ in 0..10 {
             if let Ok(front) = Self::start_at(any_port, identity, backend).await {
                 return Ok(front);
