@@ -296,10 +296,11 @@ fn http_exchange(
     method: RouteMethod,
     path: &str,
 ) -> anyhow::Result<String> {
-    let (method, length) = match method {
-        RouteMethod::Get => ("GET", ""),
-        RouteMethod::Post => ("POST", "Content-Length: 0\r\n"),
+    let length = match method {
+        RouteMethod::Get => "",
+        _ => "Content-Length: 0\r\n",
     };
+    let method = method.as_str();
     write!(
         stream,
         "{method} {path} HTTP/1.0\r\nHost: {host}\r\n{length}Connection: close\r\n\r\n"

@@ -26,7 +26,7 @@ pub(super) fn authorize(
         RouteAccessLevel::Owner if !info.is_owner() => return Err(not_the_owner()),
         _ => {}
     }
-    let is_change = route.method == RouteMethod::Post && is_console_level(route.access);
+    let is_change = route.method != RouteMethod::Get && is_console_level(route.access);
     // This comes first, so that a foreign page cannot use up the client's attempts.
     if is_change && is_cross_origin(fields) {
         return Err(foreign_origin());

@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use axum::http::header::{CONTENT_TYPE, ETAG, HeaderName, IF_NONE_MATCH, LOCATION, SET_COOKIE};
+use axum::http::header::{
+    CONTENT_TYPE, ETAG, HeaderName, IF_MATCH, IF_NONE_MATCH, LOCATION, SET_COOKIE,
+};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse};
 use tokio::sync::mpsc;
@@ -19,7 +21,8 @@ use super::identity::RequestIdentity;
 pub struct AdminRoute {
     /// The kind of admin listener on which this route is served.
     pub serves: EndpointKind,
-    /// The URL path. A path may have several routes, one for each method.
+    /// The URL path, in which a segment such as `{name}` matches any text. A path may have several
+    /// routes, one for each method.
     pub path: &'static str,
     /// The HTTP method that the route accepts.
     pub method: RouteMethod,
@@ -38,6 +41,12 @@ pub enum RouteMethod {
     Get,
     /// POST, for actions.
     Post,
+    /// PUT, for replacing a resource.
+    Put,
+    /// PATCH, for changing a part of a resource.
+    Patch,
+    /// DELETE, for removing a resource.
+    Delete,
 }
 
 /// The set of clients that may use an admin route.
@@ -54,8 +63,8 @@ pub enum RouteAccessLevel {
     /// Root and the server's own user, over the Unix socket.
     Owner,
     /// Senders that may change settings and read data about clients: root and the server's user
-    /// over the Unix socket, the bearer token, and a console login from an allowed network. A POST
-    /// request must not come from a page of another origin.
+    /// over the Unix socket, the bearer token, and a console login from an allowed network. A
+    /// request other than GET must not come from a page of another origin.
     Authorized,
 }
 
@@ -66,9 +75,11 @@ pub struct RouteHandler(Arc<RouteHandlerFn>);
 /// The parts of an HTTP request that are passed to an admin route's handler.
 #[derive(Clone, Debug, Default)]
 pub struct AdminRequest {
+    /// The path of the URL, still percent-encoded.
+    pub path: String,
     /// The query of the URL; empty if there is none.
     pub query: String,
-    /// The body of a POST request to a console route, such as the fields of a form.
+    /// The body of a request other than GET to a console route, such as the fields of a form.
     pub body: String,
     /// Whether the sender is authorized, and as whom.
     pub identity: RequestIdentity,
@@ -78,8 +89,10 @@ pub struct AdminRequest {
     pub last_event: Option<String>,
     /// Whether a page of another site may have made the browser send this request.
     pub is_cross_origin: bool,
-    /// The entity tags in `If-None-Match` (RFC 9110 §13.1.2).
-    tags: Option<String>,
+    /// The value of `If-Match` (RFC 9110 §13.1.1).
+    pub if_match: Option<String>,
+    /// The value of `If-None-Match` (RFC 9110 §13.1.2).
+    pub if_none_match: Option<String>,
 }
 
 /// The response of an admin route's handler.
@@ -154,6 +167,19 @@ pub struct ServerSentEvent {
 type RouteHandlerFn =
     dyn Fn(AdminRequest) -> Pin<Box<dyn Future<Output = AdminResponse> + Send>> + Send + Sync;
 
+impl RouteMethod {
+    /// Returns the name of the method, such as `GET`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Get => "GET",
+            Self::Post => "POST",
+            Self::Put => "PUT",
+            Self::Patch => "PATCH",
+            Self::Delete => "DELETE",
+        }
+    }
+}
+
 impl RouteHandler {
     /// Creates a handler that passes the URL's query string, which may be empty, to `respond`.
     ///
@@ -191,20 +217,28 @@ impl AdminRequest {
             let value = fields.get(name)?;
             value.to_str().ok().map(str::to_owned)
         };
+        // A condition that is not text must fail instead of being ignored.
+        let condition = |name| {
+            let lines = fields.get_all(name).into_iter();
+            let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()).into_owned());
+            lines.reduce(|all, line| format!("{all}, {line}"))
+        };
         Self {
+            path: String::new(),
             query,
             body: String::new(),
             identity: RequestIdentity::default(),
             client,
             last_event: field(LAST_EVENT_ID),
             is_cross_origin: super::origin::is_cross_origin(fields),
-            tags: field(IF_NONE_MATCH),
+            if_match: condition(IF_MATCH),
+            if_none_match: condition(IF_NONE_MATCH),
         }
     }
 
     /// Returns whether the client's `If-None-Match` header matches `tag`.
     pub fn matches_etag(&self, tag: &str) -> bool {
-        let mut tags = self.tags.iter().flat_map(|tags| tags.split(','));
+        let mut tags = self.if_none_match.iter().flat_map(|tags| tags.split(','));
         tags.any(|known| {
             let known = known.trim();
             let known = known.strip_prefix("W/").unwrap_or(known);

@@ -11,7 +11,7 @@ use axum::extract::Request;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::routing::{MethodRouter, delete, get, patch, post, put};
 use tower_http::compression::CompressionLayer;
 use tracing::error;
 
@@ -38,7 +38,13 @@ pub(super) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) 
     let has_console = serves.contains(&EndpointKind::Console);
     let others =
         others.filter(|route| !(has_console && route.serves == EndpointKind::PublicAddressPage));
-    own.chain(others.map(|route| (route.path, supplied_route(route, &services.access_policy))))
+    let mut paths = BTreeSet::new();
+    let others = others.map(|route| {
+        let is_first = paths.insert(route.path);
+        let methods = supplied_route(route, &services.access_policy, is_first);
+        (route.path, methods)
+    });
+    own.chain(others)
         .fold(Router::new(), |router, (path, methods)| {
             router.route(path, methods)
         })
@@ -68,8 +74,9 @@ fn builtin_route(
     }
 }
 
-/// Wraps the handler of an admin route that another component supplies with access control.
-fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy) -> MethodRouter {
+/// Wraps the handler of an admin route that another component supplies with access control. Only
+/// the first route of a path answers the methods that have no route.
+fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy, is_first: bool) -> MethodRouter {
     let path = route.path;
     let (supplied, policy) = (route.clone(), policy.clone());
     let respond = async move |request: Request| {
@@ -84,13 +91,18 @@ fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy) -> MethodRoute
     let methods = match route.method {
         RouteMethod::Get => get(respond),
         RouteMethod::Post => post(respond),
+        RouteMethod::Put => put(respond),
+        RouteMethod::Patch => patch(respond),
+        RouteMethod::Delete => delete(respond),
     };
     match route.method_hint {
         Some(refusal) => methods.fallback(async move || (StatusCode::METHOD_NOT_ALLOWED, refusal)),
-        None if is_api(path) => methods.fallback(async move |method: axum::http::Method| {
-            let detail = format!("the method {method} is not allowed for this path");
-            problem(StatusCode::METHOD_NOT_ALLOWED, &detail, None)
-        }),
+        None if is_first && is_api(path) => {
+            methods.fallback(async move |method: axum::http::Method| {
+                let detail = format!("the method {method} is not allowed for this path");
+                problem(StatusCode::METHOD_NOT_ALLOWED, &detail, None)
+            })
+        }
         None => methods,
     }
 }
@@ -110,11 +122,18 @@ async fn respond(
     let (period, is_private) = (identity.period(), identity.author().is_some());
     let query = parts.uri.query().unwrap_or_default().to_owned();
     let mut request = AdminRequest::new(query, info.peer, fields);
+    request.path = parts.uri.path().to_owned();
     request.identity = identity;
     let is_console = is_console_level(route.access);
-    if is_console && route.method == RouteMethod::Post {
-        request.body = read_body(body).await?;
-    }
+    request.body = match route.method {
+        RouteMethod::Put | RouteMethod::Patch if is_private => {
+            read_body(body, MAX_RESOURCE_SIZE).await?
+        }
+        method if is_console && method != RouteMethod::Get => {
+            read_body(body, MAX_BODY_SIZE).await?
+        }
+        _ => String::new(),
+    };
     let streams = extensions.get::<EventStreamLimiter>();
     let mut response = match (route.handler.respond(request).await, streams) {
         (AdminResponse::Events(events), Some(streams)) => streams.open(events, period),
@@ -132,13 +151,13 @@ async fn respond(
 }
 
 /// Reads the body of a request as text.
-async fn read_body(body: Body) -> Result<String, AdminAccessDenied> {
-    let read = tokio::time::timeout(HEADER_TIMEOUT, to_bytes(body, MAX_BODY_SIZE)).await;
+async fn read_body(body: Body, limit: usize) -> Result<String, AdminAccessDenied> {
+    let read = tokio::time::timeout(HEADER_TIMEOUT, to_bytes(body, limit)).await;
     let (status, detail) = match read {
         Ok(Ok(bytes)) => return Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Ok(Err(_)) => (
             StatusCode::PAYLOAD_TOO_LARGE,
-            format!("the request body is incomplete or longer than {MAX_BODY_SIZE} bytes"),
+            format!("the request body is incomplete or longer than {limit} bytes"),
         ),
         Err(_) => (
             StatusCode::REQUEST_TIMEOUT,
@@ -179,6 +198,9 @@ fn exposition(metrics: &MetricsRegistry) -> Response {
 
 /// The maximum size of a request body, in bytes.
 const MAX_BODY_SIZE: usize = 8 << 10;
+
+/// The maximum size of the body of an authorized PUT or PATCH request, in bytes.
+const MAX_RESOURCE_SIZE: usize = 512 << 10;
 
 /// The path of the liveness endpoint.
 pub(super) const HEALTH: &str = "/health";
