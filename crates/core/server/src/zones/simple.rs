@@ -1,7 +1,7 @@
 //! Writes simple answers from zones for the fast path, without allocating. The responses are the
 //! same, octet for octet, as those of the general path.
 
-use portolan_proto::{HEADER_LEN, Name, Rcode, ResponseHeader, RrsetRef, Rtype};
+use portolan_proto::{HEADER_LEN, Name, Qname, Rcode, ResponseHeader, RrsetRef, Rtype};
 
 use crate::local::networks::is_address_type;
 use crate::pipeline::writer::UDP_PAYLOAD;
@@ -14,6 +14,35 @@ pub(super) struct AuthorityRrset<'z> {
     pub(super) set: RrsetRef<'z>,
     /// The TTL to send the records with, in seconds.
     pub(super) ttl: u32,
+}
+
+impl SimpleStageQuery<'_> {
+    /// Returns the queried name.
+    pub fn qname(&self) -> &Qname {
+        self.qname
+    }
+
+    /// Returns the queried type.
+    pub fn qtype(&self) -> Rtype {
+        self.query.qtype
+    }
+
+    /// Appends a response whose answer is `set`, unless it needs the general path.
+    pub fn write_answer(&self, set: RrsetRef<'_>, out: &mut Vec<u8>) -> SimpleStageResult {
+        write_answer(self, set, None, out)
+    }
+
+    /// Appends a negative response with the SOA record of the zone `apex`, unless it does not fit.
+    pub fn write_denial(
+        &self,
+        rcode: Rcode,
+        apex: &Name,
+        soa: RrsetRef<'_>,
+        out: &mut Vec<u8>,
+    ) -> SimpleStageResult {
+        let (set, ttl) = (soa, soa.ttl());
+        write_denial(self, rcode, AuthorityRrset { apex, set, ttl }, out)
+    }
 }
 
 /// Appends a response with the records of `set`. The zone's `name_servers` are added if they cannot
