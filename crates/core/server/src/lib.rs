@@ -74,6 +74,9 @@ pub use trace::{
     AnswerRecord, LayerLookupTrace, LocalLookupTrace, QueryTrace, QueryTraceRequest,
     QueryTraceResult, QueryTraceStep, TraceStepOutcome, TracedLookupResult,
 };
+pub use zones::feed::{
+    OtherZoneSources, ZoneFeed, ZoneFeedContent, ZoneFeedKind, ZoneFeedObserver,
+};
 pub use zones::served::ServedZones;
 pub use zones::signing::{SigningJob, SigningQueue};
 pub use zones::transfer::{TransferHandler, TransferLimiter};

@@ -1,5 +1,6 @@
 //! The stage that answers from zones.
 
+pub(crate) mod feed;
 pub(crate) mod served;
 pub(crate) mod signing;
 mod simple;

@@ -99,8 +99,8 @@ fn nth_change(size: u32, number: u32) -> (Name, OverlayRrsets) {
     let address = Rdata::A([192, 0, 2, 1].into());
     let sets = Rrset::encode([&address], 60).filter(|_| number.is_multiple_of(2));
     let claims = OverlayRrsets {
-        before: Vec::new(),
         after: vec![sets.into_iter().collect()],
+        ..OverlayRrsets::default()
     };
     (name.expect("a name"), claims)
 }

@@ -135,7 +135,7 @@ pub(crate) fn fields(rtype: Rtype) -> Option<&'static [RdataFieldKind]> {
 }
 
 /// Returns whether `rdata` matches the layout of `rtype`. Any RDATA is valid for an unknown type.
-pub(crate) fn matches_layout(rtype: Rtype, rdata: &[u8]) -> bool {
+pub fn matches_layout(rtype: Rtype, rdata: &[u8]) -> bool {
     let Some(fields) = fields(rtype) else {
         return true;
     };
@@ -148,7 +148,7 @@ pub(crate) fn matches_layout(rtype: Rtype, rdata: &[u8]) -> bool {
 
 /// Returns the RDATA with its names in lowercase. Two records are duplicates if this form is equal
 /// (RFC 4034 §6.2, RFC 6840 §5.1).
-pub(crate) fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
+pub fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
     let mut octets = Vec::with_capacity(rdata.len());
     for (field, part) in parts(rtype, rdata) {
         if field == RdataFieldKind::Name && rtype != Rtype::NSEC {

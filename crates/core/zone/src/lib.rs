@@ -26,6 +26,7 @@ mod master;
 mod nsec3;
 mod overlay;
 mod parameters;
+mod record_tree;
 mod serial;
 mod simple;
 mod text;
@@ -38,15 +39,17 @@ mod zones;
 
 pub use answer::{LookupOutcome, ZoneAnswer, ZoneQuery};
 pub use difference::ZoneDiff;
+pub use fields::{canonical as canonical_rdata, matches_layout as is_valid_rdata};
 pub use journal::{MAX_JOURNAL_ENTRIES, ZoneJournal};
 pub use journals::ZoneJournalSet;
-pub use master::single::read_record;
+pub use master::single::{read_rdata, read_record};
 pub use master::{
     IncludeLoader, InputFile, MAX_DEPTH, MAX_FILES, MAX_OCTETS, MAX_RECORDS, MAX_WARNINGS,
     ParseError, ParseErrorKind, ZoneWarning, ZoneWarningKind,
 };
 pub use nsec3::{MAX_NSEC3_ITERATIONS, Nsec3Error};
-pub use overlay::{MergedZone, OverlayRrsets};
+pub use overlay::{MergedZone, OtherRrsets, OverlayRrsets};
+pub use record_tree::RecordTree;
 pub use serial::{SoaSerialAllocator, SoaSerialPartition, is_newer};
 pub use simple::SimpleZoneLookup;
 pub use transfer::{

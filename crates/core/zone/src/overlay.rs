@@ -4,14 +4,19 @@
 //! separately: the first stage that has it provides it. A container that is labelled with the apex
 //! therefore adds addresses without hiding the MX records.
 
+mod others;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rrset, Rtype};
 
+pub use self::others::OtherRrsets;
 use crate::Zone;
 use crate::key::NameSortKey;
+use crate::record_tree::is_apex_type;
 use crate::tree::{NameTree, ZoneNode, ZoneNodeChange};
+use crate::zone::renumbered;
 
 /// The RRsets that a server block's other directives provide for one name in a zone, with one list
 /// per directive, in lookup order. Directives that lack the name may be omitted.
@@ -21,6 +26,9 @@ pub struct OverlayRrsets {
     pub before: Vec<Vec<Rrset>>,
     /// The RRsets of directives that are consulted after the zone file, such as `docker-cluster`.
     pub after: Vec<Vec<Rrset>>,
+    /// The RRsets of `dynupdate`, which come last. They are kept below a zone cut, where they may
+    /// be glue.
+    pub dynamic: Vec<Rrset>,
 }
 
 /// A zone with the names from other directives, such as `hosts`, merged in.
@@ -44,6 +52,11 @@ impl MergedZone {
         &self.zone
     }
 
+    /// Returns the zone without the names from other directives.
+    pub fn base(&self) -> &Zone {
+        &self.base
+    }
+
     /// Merges in the changed RRsets of other directives. Returns the new zone and the hidden names,
     /// for which none of those RRsets are served. A name is hidden if it is outside the zone, at or
     /// below a zone cut, or below a DNAME, if the file has the same types itself, or if the zone
@@ -57,21 +70,18 @@ impl MergedZone {
         let mut changes: Vec<ZoneNodeChange> = Vec::with_capacity(claims.len());
         let top = self.base.tree().node(&[]);
         let is_signed = top.is_some_and(|node| node.has(Rtype::RRSIG));
-        let is_elsewhere =
-            |key: &NameSortKey| self.base.has_cuts() && is_below_cut(self.base.tree(), key);
         for (name, claims) in claims {
             let key = NameSortKey::from_name(name, self.base.apex());
-            let key = key.filter(|key| !is_signed && !is_elsewhere(key));
-            let Some(key) = key else {
+            let Some(key) = key.filter(|_| !is_signed) else {
                 hidden.extend((!claims.is_empty()).then(|| name.clone()));
                 continue;
             };
-            let own = self.base.tree().node(key.octets());
-            let own_sets = own.map_or(&[][..], |node| &node.sets);
-            let sets = merge(own_sets, claims, key.octets().is_empty());
-            if !claims.is_empty() && sets == own_sets {
+            let own_sets = sets_at(&self.base, &key);
+            let others = self.merge_above_cuts(&key, own_sets, claims);
+            if !claims.is_empty() && others.sets == own_sets {
                 hidden.push(name.clone());
             }
+            let sets = others.served_with(&claims.dynamic);
             let node = (!sets.is_empty()).then(|| {
                 let key = key.clone();
                 let sets = sets.into_iter().collect();
@@ -92,6 +102,47 @@ impl MergedZone {
         (Self { base, zone }, hidden)
     }
 
+    /// Returns the RRsets that take precedence over the dynamic records of `name`. `provided` is
+    /// the zone before [`RecordTree::apply_structure`](crate::RecordTree::apply_structure).
+    pub fn other_rrsets(
+        &self,
+        provided: &Zone,
+        name: &Name,
+        claims: &OverlayRrsets,
+    ) -> OtherRrsets {
+        let Some(key) = NameSortKey::from_name(name, provided.apex()) else {
+            return OtherRrsets::default();
+        };
+        let is_replaced = |rtype| {
+            let is_dynamic = claims.dynamic.iter().any(|set| set.rtype() == rtype);
+            key.octets().is_empty() && is_apex_type(rtype) && is_dynamic
+        };
+        let own = sets_at(provided, &key).iter();
+        let own = own.filter_map(|set| match set.rtype() {
+            rtype if is_replaced(rtype) => None,
+            Rtype::SOA => Some(renumbered(set, self.zone.soa().serial)),
+            _ => Some(set.clone()),
+        });
+        OtherRrsets {
+            is_presigned: provided.is_presigned(),
+            ..self.merge_above_cuts(&key, &own.collect::<Vec<_>>(), claims)
+        }
+    }
+
+    /// Merges like [`merge`], but ignores the other directives at and below a zone cut.
+    fn merge_above_cuts(
+        &self,
+        key: &NameSortKey,
+        own: &[Rrset],
+        claims: &OverlayRrsets,
+    ) -> OtherRrsets {
+        let is_apex = key.octets().is_empty();
+        match self.base.has_cuts() && is_below_cut(self.base.tree(), key) {
+            true => merge(own, &OverlayRrsets::default(), is_apex),
+            false => merge(own, claims, is_apex),
+        }
+    }
+
     /// Returns a copy with another serial.
     #[must_use]
     pub fn with_serial(&self, serial: u32) -> Self {
@@ -103,15 +154,21 @@ impl MergedZone {
 }
 
 impl OverlayRrsets {
-    /// Returns whether no other directive provides a record for the name.
+    /// Returns whether no directive other than `dynupdate` provides a record for the name.
     fn is_empty(&self) -> bool {
         self.before.iter().chain(&self.after).all(Vec::is_empty)
     }
 }
 
-/// Merges the RRsets of the zone file (`own`) with those that other directives provide for the same
-/// name. The result is sorted by type.
-fn merge(own: &[Rrset], claims: &OverlayRrsets, is_apex: bool) -> Vec<Rrset> {
+fn sets_at<'z>(zone: &'z Zone, key: &NameSortKey) -> &'z [Rrset] {
+    zone.tree()
+        .node(key.octets())
+        .map_or(&[], |node| &node.sets)
+}
+
+/// Merges the RRsets of the zone file (`own`) with those that directives other than `dynupdate`
+/// provide for the same name.
+fn merge(own: &[Rrset], claims: &OverlayRrsets, is_apex: bool) -> OtherRrsets {
     let before = claims.before.iter().map(|sets| (&sets[..], false));
     let after = claims.after.iter().map(|sets| (&sets[..], false));
     let stages = before.chain([(own, true)]).chain(after);
@@ -145,7 +202,11 @@ fn merge(own: &[Rrset], claims: &OverlayRrsets, is_apex: bool) -> Vec<Rrset> {
             }
         }
     }
-    merged.into_values().collect()
+    OtherRrsets {
+        owns_addresses: is_withheld || ADDRESSES.iter().any(|rtype| merged.contains_key(rtype)),
+        sets: merged.into_values().collect(),
+        is_presigned: false,
+    }
 }
 
 /// Returns whether another directive, such as `hosts`, may add records of this type to a zone.
@@ -257,6 +318,7 @@ mod tests {
             let claims = OverlayRrsets {
                 before: stages(before),
                 after: stages(after),
+                dynamic: Vec::new(),
             };
             let name: Name = format!("{name}.example.org")
                 .trim_start_matches("@.")
@@ -290,6 +352,7 @@ mod tests {
         let claims = OverlayRrsets {
             before: Vec::new(),
             after: vec![sets("A 192.0.2.9")],
+            dynamic: Vec::new(),
         };
         let claims = names.clone().map(|name| (name, claims.clone()));
         let (after, mut hidden) = merged.with_claims(&BTreeMap::from(claims));
@@ -307,6 +370,7 @@ mod tests {
             let claims = OverlayRrsets {
                 before: Vec::new(),
                 after: vec![sets("A 192.0.2.9")],
+                dynamic: Vec::new(),
             };
             let claims = BTreeMap::from([(name.parse().unwrap(), claims)]);
             let (after, hidden) = merged.with_claims(&claims);
@@ -326,6 +390,7 @@ mod tests {
         let claims = OverlayRrsets {
             before: vec![sets("A 192.0.2.9")],
             after: Vec::new(),
+            dynamic: Vec::new(),
         };
         let name: Name = "new.example.org".parse().unwrap();
         let (_, hidden) = merged.with_claims(&BTreeMap::from([(name.clone(), claims)]));

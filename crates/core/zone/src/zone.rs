@@ -297,7 +297,7 @@ pub(crate) fn serial_of(rdata: &[u8]) -> Option<u32> {
 }
 
 /// Returns a copy of a SOA RRset with another serial.
-fn renumbered(soa: &Rrset, serial: u32) -> Rrset {
+pub(crate) fn renumbered(soa: &Rrset, serial: u32) -> Rrset {
     let mut octets = soa.borrowed().as_wire().to_vec();
     // The serial is followed by four more 32-bit fields (RFC 1035 §3.3.13).
     let number = octets

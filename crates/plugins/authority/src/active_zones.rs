@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_server::ServedZones;
+use portolan_server::{OtherZoneSources, ServedZones};
 use portolan_zone::{Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 
@@ -15,6 +15,8 @@ pub struct ActiveZones {
     /// The zones of each directive, by its name. If several provide the same zone, the first one
     /// wins.
     pub directive_zones: Vec<(&'static str, watch::Receiver<ZoneMap>)>,
+    /// The sources that take precedence over dynamic records, if the block has zones.
+    pub other_sources: Option<Arc<dyn OtherZoneSources>>,
 }
 
 /// A snapshot of one served zone and the directive that provides it.
@@ -71,6 +73,6 @@ impl ActiveZones {
 pub fn has_zones(directive: &str) -> bool {
     matches!(
         directive,
-        "file" | "auto" | "secondary" | "zone" | "k8s_gateway"
+        "file" | "auto" | "secondary" | "zone" | "k8s_gateway" | "dynupdate"
     )
 }

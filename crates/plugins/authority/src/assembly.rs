@@ -1,8 +1,10 @@
 //! Assembles a block's zones: merges the zones of its directives with its local names, and
 //! publishes the result as numbered versions. The caller supplies the time.
 
+mod assembled;
 mod divergence;
 mod draft;
+mod feeds;
 mod hidden;
 pub(crate) mod metrics;
 pub(crate) mod names;
@@ -15,21 +17,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
-use portolan_proto::Name;
+use portolan_proto::{Name, Rtype};
 use portolan_server::{ServedZones, SourceStartupProgress};
-use portolan_zone::dnssec::{NsecChainedZone, ZoneSigner};
-use portolan_zone::{MergedZone, Zone, ZoneMap, ZoneUnavailable};
+use portolan_zone::{MergedZone, OtherRrsets, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::draft::{ZoneDraft, ZoneProvenance};
+use self::assembled::AssembledZone;
+use self::draft::ZoneProvenance;
 use self::hidden::ShadowedLocalNames;
-use self::metrics::{ZoneGauges, ZoneMetrics};
+use self::metrics::ZoneMetrics;
 use self::names::LocalNameTracker;
 use self::serials::ZoneSerialAssigner;
 use crate::clock::ClockReading;
 use crate::coverage::ZoneApexSet;
-use crate::directive_zones::{DirectiveZones, SerialSource};
+use crate::directive_zones::DirectiveZones;
 use crate::dnssec::signing::SignerFactory;
 
 /// The state machine that merges, signs and versions the zones of one server block.
@@ -61,23 +63,6 @@ pub(crate) struct ZoneAssembler {
     next_version_at: Option<Instant>,
     /// The local names that are not answered because a zone overrides them.
     hidden: ShadowedLocalNames,
-}
-
-/// A zone merged with the block's local names, with its signing state.
-struct AssembledZone {
-    /// The zone as its directive provides it, before local names are merged in.
-    base: Arc<Zone>,
-    /// The zone with the local names merged in.
-    merged: MergedZone,
-    /// The zone's signer, if this server signs it.
-    signer: Option<Arc<ZoneSigner>>,
-    /// The zone with its keys and NSEC chain, as last served.
-    chained: Option<NsecChainedZone>,
-    /// The directive that the zone comes from, and the inputs for choosing its serials.
-    origin: ZoneProvenance,
-    /// Whether the zone differs from its last published version.
-    has_changed: bool,
-    gauges: ZoneGauges,
 }
 
 /// The result of `ZoneAssembler::update`.
@@ -200,8 +185,10 @@ impl ZoneAssembler {
     /// Applies the current zones and local names. Queries see the change immediately; a version
     /// with a new serial is published within `MIN_VERSION_INTERVAL`.
     fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
-        let replaced_zones = self.sync_zones();
-        let mut touched = self.sync_names(&replaced_zones);
+        let fed = self.names.feeds.take_changes();
+        let replaced_zones = self.sync_zones(&fed.restructured);
+        let mut touched = self.sync_names(&fed.names, &replaced_zones);
+        touched.extend(self.sync_stored_serials());
         touched.extend(self.sync_signers(&replaced_zones, now.seconds));
         touched.extend(replaced_zones);
         let has_changed = self.zones.values().any(|zone| zone.has_changed);
@@ -239,7 +226,7 @@ impl ZoneAssembler {
             replaced.push(self.served.set_current(Arc::clone(&zones)));
             // Removing a zone or marking it unavailable needs no new serial.
             if is_due || !has_changed {
-                replaced.push(self.served.publish(zones));
+                replaced.push(self.served.publish(self.without_loading(zones)));
             } else if self.served.versions().borrow().iter().next().is_none() {
                 // Until the first version exists, transfer clients get "not ready" and retry.
                 replaced.push(self.served.publish(Arc::new(self.not_ready())));
@@ -249,6 +236,22 @@ impl ZoneAssembler {
             due: self.next_version_at.filter(|_| has_changed && !is_due),
             replaced,
         }
+    }
+
+    /// Returns the RRsets that take precedence over the dynamic records of `name`, or `None` if the
+    /// zone `apex` is unavailable.
+    fn other_rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets> {
+        let (zone, claims) = (self.zones.get(apex)?, self.names.claims(apex, name));
+        Some(zone.merged.other_rrsets(&zone.base, name, &claims))
+    }
+
+    /// Marks the zones whose feeds have not loaded as not ready, because a transfer would remove
+    /// their records from the secondaries.
+    fn without_loading(&self, mut zones: Arc<ZoneMap>) -> Arc<ZoneMap> {
+        for apex in self.names.feeds.loading() {
+            Arc::make_mut(&mut zones).insert(apex, Err(ZoneUnavailable::NotReady));
+        }
+        zones
     }
 
     /// Returns the current zones, all marked as not ready.
@@ -261,13 +264,13 @@ impl ZoneAssembler {
     }
 
     /// Applies the directives' current zones, and returns the apexes of those that were added,
-    /// replaced or removed.
-    fn sync_zones(&mut self) -> BTreeSet<Name> {
+    /// replaced or removed. The zones in `restructured` count as replaced.
+    fn sync_zones(&mut self, restructured: &BTreeSet<Name>) -> BTreeSet<Name> {
         let mut touched = BTreeSet::new();
         // A closed channel may still hold an unseen last value.
         let has_update =
             |directive_zones: &DirectiveZones| directive_zones.zones.has_changed().unwrap_or(true);
-        if !self.directive_zones.iter().any(has_update) {
+        if restructured.is_empty() && !self.directive_zones.iter().any(has_update) {
             return touched;
         }
         let (mut directive_zones, mut origins) = (ZoneMap::default(), BTreeMap::new());
@@ -281,6 +284,16 @@ impl ZoneAssembler {
                         plugin: directive.plugin,
                         file_serial: zones.file_serial(apex),
                         takes_local_names: self.names.overlap(apex),
+                        feeds: self.names.feeds.count(apex),
+                        is_seeded: (self.names.feeds.dynamic_records(apex)).is_some_and(
+                            |records| {
+                                records
+                                    .rrsets(apex)
+                                    .iter()
+                                    .any(|it| it.rtype() == Rtype::SOA)
+                            },
+                        ),
+                        stored_serial: None,
                     });
             }
             directive_zones.join(&zones);
@@ -296,6 +309,7 @@ impl ZoneAssembler {
         for (apex, zone) in directive_zones.iter() {
             let origin = origins.get(apex).copied().unwrap_or_default();
             let known = self.zones.get(apex).filter(|known| known.origin == origin);
+            let known = known.filter(|_| !restructured.contains(apex));
             match zone {
                 Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
                     let assembled = self.assemble(apex, base, origin);
@@ -315,9 +329,14 @@ impl ZoneAssembler {
 
     /// Creates the assembly state for a new or replaced zone.
     fn assemble(&self, apex: &Name, base: &Arc<Zone>, origin: ZoneProvenance) -> AssembledZone {
+        let structured = match self.names.feeds.dynamic_records(apex) {
+            Some(records) => records.apply_structure(base),
+            None => (**base).clone(),
+        };
         AssembledZone {
             base: Arc::clone(base),
-            merged: MergedZone::new((**base).clone()),
+            merged: MergedZone::new(structured),
+            stored_serial: None,
             signer: None,
             chained: self.zones.get(apex).and_then(|known| known.chained.clone()),
             origin,
@@ -328,18 +347,17 @@ impl ZoneAssembler {
 
     /// Merges the changed local names into the zones, or all names if any zone was replaced.
     /// Returns the apexes of the zones that changed.
-    fn sync_names(&mut self, replaced_zones: &BTreeSet<Name>) -> BTreeSet<Name> {
+    fn sync_names(
+        &mut self,
+        fed: &BTreeSet<Name>,
+        replaced_zones: &BTreeSet<Name>,
+    ) -> BTreeSet<Name> {
         let mut by_apex: BTreeMap<Name, BTreeMap<_, _>> = BTreeMap::new();
-        let mut names = self.names.take_changes(!replaced_zones.is_empty());
-        if !replaced_zones.is_empty() {
-            // A hidden name may have been removed at the same time, and is then missing from the
-            // full list.
-            names.extend(self.hidden.iter().cloned());
-        }
+        let names = self.names.take_changes(fed, !replaced_zones.is_empty());
         for name in names {
             let apex = self.current.apex_of(&name);
             if let Some(apex) = apex.filter(|apex| self.zones.contains_key(*apex)) {
-                let claims = self.names.claims(&name);
+                let claims = self.names.claims(apex, &name);
                 by_apex
                     .entry(apex.clone())
                     .or_default()
@@ -373,6 +391,24 @@ impl ZoneAssembler {
         touched
     }
 
+    /// Takes over the serials that are stored with dynamic records, and returns the apexes of the
+    /// zones whose stored serial changed.
+    fn sync_stored_serials(&mut self) -> Vec<Name> {
+        let mut touched = Vec::new();
+        for apex in self.names.feeds.feeds().map(|feed| feed.apex()) {
+            let serial = self.names.feeds.stored_serial(apex);
+            if let Some(zone) = self
+                .zones
+                .get_mut(apex)
+                .filter(|it| it.stored_serial != serial)
+            {
+                (zone.stored_serial, zone.has_changed) = (serial, true);
+                touched.push(apex.clone());
+            }
+        }
+        touched
+    }
+
     /// Assigns signers to the replaced zones, or to all zones if the keys or their validity have
     /// changed. Returns the apexes whose signer changed.
     fn sync_signers(&mut self, replaced_zones: &BTreeSet<Name>, seconds: u32) -> Vec<Name> {
@@ -390,7 +426,7 @@ impl ZoneAssembler {
         let zones = self.zones.iter_mut();
         for (apex, zone) in zones.filter(|(apex, _)| has_changed || replaced_zones.contains(*apex))
         {
-            let signer = signers.signer_for(&zone.base, seconds);
+            let signer = signers.signer_for(zone.merged.base(), seconds);
             if signer != zone.signer {
                 (zone.signer, zone.has_changed) = (signer, true);
                 touched.push(apex.clone());
@@ -401,9 +437,14 @@ impl ZoneAssembler {
 
     /// Assigns new serials to the changed zones, and returns their apexes.
     fn assign_serials(&mut self, now: ClockReading) -> Vec<Name> {
+        let loading = self.names.feeds.loading();
         let changed = self.zones.iter_mut().filter(|(_, zone)| zone.has_changed);
         let numbered = changed.map(|(apex, zone)| {
             zone.has_changed = false;
+            // The zone is assembled again when its feed has loaded, perhaps with a stored serial.
+            if loading.contains(apex) {
+                return apex.clone();
+            }
             let serial = self
                 .serials
                 .next(&zone.draft(), now, self.versions.as_ref());
@@ -413,37 +454,6 @@ impl ZoneAssembler {
             apex.clone()
         });
         numbered.collect()
-    }
-}
-
-impl AssembledZone {
-    /// Returns the zone to serve, rebuilding its NSEC chain if it is signed.
-    fn served(&mut self) -> &Zone {
-        let (plain, before) = (self.merged.zone(), self.chained.take());
-        match &self.signer {
-            Some(signer) => self
-                .chained
-                .insert(NsecChainedZone::new(plain, signer, before.as_ref()))
-                .zone(),
-            None => plain,
-        }
-    }
-
-    fn draft(&self) -> ZoneDraft<'_> {
-        ZoneDraft {
-            base: &self.base,
-            merged: self.merged.zone(),
-            signer: self.signer.as_deref(),
-            origin: self.origin,
-        }
-    }
-
-    /// Returns whether the zone keeps the serial of its file or primary, because it is unsigned and
-    /// has no local names.
-    fn has_own_serial(&self) -> bool {
-        self.origin.serial_source != SerialSource::Clock
-            && self.signer.is_none()
-            && self.merged.zone().digest() == self.base.digest()
     }
 }
 

@@ -33,6 +33,9 @@ pub(crate) enum SerialSource {
     /// The primary server's serials, unchanged, because it tracks which versions its secondaries
     /// have.
     Primary,
+    /// The serial that is stored with the dynamic records, which are the zone's only source. All
+    /// hosts that share the store serve the same serial.
+    Stored,
 }
 
 /// Pairs each zone of a directive with the directive's `fallthrough` property.

@@ -10,7 +10,7 @@ use portolan_kubernetes::directive::K8sGateway;
 use portolan_server::bind::BindDirective;
 use portolan_server::{
     ListenAddr, LocalRecordLayer, NotifyHandler, QueryStage, ResponseFilter, ServedZones,
-    SourceStartupProgress, TransferHandler, ZoneQueryStage, bind,
+    SourceStartupProgress, TransferHandler, ZoneFeed, ZoneQueryStage, bind,
 };
 use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
@@ -29,13 +29,14 @@ use crate::clock::ClockReading;
 use crate::directive_zones::DirectiveZones;
 use crate::dnssec::signing::{SigningContext, SigningServices};
 use crate::dnssec::{DnssecSettings, presigned};
+use crate::feeds::LoadingFeedsStage;
 use crate::file::auto::ZoneDirectory;
 use crate::file::{ZoneFile, ZoneFileTasks};
 use crate::secondary::{SecondaryTasks, SecondaryZones};
 use crate::transfer::secondaries::AllowedSecondaries;
 use crate::transfer::{TransferServices, TransferSettings, TransferredZones};
 use crate::zone::SynthesizedZone;
-use crate::{k8s_gateway, zone};
+use crate::{feeds, k8s_gateway, zone};
 
 /// The services that load zones and keep them up to date, shared across reloads.
 pub struct ZoneServices {
@@ -89,6 +90,8 @@ pub struct LocalNameSources<'a> {
     pub layers: &'a [LocalRecordLayer],
     /// The sources of the block's answering `k8s_gateway` directives, in order.
     pub gateways: Vec<Arc<KubernetesHandle>>,
+    /// The records of the block's `dynupdate` and `etcd` directives, with one feed for each zone.
+    pub feeds: Vec<Arc<ZoneFeed>>,
     /// The loading progress of the sources.
     pub startup: SourceStartupProgress,
     /// The exchange of zone versions with the other cluster members, if the block is clustered.
@@ -172,6 +175,7 @@ impl ZoneServices {
             secondary_zones,
             zone::for_block(block.zone)?,
             k8s_gateway::for_block(&block.k8s_gateway, &local.gateways, tasks, stop)?,
+            feeds::default_zones(&local.feeds)?,
         ];
         let directive_zones: Vec<_> = directive_zones.into_iter().flatten().collect();
         // `k8s_gateway .` has no zone.
@@ -186,8 +190,9 @@ impl ZoneServices {
         let fallthrough = directive_zones.iter().flat_map(|it| it.fallthrough.clone());
         let fallthrough = fallthrough.collect();
         let served = ServedZones::default();
-        let active = ActiveZones {
+        let mut active = ActiveZones {
             served: served.clone(),
+            other_sources: None,
             directive_zones: directive_zones
                 .iter()
                 .map(|it| (it.plugin, it.zones.clone()))
@@ -203,6 +208,7 @@ impl ZoneServices {
             layers,
             zone::aliases(block.zone),
             &local.gateways,
+            &local.feeds,
         );
         let secondaries = AllowedSecondaries::new(block.transfer);
         let serials = self
@@ -245,9 +251,10 @@ impl ZoneServices {
             families,
             signers,
         );
-        updater::serve(assembly, secondaries.servers, &self.builder, tasks, stop).await;
+        let serving = updater::serve(assembly, secondaries.servers, &self.builder, tasks, stop);
+        active.other_sources = Some(serving.await);
         let stage = Arc::new(
-            ZoneQueryStage::new(plugin, served, fallthrough)
+            ZoneQueryStage::new(plugin, served.clone(), fallthrough)
                 .with_name_servers(has_file_or_secondary)
                 .with_selector(pools)
                 .with_signing(signing),
@@ -258,7 +265,7 @@ impl ZoneServices {
         Ok(Some(ServerBlockZones {
             transfers,
             active,
-            stage,
+            stage: LoadingFeedsStage::wrap(stage, served, local.feeds),
             notified,
         }))
     }

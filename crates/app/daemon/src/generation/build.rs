@@ -141,6 +141,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
             directive.and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
         let names = LocalNameSources {
             gateways,
+            feeds: Vec::new(),
             layers: &local.layers,
             startup: local.startup.clone(),
             versions: member.map(|member| member.versions()),

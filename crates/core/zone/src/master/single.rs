@@ -1,6 +1,6 @@
 //! Parses a single record outside any zone, such as those that `template` produces.
 
-use portolan_proto::{Class, Name, ReplyRecord, Section};
+use portolan_proto::{Class, Name, ReplyRecord, Rtype, Section};
 
 use super::cursor::RdataParser;
 use super::entry::{MasterFileEntry, MasterFileLexer};
@@ -50,6 +50,25 @@ pub fn read_record(
         ttl: ttl.unwrap_or(DEFAULT_TTL),
         rdata: rdata.map_err(|(_, error)| error)?,
     })
+}
+
+/// Parses one value of the type `rtype` in zone file syntax. Relative names are relative to
+/// `origin`.
+///
+/// # Errors
+///
+/// Fails if the text is not exactly one valid value.
+pub fn read_rdata(rtype: Rtype, text: &str, origin: &Name) -> Result<Vec<u8>, ParseErrorKind> {
+    let mut lexer = MasterFileLexer::new(text.as_bytes());
+    let (mut entry, mut rest) = (MasterFileEntry::default(), MasterFileEntry::default());
+    lexer.next(&mut entry).map_err(|(_, error)| error)?;
+    lexer.next(&mut rest).map_err(|(_, error)| error)?;
+    if let Some(token) = rest.tokens.first() {
+        return Err(ParseErrorKind::TrailingToken(token.excerpt()));
+    }
+    let first = entry.tokens.first();
+    let position = first.ok_or(ParseErrorKind::Missing("a value"))?.position;
+    RdataParser::read(rtype, &entry.tokens, origin.as_wire(), position).map_err(|(_, error)| error)
 }
 
 /// The TTL of a record that specifies none, as in CoreDNS.

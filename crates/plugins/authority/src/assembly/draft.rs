@@ -27,6 +27,32 @@ pub(super) struct ZoneProvenance {
     /// Whether the server block has a source of local names, such as Docker, that can add names to
     /// the zone.
     pub(super) takes_local_names: bool,
+    /// The number of feeds, of `dynupdate` or `etcd`, that add records to the zone.
+    pub(super) feeds: usize,
+    /// Whether the SOA is one of the zone's dynamic records.
+    pub(super) is_seeded: bool,
+    /// The serial that is stored with the dynamic records, if it replaces that of the directive.
+    pub(super) stored_serial: Option<u32>,
+}
+
+impl ZoneProvenance {
+    /// Returns the inputs for a zone whose dynamic records are stored with `serial`. That serial
+    /// identifies the content only if the zone has no other source and no signatures.
+    pub(super) fn with_stored_serial(self, serial: u32, is_signed: bool) -> Self {
+        let has_no_file = self.is_seeded || self.serial_source == SerialSource::Clock;
+        let is_alone = has_no_file && self.feeds == 1 && !self.takes_local_names && !is_signed;
+        let serial_source = match () {
+            () if is_alone => SerialSource::Stored,
+            () if self.is_seeded => SerialSource::Origin,
+            () => return self,
+        };
+        Self {
+            serial_source,
+            stored_serial: Some(serial),
+            file_serial: None,
+            ..self
+        }
+    }
 }
 
 impl ZoneDraft<'_> {
@@ -47,7 +73,13 @@ impl ZoneDraft<'_> {
     /// Returns the serial written in the zone's file or, without a file, that of the unmerged zone.
     /// A restart would begin from this serial.
     pub(super) fn written_serial(&self) -> u32 {
-        let of_zone = || self.base.soa().serial;
+        let of_zone = || self.origin_serial();
         self.origin.file_serial.unwrap_or_else(of_zone)
+    }
+
+    /// Returns the serial of the unmerged zone, or the stored serial that replaces it.
+    pub(super) fn origin_serial(&self) -> u32 {
+        let of_zone = || self.base.soa().serial;
+        self.origin.stored_serial.unwrap_or_else(of_zone)
     }
 }

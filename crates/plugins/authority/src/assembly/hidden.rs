@@ -21,11 +21,6 @@ pub(super) struct ShadowedLocalNames {
 }
 
 impl ShadowedLocalNames {
-    /// Returns the local names that are currently reported as overridden by a zone.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Name> {
-        self.names.iter()
-    }
-
     /// Reports a local name whose records (`claims`) are not served because a zone of the directive
     /// `plugin` overrides them.
     pub(super) fn insert(

@@ -1,14 +1,15 @@
-//! Reads a block's local names from the record table, for merging into its zones.
+//! Reads a block's local names from the record table and from its feeds, for merging into its zones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_kubernetes::{KubernetesHandle, ZoneRecords};
 use portolan_proto::{Name, Rrset, Rtype};
-use portolan_server::LocalRecordLayer;
+use portolan_server::{LocalRecordLayer, ZoneFeed};
 use portolan_table::{RecordTable, TableSnapshot};
 use portolan_zone::OverlayRrsets;
 
+use super::feeds::FeedTracker;
 use crate::coverage::ZoneApexSet;
 use crate::zone::rebase;
 
@@ -23,6 +24,8 @@ pub(crate) struct LocalNameTracker {
     aliases: Vec<(Name, Name)>,
     /// The Kubernetes sources, each with its non-address records as last merged.
     gateways: Vec<(Arc<KubernetesHandle>, Arc<ZoneRecords>)>,
+    /// The feeds of `dynupdate` and `etcd`.
+    pub(super) feeds: FeedTracker,
     /// The table snapshot that was last merged.
     snapshot: Option<Arc<TableSnapshot>>,
 }
@@ -33,8 +36,10 @@ impl LocalNameTracker {
         layers: Vec<LocalRecordLayer>,
         aliases: Vec<(Name, Name)>,
         gateways: &[Arc<KubernetesHandle>],
+        feeds: &[Arc<ZoneFeed>],
     ) -> Self {
         Self {
+            feeds: FeedTracker::new(feeds),
             gateways: gateways
                 .iter()
                 .map(|it| (Arc::clone(it), Arc::default()))
@@ -47,9 +52,13 @@ impl LocalNameTracker {
         }
     }
 
-    /// Advances to the current table, and returns the names that changed since the last call, or
-    /// all names if `include_all` is set.
-    pub(crate) fn take_changes(&mut self, include_all: bool) -> BTreeSet<Name> {
+    /// Advances to the current table, and returns the names that changed since the last call,
+    /// including `fed`, the changed names of the feeds. `include_all` adds all unchanged names.
+    pub(crate) fn take_changes(
+        &mut self,
+        fed: &BTreeSet<Name>,
+        include_all: bool,
+    ) -> BTreeSet<Name> {
         let now = self.table.load_full();
         let before = self.snapshot.replace(Arc::clone(&now));
         let mut names = BTreeSet::new();
@@ -61,7 +70,12 @@ impl LocalNameTracker {
             names.extend(aliases.filter_map(|(alias, zone)| rebase(&name, zone, alias)));
             names.insert(name);
         };
-        now.changes_since(before.as_deref().filter(|_| !include_all), &mut note);
+        now.changes_since(before.as_deref(), &mut note);
+        fed.iter().for_each(|name| note(name.as_wire()));
+        if include_all {
+            now.changes_since(None, &mut note);
+            self.feeds.names().for_each(|name| note(name.as_wire()));
+        }
         for (gateway, taken) in &mut self.gateways {
             let before = std::mem::replace(taken, Arc::clone(&gateway.records().borrow()));
             if include_all || !Arc::ptr_eq(&before, taken) {
@@ -80,9 +94,20 @@ impl LocalNameTracker {
         self.zones.overlaps(apex) || is_reverse && self.layers.iter().any(|layer| layer.is_hosts)
     }
 
-    /// Returns the RRsets that each record table layer provides for a name.
-    pub(crate) fn claims(&self, name: &Name) -> OverlayRrsets {
+    /// Returns the RRsets that each feed and each record table layer provides for a name of the
+    /// zone `apex`.
+    pub(crate) fn claims(&self, apex: &Name, name: &Name) -> OverlayRrsets {
         let mut claims = OverlayRrsets::default();
+        for (alias, zone) in self.aliases.iter().filter(|(alias, _)| alias == apex) {
+            if let Some(name) = rebase(name, alias, zone) {
+                self.feeds.add_claims(zone, &name, &mut claims);
+            }
+        }
+        // An alias zone does not mirror zone cuts.
+        claims
+            .dynamic
+            .retain(|set| ![Rtype::SOA, Rtype::NS, Rtype::DS, Rtype::DNAME].contains(&set.rtype()));
+        self.feeds.add_claims(apex, name, &mut claims);
         let Some(now) = &self.snapshot else {
             return claims;
         };

@@ -82,7 +82,7 @@ impl ZoneSerialAssigner {
         versions: Option<&ZoneVersionExchange>,
     ) -> u32 {
         let (apex, origin_serial, content) =
-            (zone.base.apex(), zone.base.soa().serial, zone.content());
+            (zone.base.apex(), zone.origin_serial(), zone.content());
         if zone.has_signed_serial() {
             self.clear_problem(apex);
             return origin_serial;
@@ -99,7 +99,9 @@ impl ZoneSerialAssigner {
         let minimum = clock.map(|clock| clock.wrapping_sub(reserve));
         let before = state.assigned.get(apex).map(|entry| entry.serials.serial());
         // With an equal serial, a secondary may have the names from before the restart.
-        let equal_is_ahead = before.is_none() && (clock.is_some() || !zone.is_plain());
+        let is_stored = zone.origin.serial_source == SerialSource::Stored;
+        let equal_is_ahead =
+            before.is_none() && !is_stored && (clock.is_some() || !zone.is_plain());
         let secondary_serial = state.secondary_serials.remove(apex);
         let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
             // To secondaries and members, a file's serial identifies the file's content alone. If
@@ -107,7 +109,9 @@ impl ZoneSerialAssigner {
             let is_shared = !self.secondaries.is_empty() || versions.is_some();
             ZoneSerial::new(match minimum {
                 Some(minimum) => SoaSerialAllocator::new(minimum.wrapping_sub(1), !content),
-                None if is_shared => SoaSerialAllocator::new(origin_serial, zone.base.digest()),
+                None if is_shared && !is_stored => {
+                    SoaSerialAllocator::new(origin_serial, zone.base.digest())
+                }
                 None => SoaSerialAllocator::new(origin_serial, content),
             })
         });
@@ -143,7 +147,7 @@ impl ZoneSerialAssigner {
 
     /// Returns the serial that queries see until the next version of a zone is published.
     pub(super) fn provisional(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> u32 {
-        let (apex, origin_serial) = (zone.base.apex(), zone.base.soa().serial);
+        let (apex, origin_serial) = (zone.base.apex(), zone.origin_serial());
         match self.lock().assigned.get(apex) {
             _ if zone.has_signed_serial() => origin_serial,
             Some(entry) => entry.serials.serial(),
@@ -259,8 +263,11 @@ impl ZoneSerialAssigner {
     ) -> Option<u32> {
         let has_local_names = match zone.origin.serial_source {
             SerialSource::Clock => return Some(now.seconds),
+            SerialSource::Stored => return None,
             // Having no local names now says nothing about the time before the restart.
-            SerialSource::Origin => zone.origin.takes_local_names || !zone.is_plain(),
+            SerialSource::Origin => {
+                zone.origin.takes_local_names || zone.origin.feeds > 0 || !zone.is_plain()
+            }
             // A secondary zone keeps the serial of its primary for as long as it can.
             SerialSource::Primary => !zone.is_plain(),
         };
@@ -283,7 +290,11 @@ impl ZoneSerialAssigner {
     fn report_lead(&self, zone: &ZoneDraft<'_>, serial: u32, clock: Option<u32>) {
         let apex = zone.base.apex();
         let safe = clock.map_or_else(|| zone.written_serial(), |it| it.wrapping_add(MAX_LEAD));
-        let is_ahead = zone.origin.serial_source != SerialSource::Clock && is_newer(serial, safe);
+        let is_written = matches!(
+            zone.origin.serial_source,
+            SerialSource::Origin | SerialSource::Primary
+        );
+        let is_ahead = is_written && is_newer(serial, safe);
         if is_ahead && self.secondaries.any_unlisted_for(apex) {
             self.reporter.raise(serial_ahead(zone, serial));
         } else {
@@ -336,7 +347,7 @@ impl ZoneSerial {
     /// Assigns and returns the serial for the zone's current content. `clock` is the minimum serial
     /// if the zone uses time-based serials, and `None` otherwise.
     fn renumber(&mut self, zone: &ZoneDraft<'_>, clock: Option<u32>) -> u32 {
-        let (origin_serial, content) = (zone.base.soa().serial, zone.content());
+        let (origin_serial, content) = (zone.origin_serial(), zone.content());
         let is_plain_secondary =
             zone.origin.serial_source == SerialSource::Primary && zone.is_plain();
         match clock {
@@ -349,7 +360,7 @@ impl ZoneSerial {
             None if is_plain_secondary && self.mode == ZoneSerialMode::Primary => {
                 self.serials = SoaSerialAllocator::new(origin_serial, content);
             }
-            None if zone.is_plain() => {
+            None if zone.is_plain() || zone.origin.serial_source == SerialSource::Stored => {
                 self.serials.adopt(content, origin_serial);
             }
             None => {
@@ -370,7 +381,7 @@ fn serial_ahead(zone: &ZoneDraft<'_>, serial: u32) -> Problem {
     let (apex, written) = (zone.base.apex(), zone.written_serial());
     let location = match zone.origin.serial_source {
         SerialSource::Primary => "on the primary",
-        SerialSource::Origin | SerialSource::Clock => "in the zone file",
+        SerialSource::Origin | SerialSource::Clock | SerialSource::Stored => "in the zone file",
     };
     let subject = problems::subject(apex);
     let title = format!("A restart would lower the serial of the zone {subject}.");

@@ -1,11 +1,16 @@
 //! Keeps the zones of a block up to date as their sources, keys and cluster peers change.
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use portolan_cluster::ZoneVersion;
+use portolan_proto::Name;
+use portolan_server::{OtherZoneSources, ZoneFeedObserver};
 use portolan_table::writer::{TableBuilderHandle, TableObserver};
+use portolan_zone::OtherRrsets;
+use tokio::runtime::Handle;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -26,30 +31,39 @@ struct ZoneUpdater {
     /// The time at which the next zone version is due, or `None` if none is pending.
     due: watch::Sender<Option<Instant>>,
     tasks: TaskTracker,
+    /// The runtime of the tasks. Feeds may call from threads that have none.
+    runtime: Handle,
     stop: CancellationToken,
 }
 
-/// Serves the assembler's zones, and keeps them updated until `stop` is cancelled.
+/// Serves the assembler's zones, and keeps them updated until `stop` is cancelled. Returns the
+/// view of the zones' sources that `dynupdate` needs.
 pub(crate) async fn serve(
     mut assembler: ZoneAssembler,
     secondaries: Vec<(Arc<ZoneApexSet>, SocketAddr)>,
     builder: &TableBuilderHandle,
     tasks: &TaskTracker,
     stop: &CancellationToken,
-) {
+) -> Arc<dyn OtherZoneSources> {
     if !secondaries.is_empty() {
         assembler.begin_secondary_wait();
     }
     let (changes, versions) = (assembler.changes(), assembler.versions().cloned());
     let key_changes = assembler.signers().map(SignerFactory::changes);
+    let feeds: Vec<_> = assembler.names.feeds.feeds().cloned().collect();
     let (due, mut is_due) = watch::channel(None);
     let updater = Arc::new(ZoneUpdater {
         assembler: Mutex::new(assembler),
         due,
         tasks: tasks.clone(),
+        runtime: Handle::current(),
         stop: stop.clone(),
     });
     let weak: Weak<ZoneUpdater> = Arc::downgrade(&updater);
+    for feed in feeds {
+        feed.add_observer(Weak::<ZoneUpdater>::clone(&weak));
+    }
+    let other_sources = Arc::clone(&updater);
     builder.add_observer(weak).await;
     for changes in changes {
         updater.update_on_change(changes);
@@ -87,6 +101,7 @@ pub(crate) async fn serve(
             }
         }
     }));
+    other_sources
 }
 
 impl ZoneUpdater {
@@ -196,8 +211,26 @@ impl TableObserver for ZoneUpdater {
                 drop(replaced);
             };
             let free = self.stop.clone().run_until_cancelled_owned(free);
-            self.tasks.spawn(free);
+            self.tasks.spawn_on(free, &self.runtime);
         }
+    }
+}
+
+impl ZoneFeedObserver for ZoneUpdater {
+    fn on_feed_change(&self) {
+        self.on_table_change();
+    }
+}
+
+impl OtherZoneSources for ZoneUpdater {
+    fn rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets> {
+        self.lock().other_rrsets(apex, name)
+    }
+}
+
+impl fmt::Debug for ZoneUpdater {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ZoneUpdater").finish_non_exhaustive()
     }
 }
 

@@ -1,0 +1,122 @@
+//! Feeds, through which a directive contributes records of any type to a zone.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use arc_swap::ArcSwapOption;
+use portolan_proto::Name;
+use portolan_zone::{OtherRrsets, RecordTree};
+
+/// The records that one directive contributes to one zone. Several server blocks, and the
+/// generations before and after a reload, may share a feed.
+#[derive(Debug)]
+pub struct ZoneFeed {
+    kind: ZoneFeedKind,
+    apex: Name,
+    content: ArcSwapOption<ZoneFeedContent>,
+    is_loaded: AtomicBool,
+    observers: Mutex<Vec<Weak<dyn ZoneFeedObserver>>>,
+}
+
+/// The directive behind a feed, which determines the precedence of its records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ZoneFeedKind {
+    /// `etcd` with `exact`. Its records come after those of the zone file and before those of
+    /// containers. They cannot include an SOA or a delegation.
+    Etcd,
+    /// `dynupdate`. Its records come last, except that its SOA and apex NS records, if any, replace
+    /// those of the zone.
+    Dynamic,
+}
+
+/// One version of the records of a feed.
+#[derive(Clone, Debug)]
+pub struct ZoneFeedContent {
+    /// The records.
+    pub records: RecordTree,
+    /// The serial that is stored with the records, if any. A zone that has no other source and is
+    /// not signed is served with this serial.
+    pub serial: Option<u32>,
+}
+
+/// A component that merges feeds into zones.
+pub trait ZoneFeedObserver: Send + Sync {
+    /// Merges the current content of the feeds, and returns once queries see it.
+    fn on_feed_change(&self);
+}
+
+/// A view of the sources that take precedence over the dynamic records of a server block.
+pub trait OtherZoneSources: fmt::Debug + Send + Sync {
+    /// Returns the RRsets that these sources provide for `name` in the zone `apex`, or `None` if
+    /// the zone is unavailable. This takes a lock, so query threads must not call it.
+    fn rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets>;
+}
+
+impl ZoneFeed {
+    /// Creates a feed for the zone `apex`. Until its first content is published, the zone gives no
+    /// negative answers and cannot be transferred.
+    pub fn new(kind: ZoneFeedKind, apex: Name) -> Arc<Self> {
+        Arc::new(Self {
+            kind,
+            apex,
+            content: ArcSwapOption::empty(),
+            is_loaded: AtomicBool::new(false),
+            observers: Mutex::default(),
+        })
+    }
+
+    /// Replaces the content, and returns once the queries of all server blocks see it. Query
+    /// threads must not call this.
+    pub fn publish(&self, content: ZoneFeedContent) {
+        self.content.store(Some(Arc::new(content)));
+        let observers = self.lock().clone();
+        for observer in observers.iter().filter_map(Weak::upgrade) {
+            observer.on_feed_change();
+        }
+        self.is_loaded.store(true, Ordering::Release);
+    }
+
+    /// Returns whether queries see the first content.
+    pub fn is_loaded(&self) -> bool {
+        self.is_loaded.load(Ordering::Acquire)
+    }
+
+    /// Returns the content that was last published.
+    pub fn content(&self) -> Option<Arc<ZoneFeedContent>> {
+        self.content.load_full()
+    }
+
+    /// Returns the directive behind the feed.
+    pub fn kind(&self) -> ZoneFeedKind {
+        self.kind
+    }
+
+    /// Returns the name of the zone.
+    pub fn apex(&self) -> &Name {
+        &self.apex
+    }
+
+    /// Calls `observer` for each new content, for as long as it exists.
+    pub fn add_observer(&self, observer: Weak<dyn ZoneFeedObserver>) {
+        let mut observers = self.lock();
+        observers.retain(|it| it.strong_count() > 0);
+        observers.push(observer);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Weak<dyn ZoneFeedObserver>>> {
+        self.observers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ZoneFeedKind {
+    /// Returns the name of the directive.
+    pub fn plugin(self) -> &'static str {
+        match self {
+            Self::Etcd => "etcd",
+            Self::Dynamic => "dynupdate",
+        }
+    }
+}

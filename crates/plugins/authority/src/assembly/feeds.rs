@@ -1,0 +1,99 @@
+//! Reads the records of `dynupdate` and `etcd`, for merging into a block's zones.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_server::{ZoneFeed, ZoneFeedContent, ZoneFeedKind};
+use portolan_zone::{OverlayRrsets, RecordTree};
+
+/// The feeds of a server block, each with its content as last merged.
+pub(super) struct FeedTracker(Vec<(Arc<ZoneFeed>, Option<Arc<ZoneFeedContent>>)>);
+
+/// The changes to a block's feeds since they were last merged.
+#[derive(Default)]
+pub(super) struct FeedChanges {
+    /// The names that were added, changed or removed.
+    pub(super) names: BTreeSet<Name>,
+    /// The zones that must be assembled again, because their feed has loaded or has changed their
+    /// SOA, name servers or zone cuts.
+    pub(super) restructured: BTreeSet<Name>,
+}
+
+impl FeedTracker {
+    pub(super) fn new(feeds: &[Arc<ZoneFeed>]) -> Self {
+        Self(feeds.iter().map(|feed| (Arc::clone(feed), None)).collect())
+    }
+
+    pub(super) fn feeds(&self) -> impl Iterator<Item = &Arc<ZoneFeed>> {
+        self.0.iter().map(|(feed, _)| feed)
+    }
+
+    /// Advances to the current content of each feed.
+    pub(super) fn take_changes(&mut self) -> FeedChanges {
+        let mut changes = FeedChanges::default();
+        for (feed, merged) in &mut self.0 {
+            let before = std::mem::replace(merged, feed.content());
+            let is_restructured = match (before, merged) {
+                (Some(before), Some(now)) if !Arc::ptr_eq(&before, now) => {
+                    let (before, now) = (&before.records, &now.records);
+                    let names = now.changed_names(before);
+                    let is_same = names.iter().all(|it| now.has_same_structure(before, it));
+                    changes.names.extend(names);
+                    !is_same
+                }
+                (before, now) => before.is_none() && now.is_some(),
+            };
+            if is_restructured {
+                changes.restructured.insert(feed.apex().clone());
+            }
+        }
+        changes
+    }
+
+    /// Returns the names of all feeds.
+    pub(super) fn names(&self) -> impl Iterator<Item = Name> {
+        let contents = self.0.iter().filter_map(|(_, content)| content.as_ref());
+        contents.flat_map(|content| content.records.iter().map(|(name, _)| name))
+    }
+
+    /// Adds the RRsets that the feeds of the zone `apex` have for `name`.
+    pub(super) fn add_claims(&self, apex: &Name, name: &Name, claims: &mut OverlayRrsets) {
+        for content in self.contents(apex, ZoneFeedKind::Etcd) {
+            claims.after.push(content.records.rrsets(name).to_vec());
+        }
+        if let Some(records) = self.dynamic_records(apex)
+            && claims.dynamic.is_empty()
+        {
+            claims.dynamic = records.rrsets(name).to_vec();
+        }
+    }
+
+    /// Returns the records that `dynupdate` has for the zone `apex`.
+    pub(super) fn dynamic_records(&self, apex: &Name) -> Option<&RecordTree> {
+        let content = self.contents(apex, ZoneFeedKind::Dynamic).next();
+        content.map(|content| &content.records)
+    }
+
+    /// Returns the serial that is stored with the dynamic records of the zone `apex`.
+    pub(super) fn stored_serial(&self, apex: &Name) -> Option<u32> {
+        self.contents(apex, ZoneFeedKind::Dynamic).next()?.serial
+    }
+
+    /// Returns the number of feeds of the zone `apex`.
+    pub(super) fn count(&self, apex: &Name) -> usize {
+        self.feeds().filter(|feed| feed.apex() == apex).count()
+    }
+
+    /// Returns the zones with a feed that has no content yet.
+    pub(super) fn loading(&self) -> Vec<Name> {
+        let loading = self.0.iter().filter(|(_, content)| content.is_none());
+        loading.map(|(feed, _)| feed.apex().clone()).collect()
+    }
+
+    fn contents(&self, apex: &Name, kind: ZoneFeedKind) -> impl Iterator<Item = &ZoneFeedContent> {
+        let (feeds, apex) = (self.0.iter(), apex.clone());
+        let feeds = feeds.filter(move |(feed, _)| feed.kind() == kind && *feed.apex() == apex);
+        feeds.filter_map(|(_, content)| content.as_deref())
+    }
+}

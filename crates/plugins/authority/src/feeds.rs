@@ -1,0 +1,112 @@
+//! The effect of feeds on a block's zones, apart from their records: a zone exists for each feed,
+//! and gives no negative answers until the feed has loaded.
+
+use std::sync::Arc;
+
+use portolan_proto::{DecodedReply, ExtendedDnsError, Qname, Rcode, Rtype};
+use portolan_server::{
+    DnsRequest, QueryStage, QueryStageResult, ServedZones, SimpleStageQuery, SimpleStageResult,
+    ZoneFeed,
+};
+use portolan_zone::{Zone, ZoneMap};
+use tokio::sync::watch;
+
+use crate::directive_zones::{DirectiveZones, SerialSource};
+use crate::zone::{self, SoaTimerSettings, SynthesizedZone};
+
+/// Returns a zone for each feed, built as by a `zone` directive without properties.
+pub(crate) fn default_zones(feeds: &[Arc<ZoneFeed>]) -> anyhow::Result<Vec<DirectiveZones>> {
+    let settings = SynthesizedZone {
+        zones: Vec::new(),
+        servers: Vec::new(),
+        mailbox: None,
+        times: SoaTimerSettings::default(),
+        aliases: Vec::new(),
+    };
+    let directive_zones = feeds.iter().map(|feed| {
+        let (apex, mut zones) = (feed.apex(), ZoneMap::default());
+        let loaded = Zone::from_records(apex, zone::records(&settings, apex))?;
+        zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
+        let (zones_tx, zones) = watch::channel(zones);
+        Ok(DirectiveZones {
+            plugin: feed.kind().plugin(),
+            zones,
+            serial_source: SerialSource::Clock,
+            fallthrough: Vec::new(),
+            _origin: Arc::new(zones_tx),
+        })
+    });
+    directive_zones.collect()
+}
+
+/// A wrapper of the zone stage that answers SERVFAIL instead of an SOA record or a denial while a
+/// feed of the zone is loading. The records of other sources, such as containers, are answered.
+#[derive(Debug)]
+pub(crate) struct LoadingFeedsStage {
+    zones: Arc<dyn QueryStage>,
+    served: ServedZones,
+    feeds: Vec<Arc<ZoneFeed>>,
+}
+
+impl LoadingFeedsStage {
+    /// Wraps `zones`, or returns it unchanged if `feeds` is empty.
+    pub(crate) fn wrap(
+        zones: Arc<dyn QueryStage>,
+        served: ServedZones,
+        feeds: Vec<Arc<ZoneFeed>>,
+    ) -> Arc<dyn QueryStage> {
+        match feeds.is_empty() {
+            true => zones,
+            false => Arc::new(Self {
+                zones,
+                served,
+                feeds,
+            }),
+        }
+    }
+
+    /// Returns a feed of the zone of `qname` that has not loaded.
+    fn loading_feed(&self, qname: &Qname) -> Option<&Arc<ZoneFeed>> {
+        let mut loading = self.feeds.iter().filter(|feed| !feed.is_loaded());
+        loading.find(|feed| self.served.current().apex_of(&qname.to_name()) == Some(feed.apex()))
+    }
+}
+
+impl QueryStage for LoadingFeedsStage {
+    fn plugin(&self) -> &'static str {
+        self.zones.plugin()
+    }
+
+    fn answer_simple(&self, simple: &SimpleStageQuery<'_>, out: &mut Vec<u8>) -> SimpleStageResult {
+        match self.feeds.iter().all(|feed| feed.is_loaded()) {
+            true => self.zones.answer_simple(simple, out),
+            false => SimpleStageResult::Fallback,
+        }
+    }
+
+    fn rotates_addresses(&self) -> bool {
+        self.zones.rotates_addresses()
+    }
+
+    fn denies_compactly(&self, qname: &Qname) -> bool {
+        self.zones.denies_compactly(qname)
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
+        // Read this before the zones, which already contain the records once the feed has loaded.
+        let loading = self.loading_feed(&request.query.qname);
+        match (loading, self.zones.answer(request)) {
+            (Some(feed), QueryStageResult::Reply(reply, _) | QueryStageResult::Denied(reply))
+                if reply.records.iter().any(|it| it.rtype == Rtype::SOA) =>
+            {
+                let reply = DecodedReply {
+                    rcode: Rcode::SERVFAIL,
+                    ..DecodedReply::default()
+                };
+                let why = format!("{} has not loaded its records yet", feed.kind().plugin());
+                QueryStageResult::Reply(reply, Some((ExtendedDnsError::NOT_READY, why)))
+            }
+            (_, result) => result,
+        }
+    }
+}
