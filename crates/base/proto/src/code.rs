@@ -106,6 +106,8 @@ mnemonics! { Opcode, "OPCODE",
 }
 
 impl ExtendedDnsError {
+    /// An error that has no code of its own, which the text explains (RFC 8914 §4.1).
+    pub const OTHER: Self = Self(0);
     /// The answer is older than its TTL allows.
     pub const STALE_ANSWER: Self = Self(3);
     /// A cached failure is returned.
@@ -118,6 +120,10 @@ impl ExtendedDnsError {
     pub const FILTERED: Self = Self(17);
     /// The client is not authorized to send this query.
     pub const PROHIBITED: Self = Self(18);
+    /// The server is not authoritative for the zone (RFC 8914 §4.21).
+    pub const NOT_AUTHORITATIVE: Self = Self(20);
+    /// The requested operation is not supported (RFC 8914 §4.22).
+    pub const NOT_SUPPORTED: Self = Self(21);
     /// No upstream could be reached.
     pub const NO_REACHABLE_AUTHORITY: Self = Self(22);
     /// A network error occurred while contacting an upstream.

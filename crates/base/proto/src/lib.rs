@@ -1,8 +1,8 @@
 //! DNS names, queries and responses in wire form.
 //!
-//! The crate parses queries from clients ([`Query`]) and responses from other servers
-//! ([`Message`]), and writes responses ([`ResponseWriter`]). It does no I/O, reads no clock and
-//! does not know where answers come from.
+//! The crate parses queries and updates from clients ([`Query`], [`UpdateMessage`]) and responses
+//! from other servers ([`Message`]), and writes responses ([`ResponseWriter`]). It does no I/O,
+//! reads no clock and does not know where answers come from.
 //!
 //! All input is untrusted: no function panics on it, the work is bounded by the input length, and
 //! malformed input yields an error. The tests compare the results with an independent
@@ -29,6 +29,7 @@ mod scan;
 mod signature;
 mod simple_query;
 mod suffix_map;
+mod update;
 
 pub use address::{
     address_from_rdata, is_documentation, is_global, is_global_or_documentation, is_private,
@@ -55,3 +56,4 @@ pub use scan::{ScannedRecord, scan_records};
 pub use signature::{TsigFormatError, TsigRecord};
 pub use simple_query::{FastPathOptRecord, FastPathQuery};
 pub use suffix_map::SuffixMap;
+pub use update::{UpdateFormatError, UpdateMessage};

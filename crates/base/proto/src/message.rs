@@ -434,7 +434,7 @@ pub(crate) fn read_name(message: &[u8], at: usize) -> Option<Name> {
 
 /// Decompresses a name. Each pointer must point before the labels that it terminates, which rules
 /// out loops. At most [`MAX_POINTERS`] are followed, enough for a name of 127 labels (RFC 9267 §2).
-fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
+pub(crate) fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
     let mut wire = Vec::with_capacity(64);
     let mut next = at;
     let mut limit = at;

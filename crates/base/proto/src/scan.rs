@@ -21,15 +21,9 @@ pub struct ScannedRecord<'a> {
 /// This is a cheap way to inspect a response that this server wrote. The iterator ends at the first
 /// malformed record, so use [`Message`](crate::Message) for responses from other servers.
 pub fn scan_records(message: &[u8]) -> impl Iterator<Item = ScannedRecord<'_>> {
-    let header = message.first_chunk::<HEADER_LEN>().copied();
-    let [.., a0, a1, n0, n1, d0, d1] = header.unwrap_or_default();
-    let section = |section, count| repeat_n(section, u16::from_be_bytes(count).into());
-    let sections = section(Section::Answer, [a0, a1])
-        .chain(section(Section::Authority, [n0, n1]))
-        .chain(section(Section::Additional, [d0, d1]));
     // The type and the class follow the name of the question.
     let mut next = skip_name(message, HEADER_LEN).map(|end| end + 4);
-    sections.map_while(move |section| {
+    record_sections(message).map_while(move |section| {
         let record = RawRecord::read(message, next?)?;
         next = Some(record.end);
         Some(ScannedRecord {
@@ -38,6 +32,16 @@ pub fn scan_records(message: &[u8]) -> impl Iterator<Item = ScannedRecord<'_>> {
             rdata: record.rdata,
         })
     })
+}
+
+/// Returns the section of each record that the header of a message announces.
+pub(crate) fn record_sections(message: &[u8]) -> impl Iterator<Item = Section> + use<> {
+    let header = message.first_chunk::<HEADER_LEN>().copied();
+    let [.., a0, a1, n0, n1, d0, d1] = header.unwrap_or_default();
+    let section = |section, count| repeat_n(section, u16::from_be_bytes(count).into());
+    section(Section::Answer, [a0, a1])
+        .chain(section(Section::Authority, [n0, n1]))
+        .chain(section(Section::Additional, [d0, d1]))
 }
 
 #[cfg(test)]

@@ -86,6 +86,17 @@ impl RejectedTsigRequest {
         }
     }
 
+    /// Returns the name of the key that the request claims, unless its TSIG record is malformed.
+    pub fn key(&self) -> Option<&Name> {
+        self.record.as_ref().map(|record| &record.key)
+    }
+
+    /// Returns whether the request was signed with HMAC-MD5, which some clients use by default.
+    pub fn uses_md5(&self) -> bool {
+        let algorithm = self.record.as_ref().map(|it| it.algorithm.as_wire());
+        algorithm == Some(b"\x08hmac-md5\x07sig-alg\x03reg\x03int\0")
+    }
+
     /// Appends the TSIG error record to the response, unless the request was malformed. `now` is
     /// the Unix time in seconds.
     pub fn append(self, message: &mut Vec<u8>, now: u64) {
