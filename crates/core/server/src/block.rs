@@ -7,6 +7,7 @@ pub(crate) mod routes;
 pub(crate) mod routing;
 pub(crate) mod startup;
 pub(crate) mod tsig;
+pub(crate) mod updates;
 pub(crate) mod view;
 
 use std::fmt;
@@ -24,7 +25,7 @@ use crate::pipeline::writer::UDP_PAYLOAD;
 use crate::{
     ClientNetworks, DnsRequest, ErrorLog, ForwardPolicy, LocalRecordLayer, LookupLog,
     NotifyHandler, QueryFilter, QueryLog, QueryStage, RefusedClientLog, ResponseFilter,
-    SourceStartupProgress, TransferHandler, TsigPolicy, ViewConditions,
+    SourceStartupProgress, TransferHandler, TsigPolicy, UpdateHandler, ViewConditions,
 };
 
 /// The components of a server block, in the order in which they process a query.
@@ -57,6 +58,8 @@ pub struct ServerBlockComponents {
     pub query_timeout: Option<Duration>,
     /// The handler of incoming NOTIFY messages, if any.
     pub notify_handler: Option<Arc<dyn NotifyHandler>>,
+    /// The handler of dynamic updates, if any.
+    pub update_handler: Option<Arc<dyn UpdateHandler>>,
     /// The initial loading progress of the block's record sources, such as containers and hosts
     /// files.
     pub startup: SourceStartupProgress,
@@ -112,9 +115,10 @@ impl RuntimeServerBlock {
             response_filters,
             tsig,
             hooks,
-            // Neither a transfer nor a NOTIFY is a simple query.
+            // Transfers, NOTIFY messages and updates are not simple queries.
             transfers: _,
             notify_handler: _,
+            update_handler: _,
             // The fast path either honors these components or exits before reaching them.
             local: _,
             zones: _,
@@ -207,6 +211,10 @@ impl RuntimeServerBlock {
 
     pub(crate) fn notify_handler(&self) -> Option<&dyn NotifyHandler> {
         self.parts.notify_handler.as_deref()
+    }
+
+    pub(crate) fn update_handler(&self) -> Option<&dyn UpdateHandler> {
+        self.parts.update_handler.as_deref()
     }
 
     /// Returns the transfer handler if `query` is an AXFR or IXFR request and the block allows

@@ -67,6 +67,7 @@ pub use plugin::request::DnsRequest;
 pub use plugin::response_filter::ResponseFilter;
 pub use plugin::simple_query::{SimpleStageQuery, SimpleStageResult};
 pub use plugin::stage::{PartialResponse, PartialResponseKind, QueryStage, QueryStageResult};
+pub use plugin::update::{UpdateHandler, UpdateRequest, UpdateResponse};
 pub use rules::RuleIndex;
 pub use rules::network_map::NetworkMap;
 pub use server::{PreparedListeners, Server};

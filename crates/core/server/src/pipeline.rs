@@ -30,6 +30,7 @@ pub(crate) mod handle;
 pub(crate) mod limiter;
 pub(crate) mod outcome;
 pub(crate) mod pending;
+pub(crate) mod pending_update;
 pub(crate) mod queries;
 pub(crate) mod received;
 pub(crate) mod relay;

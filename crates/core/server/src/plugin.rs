@@ -8,3 +8,4 @@ pub(crate) mod request;
 pub(crate) mod response_filter;
 pub(crate) mod simple_query;
 pub(crate) mod stage;
+pub(crate) mod update;

@@ -165,6 +165,7 @@ pub(crate) fn answer(
         MessageDisposition::Respond => Some(out),
         MessageDisposition::NoResponse => None,
         MessageDisposition::Transfer(sending) => panic!("a transfer: {sending:?}"),
+        MessageDisposition::Update(update) => panic!("an update: {update:?}"),
         MessageDisposition::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
     }
 }

@@ -187,6 +187,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
                     tsig: pipeline.tsig.clone(),
                     transfers: pipeline.transfers.clone(),
                     notify_handler: pipeline.notified.clone(),
+                    update_handler: None,
                     startup: local.startup.clone(),
                     hooks: ServerBlockTelemetry {
                         metrics,

@@ -8,6 +8,7 @@ use portolan_proto::{Name, Qname, Rtype};
 
 use crate::block::access::AccessRules;
 use crate::block::routes::{Route, ZoneRoutes};
+use crate::block::updates::ListenerUpdateState;
 use crate::metrics::ServerBlockMetrics;
 use crate::multisocket::SocketOptions;
 use crate::{DnsRequest, ListenerSettings, RuntimeServerBlock, ServerBlockTelemetry};
@@ -26,6 +27,8 @@ pub struct ListenerRouting {
     /// Whether the record sources of all server blocks are known to have finished their initial
     /// load.
     has_started: AtomicBool,
+    /// The state for dynamic updates, if any server block accepts them.
+    updates: Option<Box<ListenerUpdateState>>,
 }
 
 impl ListenerRouting {
@@ -44,6 +47,7 @@ impl ListenerRouting {
             block.attach_to_listener(&zones, access.as_ref());
         }
         Self {
+            updates: ListenerUpdateState::from_routes(&zones).map(Box::new),
             zones,
             unrouted,
             sockets: SocketOptions::default(),
@@ -109,6 +113,10 @@ impl ListenerRouting {
             .all(|(_, block)| block.startup().is_over());
         self.has_started.store(has_started, Ordering::Relaxed);
         has_started
+    }
+
+    pub(crate) fn updates(&self) -> Option<&ListenerUpdateState> {
+        self.updates.as_deref()
     }
 
     pub(crate) fn unrouted(&self) -> &ServerBlockTelemetry {

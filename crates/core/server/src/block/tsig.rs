@@ -50,7 +50,7 @@ impl TsigPolicy {
         }
         let signer = self.keys.verify(message, unix_seconds());
         match signer.map_err(TsigRejection::Refused)? {
-            Some(signer) => Ok(Some(TsigResponseSigner { signer, limit })),
+            Some(signer) => Ok(Some(TsigResponseSigner::new(signer, limit))),
             None if self.requires(query) => Err(TsigRejection::Missing),
             None => Ok(None),
         }
@@ -87,6 +87,11 @@ impl TsigPolicy {
 }
 
 impl TsigResponseSigner {
+    /// Creates a signer for a response of at most `limit` octets.
+    pub(crate) fn new(signer: TsigSigner, limit: usize) -> Self {
+        Self { signer, limit }
+    }
+
     /// Returns the name of the key.
     pub(crate) fn key(&self) -> &Name {
         self.signer.key()

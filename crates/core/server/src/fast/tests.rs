@@ -286,6 +286,7 @@ impl PathFixture {
                 MessageDisposition::Respond => responses.push((Some(response.clone()), false)),
                 MessageDisposition::NoResponse => responses.push((None, false)),
                 MessageDisposition::Transfer(sending) => panic!("a transfer: {sending:?}"),
+                MessageDisposition::Update(update) => panic!("an update: {update:?}"),
                 MessageDisposition::Resolve(pending) => {
                     panic!("an upstream is to be asked: {pending:?}")
                 }

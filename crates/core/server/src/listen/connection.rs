@@ -25,6 +25,7 @@ use crate::listen::handshakes::HandshakeLimiter;
 use crate::pipeline::handle;
 use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::pending_update::PendingUpdate;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::{ClientLimits, ListenAddr, ListenerRouting, ListenerSettings};
@@ -211,6 +212,15 @@ impl ClientConnection {
         queries.spawn(shared, pending, None, |out| {
             drop(respond.send(out.to_vec()));
         });
+        response.await.ok()
+    }
+
+    /// Waits for the response to an update, which is finished and logged even if the client
+    /// disconnects.
+    pub(crate) async fn await_update(&self, update: Box<PendingUpdate>) -> Option<Vec<u8>> {
+        let (respond, response) = oneshot::channel();
+        let respond = |out: &[u8]| drop(respond.send(out.to_vec()));
+        self.listener.queries.spawn_update(update, respond);
         response.await.ok()
     }
 

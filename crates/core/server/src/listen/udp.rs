@@ -37,6 +37,7 @@ use crate::fast::{
 use crate::listen::proxyproto::{ProxyHeaderVerdict, has_header};
 use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::pending_update::PendingUpdate;
 use crate::pipeline::queries::{PendingQueryGaugeGuard, QueryRunner};
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::{handle, outcome};
@@ -224,6 +225,7 @@ impl UdpWorker {
                     MessageDisposition::Resolve(pending) => {
                         self.resolve(*pending, missed.as_ref(), query, outgoing);
                     }
+                    MessageDisposition::Update(update) => self.await_update(update, query),
                     // Multi-message transfers do not occur over UDP.
                     MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
                 }
@@ -286,6 +288,7 @@ impl UdpWorker {
                 MessageDisposition::Resolve(pending) => {
                     self.resolve(*pending, missed.as_ref(), query, outgoing);
                 }
+                MessageDisposition::Update(update) => self.await_update(update, query),
                 MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
             }
             self.flush_if_full(&mut outgoing.outbox);
@@ -404,6 +407,13 @@ impl UdpWorker {
         let respond = self.sender(forwarded.peer.to_std(), forwarded.local);
         self.queries
             .spawn(&self.shared, Box::new(forwarded.pending), started, respond);
+    }
+
+    /// Passes an update to an async task, which responds when the update has been applied.
+    #[cold]
+    fn await_update<P: PeerAddr>(&self, update: Box<PendingUpdate>, query: &QueryDatagram<P>) {
+        let respond = self.sender(query.peer.to_std(), query.local);
+        self.queries.spawn_update(update, respond);
     }
 
     /// Returns a function that sends one response from another thread.

@@ -4,6 +4,7 @@
 mod notify;
 mod signed;
 mod transfer;
+mod update;
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::pending_update::PendingUpdate;
 use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
 use crate::pipeline::{QueryContext, writer};
 use crate::zones::transfer::OutgoingTransfer;
@@ -34,6 +36,8 @@ pub(crate) enum MessageDisposition {
     /// The query has to wait, usually for an upstream. If it is known to have missed the cache, its
     /// question has been stored in the caller's `missed` argument.
     Resolve(Box<PendingQuery>),
+    /// A dynamic update is being applied, and its response follows.
+    Update(Box<PendingUpdate>),
 }
 
 /// Handles one message as far as possible without an upstream, writing any response to `out`.
@@ -49,22 +53,7 @@ pub(crate) fn handle(
     *missed = None;
     let query = match Query::read(received.message) {
         Ok(query) => query,
-        Err(error) => {
-            if let QueryReadError::Answer { flags, .. } = error
-                && flags.opcode() == Opcode::NOTIFY
-                && let Some(step) = notify::answer(routing, received, out)
-            {
-                return step;
-            }
-            shared.families.malformed.inc();
-            return match error {
-                QueryReadError::Ignore => MessageDisposition::NoResponse,
-                QueryReadError::Answer { id, flags, rcode } => {
-                    ResponseWriter::header_only(out, id, flags, rcode);
-                    MessageDisposition::Respond
-                }
-            };
-        }
+        Err(error) => return handle_other(shared, routing, received, error, out),
     };
     let block = routing.find(&received.request(&query));
     let block = block.map(|(_, block)| block);
@@ -126,6 +115,31 @@ pub(crate) fn handle(
         }
         Pending(pending) => MessageDisposition::Resolve(pending),
     }
+}
+
+/// Handles a message that is not a valid query: a NOTIFY message, an update or a malformed message.
+#[cold]
+fn handle_other(
+    shared: &ServerState,
+    routing: &ListenerRouting,
+    received: &ReceivedMessage<'_>,
+    error: QueryReadError,
+    out: &mut Vec<u8>,
+) -> MessageDisposition {
+    let QueryReadError::Answer { id, flags, rcode } = error else {
+        shared.families.malformed.inc();
+        return MessageDisposition::NoResponse;
+    };
+    let handled = match flags.opcode() {
+        Opcode::NOTIFY => notify::answer(routing, received, out).ok_or(rcode),
+        Opcode::UPDATE => update::begin(shared, routing, received, out),
+        _ => Err(rcode),
+    };
+    handled.unwrap_or_else(|rcode| {
+        shared.families.malformed.inc();
+        ResponseWriter::header_only(out, id, flags, rcode);
+        MessageDisposition::Respond
+    })
 }
 
 /// Continues handling one message of a UDP batch, according to the result of the fast path. If the

@@ -9,6 +9,7 @@ use tokio_util::task::TaskTracker;
 use crate::ClientLimits;
 use crate::pipeline::limiter::{QueryLimitExceeded, QueryLimiter};
 use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::pending_update::PendingUpdate;
 use crate::pipeline::received::ServerState;
 
 /// Runs queries that wait for upstreams as tasks on the query runtime, within the limit on pending
@@ -57,6 +58,20 @@ impl QueryRunner {
     /// Returns the tracker of the tasks that shutdown waits for.
     pub(crate) fn tasks(&self) -> &TaskTracker {
         &self.tasks
+    }
+
+    /// Spawns a task that waits for an update and passes its response to `respond`. The update's
+    /// handler limits the number of these tasks.
+    pub(crate) fn spawn_update(
+        &self,
+        update: Box<PendingUpdate>,
+        respond: impl FnOnce(&[u8]) + Send + 'static,
+    ) {
+        self.run(async move {
+            if let Some(response) = update.finish().await {
+                respond(&response);
+            }
+        });
     }
 
     /// Spawns a task that finishes a pending query and passes its response to `respond`. `started`

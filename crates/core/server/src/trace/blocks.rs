@@ -125,9 +125,10 @@ fn copy(block: &RuntimeServerBlock, recorder: &QueryTraceRecorder) -> RuntimeSer
         late_stages: stages(block.late_stages()),
         response_filters: response_filters.collect(),
         tsig: block.tsig().cloned(),
-        // A trace neither sends nor fetches zones.
+        // A trace does not send, fetch or change zones.
         transfers: None,
         notify_handler: None,
+        update_handler: None,
         // A trace reports the current state instead of waiting for sources.
         startup: match block.startup() {
             startup if startup.is_waiting() => SourceStartupProgress::default(),

@@ -80,6 +80,7 @@ async fn answer(
     let response = match handled {
         (MessageDisposition::Respond, response) => Some(response),
         (MessageDisposition::Resolve(pending), _) => connection.resolve(pending).await,
+        (MessageDisposition::Update(update), _) => connection.await_update(update).await,
         (MessageDisposition::NoResponse | MessageDisposition::Transfer(_), _) => None,
     };
     let response = response.ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;

@@ -77,6 +77,10 @@ async fn answer(
             .resolve(pending)
             .await
             .ok_or(DoqErrorCode::InternalError)?,
+        (MessageDisposition::Update(update), _) => connection
+            .await_update(update)
+            .await
+            .ok_or(DoqErrorCode::InternalError)?,
         (MessageDisposition::Transfer(sending), first) => {
             for message in sending
                 .begin(first)

@@ -171,7 +171,7 @@ async fn read_all(
     }
 }
 
-/// Answers one message, or spawns a task for it if it needs an upstream or is a transfer.
+/// Answers one message, or spawns a task for it if it has to wait or is a transfer.
 fn answer(
     connection: &ClientConnection,
     message: &[u8],
@@ -194,6 +194,12 @@ fn answer(
         MessageDisposition::Resolve(pending) => {
             let later = sender.clone();
             queries.spawn(shared, pending, None, move |response| {
+                later.send(response, is_padded, permit);
+            });
+        }
+        MessageDisposition::Update(update) => {
+            let later = sender.clone();
+            queries.spawn_update(update, move |response| {
                 later.send(response, is_padded, permit);
             });
         }

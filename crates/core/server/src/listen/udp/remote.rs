@@ -10,7 +10,7 @@ use super::peer::PeerAddr;
 use super::{UdpWorker, UdpWorkerSender};
 use crate::clock::now;
 use crate::fast::{FastPathContext, FastPathResult, ParsedQuery};
-use crate::listen::rrl::RateLimiter;
+use crate::listen::rrl::{RateLimitTicket, RateLimiter};
 use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline::handle::{
     MessageDisposition, {self},
@@ -68,6 +68,15 @@ impl UdpWorker {
                 tallies,
             )
         };
+        let send_limited = |admission: RateLimitTicket| {
+            let send = self.sender(peer.to_std(), local);
+            move |response: &[u8]| {
+                let mut response = response.to_vec();
+                if admission.finish(&mut response, now()) {
+                    send(&response);
+                }
+            }
+        };
         match step {
             MessageDisposition::Respond => {
                 if admission.finish(response, received.now) {
@@ -75,14 +84,16 @@ impl UdpWorker {
                 }
             }
             MessageDisposition::Resolve(pending) => {
-                let send = self.sender(peer.to_std(), local);
-                self.queries
-                    .spawn(&self.shared, pending, None, move |response| {
-                        let mut response = response.to_vec();
-                        if admission.finish(&mut response, now()) {
-                            send(&response);
-                        }
-                    });
+                let respond = send_limited(admission);
+                self.queries.spawn(&self.shared, pending, None, respond);
+            }
+            // A client that has a key must learn that its update was applied. The response is no
+            // larger than such an update, apart from the text of an error.
+            MessageDisposition::Update(update) if update.is_signed() => {
+                self.await_update(update, datagram);
+            }
+            MessageDisposition::Update(update) => {
+                self.queries.spawn_update(update, send_limited(admission));
             }
             MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
         }

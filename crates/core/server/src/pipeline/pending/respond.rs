@@ -47,7 +47,8 @@ impl PendingQuery {
             match handle::retry(shared, &self.block, &self.received(), out) {
                 MessageDisposition::Respond
                 | MessageDisposition::NoResponse
-                | MessageDisposition::Transfer(_) => {
+                | MessageDisposition::Transfer(_)
+                | MessageDisposition::Update(_) => {
                     return;
                 }
                 MessageDisposition::Resolve(pending)

@@ -71,6 +71,7 @@ pub(super) async fn respond(
         MessageDisposition::Respond => false,
         MessageDisposition::NoResponse => panic!("no response"),
         MessageDisposition::Transfer(sending) => panic!("a transfer: {sending:?}"),
+        MessageDisposition::Update(update) => panic!("an update: {update:?}"),
         MessageDisposition::Resolve(pending) => {
             pending.finish(shared, None, &mut out).await;
             true

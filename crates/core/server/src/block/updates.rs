@@ -1,0 +1,157 @@
+//! The state that a listener keeps for dynamic updates: the keys, the zones, and the log of the
+//! updates that never reach a handler.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use portolan_proto::Name;
+use portolan_tsig::TsigKeyring;
+
+use crate::UpdateHandler;
+use crate::block::routes::ZoneRoutes;
+
+/// The maximum number of rejected updates that one listener logs in a [`LOG_PERIOD`]. Anyone can
+/// send such updates, without a key.
+const MAX_LOGGED_REJECTIONS: u32 = 30;
+
+const LOG_PERIOD: Duration = Duration::from_mins(1);
+
+/// The maximum number of zones that one log line lists.
+const MAX_LISTED_ZONES: usize = 10;
+
+/// The state of a listener on which at least one server block accepts updates.
+#[derive(Debug)]
+pub(crate) struct ListenerUpdateState {
+    /// The TSIG keys, which are the same in all server blocks.
+    keys: Arc<TsigKeyring>,
+    /// The zones of all update handlers.
+    zones: BTreeSet<Name>,
+    log_quota: Mutex<LogQuota>,
+}
+
+/// The count of log lines in the current period.
+#[derive(Debug, Default)]
+struct LogQuota {
+    /// The start of the current period.
+    since: Option<Instant>,
+    logged: u32,
+    /// The number of lines that were left out since the last one.
+    suppressed: u64,
+}
+
+impl ListenerUpdateState {
+    /// Returns the state for a listener, or `None` if none of its blocks accepts updates.
+    pub(crate) fn from_routes(routes: &ZoneRoutes) -> Option<Self> {
+        let blocks = || routes.iter().map(|(_, block)| block);
+        let handlers = blocks().filter_map(|block| block.update_handler());
+        let zones: BTreeSet<Name> = handlers.flat_map(UpdateHandler::zones).collect();
+        if zones.is_empty() {
+            return None;
+        }
+        let policy = blocks().find_map(|block| block.tsig());
+        Some(Self {
+            keys: policy.map(|it| Arc::clone(&it.keys)).unwrap_or_default(),
+            zones,
+            log_quota: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn keys(&self) -> &TsigKeyring {
+        &self.keys
+    }
+
+    /// Explains to the operator why no handler received an update of `zone`.
+    pub(crate) fn explain_unknown_zone(&self, zone: &Name) -> String {
+        if self.zones.contains(zone) {
+            return format!(
+                "the server block that serves {zone} to this client does not contain dynupdate: \
+                 check the zones and views of the server blocks"
+            );
+        }
+        let listed = self.zones.iter().take(MAX_LISTED_ZONES);
+        let mut listed: Vec<String> = listed.map(Name::to_string).collect();
+        if self.zones.len() > listed.len() {
+            listed.push(format!("{} more", self.zones.len() - listed.len()));
+        }
+        format!(
+            "{zone} is not a dynamic zone: set the client's zone to one of {}",
+            listed.join(", ")
+        )
+    }
+
+    /// Logs an update that the server rejected itself, unless too many were logged recently.
+    pub(crate) fn log_rejection(
+        &self,
+        client: IpAddr,
+        zone: Option<&Name>,
+        key: Option<&Name>,
+        reason: &str,
+        now: Instant,
+    ) {
+        let quota = self.log_quota.lock();
+        let Some(suppressed) = quota.unwrap_or_else(PoisonError::into_inner).take(now) else {
+            return;
+        };
+        tracing::warn!(
+            plugin = "dynupdate",
+            %client,
+            zone = zone.map(tracing::field::display),
+            key = key.map(tracing::field::display),
+            reason,
+            suppressed = (suppressed > 0).then_some(suppressed),
+            "update rejected"
+        );
+    }
+}
+
+impl LogQuota {
+    /// Counts a line. Returns `None` if it is to be left out, and otherwise the number of lines
+    /// that were left out before it.
+    fn take(&mut self, now: Instant) -> Option<u64> {
+        let since = *self.since.get_or_insert(now);
+        if now.saturating_duration_since(since) >= LOG_PERIOD {
+            (self.since, self.logged) = (Some(now), 0);
+        }
+        if self.logged >= MAX_LOGGED_REJECTIONS {
+            self.suppressed += 1;
+            return None;
+        }
+        self.logged += 1;
+        Some(std::mem::take(&mut self.suppressed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::name;
+
+    #[test]
+    fn lines_beyond_the_quota_are_counted_in_the_next_line() {
+        let (start, mut quota) = (crate::clock::now(), LogQuota::default());
+        for _ in 0..MAX_LOGGED_REJECTIONS {
+            assert_eq!(quota.take(start), Some(0));
+        }
+        assert_eq!(quota.take(start), None);
+        assert_eq!(quota.take(start + LOG_PERIOD / 2), None);
+        assert_eq!(quota.take(start + LOG_PERIOD), Some(2));
+        assert_eq!(quota.take(start + LOG_PERIOD), Some(0));
+    }
+
+    #[test]
+    fn the_explanation_lists_a_limited_number_of_zones() {
+        let state = ListenerUpdateState {
+            keys: Arc::default(),
+            zones: ('a'..='l').map(|it| name(&it.to_string())).collect(),
+            log_quota: Mutex::default(),
+        };
+        assert_eq!(
+            state.explain_unknown_zone(&Name::root()),
+            ". is not a dynamic zone: set the client's zone to one of a., b., c., d., e., f., g., \
+             h., i., j., 2 more"
+        );
+        assert!(state.explain_unknown_zone(&name("a")).contains("views"));
+    }
+}
