@@ -6,6 +6,7 @@
 pub mod client;
 pub mod cluster;
 pub mod docker;
+pub mod etcd;
 pub mod exposition;
 pub mod kubernetes;
 pub mod netns;
