@@ -12,6 +12,7 @@ mod console;
 mod deploy;
 mod dns;
 mod docker;
+mod dynupdate;
 mod encrypted;
 mod gossip;
 mod kubernetes;

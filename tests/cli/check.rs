@@ -203,6 +203,7 @@ fn every_example_of_the_documentation_is_valid() -> anyhow::Result<()> {
                     (name, &example),
                     ("xfr.keys", KEYS),
                     ("portolan.key", KEYS),
+                    ("keys.conf", &crate::dynupdate::fixture::key_file()),
                     ("token", "example"),
                 ],
             )?;

@@ -1,0 +1,4 @@
+//! Tests of `dynupdate`, with real RFC 2136 clients.
+
+pub(crate) mod client;
+pub(crate) mod fixture;
