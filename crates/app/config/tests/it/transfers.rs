@@ -120,11 +120,11 @@ fn keys_come_from_the_block_and_from_files() {
         TsigRequirement::Only(vec![Rtype::AXFR, Rtype::IXFR])
     );
     assert_eq!(found.require_opcode, TsigRequirement::All);
-    let plain = tsig("tsig { require none ; require_opcode NOTIFY }");
+    let plain = tsig("tsig { require none ; require_opcode NOTIFY UPDATE }");
     assert_eq!(plain.require, TsigRequirement::Only(Vec::new()));
     assert_eq!(
         plain.require_opcode,
-        TsigRequirement::Only(vec![Opcode::NOTIFY])
+        TsigRequirement::Only(vec![Opcode::NOTIFY, Opcode::UPDATE])
     );
 }
 

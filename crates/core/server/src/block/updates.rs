@@ -2,24 +2,28 @@
 //! updates that never reach a handler.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use portolan_proto::Name;
-use portolan_tsig::TsigKeyring;
+use portolan_proto::{Name, Opcode, Qname, Query, Rtype};
+use portolan_tsig::{RejectedTsigRequest, TsigKeyring};
 
 use crate::UpdateHandler;
 use crate::block::routes::ZoneRoutes;
+use crate::pipeline::received::ReceivedMessage;
 
-/// The maximum number of rejected updates that one listener logs in a [`LOG_PERIOD`]. Anyone can
-/// send such updates, without a key.
+/// The maximum number of rejected messages that one listener logs in a [`LOG_PERIOD`]. Anyone can
+/// send such messages, without a key.
 const MAX_LOGGED_REJECTIONS: u32 = 30;
 
 const LOG_PERIOD: Duration = Duration::from_mins(1);
 
 /// The maximum number of zones that one log line lists.
 const MAX_LISTED_ZONES: usize = 10;
+
+/// The reason for the log if a message is signed with HMAC-MD5.
+const MD5_REASON: &str = "BADKEY: HMAC-MD5 is not supported: configure the client to use \
+                          hmac-sha256; for certbot, set dns_rfc2136_algorithm = HMAC-SHA256";
 
 /// The state of a listener on which at least one server block accepts updates.
 #[derive(Debug)]
@@ -81,27 +85,64 @@ impl ListenerUpdateState {
         )
     }
 
-    /// Logs an update that the server rejected itself, unless too many were logged recently.
+    /// Logs an update that the server rejected itself.
     pub(crate) fn log_rejection(
         &self,
-        client: IpAddr,
-        zone: Option<&Name>,
+        received: &ReceivedMessage<'_>,
+        zone: Option<&Qname>,
         key: Option<&Name>,
         reason: &str,
-        now: Instant,
+    ) {
+        self.log("update rejected", received, zone, key, reason);
+    }
+
+    /// Logs an update or a SOA query whose signature is invalid. Clients such as certbot search for
+    /// the zone with signed SOA queries, and give up before they send an update.
+    pub(crate) fn log_bad_signature(
+        &self,
+        query: &Query<'_>,
+        received: &ReceivedMessage<'_>,
+        refusal: &RejectedTsigRequest,
+    ) {
+        let (zone, key) = (Some(&query.qname), refusal.key());
+        let reason = if refusal.uses_md5() {
+            MD5_REASON
+        } else {
+            refusal.reason()
+        };
+        match (query.flags.opcode(), query.qtype) {
+            (Opcode::UPDATE, _) => self.log_rejection(received, zone, key, reason),
+            (Opcode::QUERY, Rtype::SOA) => {
+                self.log("signed SOA query rejected", received, zone, key, reason);
+            }
+            _ => {}
+        }
+    }
+
+    /// Writes a line to the log, unless too many were written recently.
+    fn log(
+        &self,
+        message: &str,
+        received: &ReceivedMessage<'_>,
+        zone: Option<&Qname>,
+        key: Option<&Name>,
+        reason: &str,
     ) {
         let quota = self.log_quota.lock();
-        let Some(suppressed) = quota.unwrap_or_else(PoisonError::into_inner).take(now) else {
+        let taken = quota
+            .unwrap_or_else(PoisonError::into_inner)
+            .take(received.now);
+        let Some(suppressed) = taken else {
             return;
         };
         tracing::warn!(
             plugin = "dynupdate",
-            %client,
+            client = %received.client.ip(),
             zone = zone.map(tracing::field::display),
             key = key.map(tracing::field::display),
             reason,
             suppressed = (suppressed > 0).then_some(suppressed),
-            "update rejected"
+            "{message}"
         );
     }
 }

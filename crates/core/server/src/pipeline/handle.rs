@@ -61,7 +61,7 @@ pub(crate) fn handle(
     let is_supported_version = query.edns.is_none_or(|edns| edns.version == 0);
     let mut signing = None;
     if let Some(block) = block.filter(|_| is_supported_version) {
-        match signed::verify(block, &query, received, out) {
+        match signed::verify(routing, block, &query, received, out) {
             Ok(verified) => signing = verified,
             Err(outcome) => {
                 outcome.report(block.hooks(), tallies, &query, received, out);

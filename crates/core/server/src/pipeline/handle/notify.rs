@@ -18,7 +18,7 @@ pub(super) fn answer(
     let query = Query::read_notify(received.message).ok()?;
     let (_, block) = routing.find(&received.request(&query))?;
     let notified = block.notify_handler()?;
-    let (outcome, signing) = match signed::verify(block, &query, received, out) {
+    let (outcome, signing) = match signed::verify(routing, block, &query, received, out) {
         Err(outcome) => (outcome, None),
         Ok(signing) => {
             let (apex, from) = (query.qname.to_name(), received.client.ip());

@@ -3,11 +3,11 @@
 use portolan_proto::{Query, Rcode};
 use portolan_tsig::unix_seconds;
 
-use crate::RuntimeServerBlock;
 use crate::block::tsig::{TsigRejection, TsigResponseSigner};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
+use crate::{ListenerRouting, RuntimeServerBlock};
 
 /// Verifies a message against the TSIG policy of `block`. Returns the signer for the response if
 /// the message was signed. On error, the response for the client is already in `out`.
@@ -16,6 +16,7 @@ use crate::pipeline::writer;
     reason = "a box would cost an allocation for each refused query"
 )]
 pub(super) fn verify(
+    routing: &ListenerRouting,
     block: &RuntimeServerBlock,
     query: &Query<'_>,
     received: &ReceivedMessage<'_>,
@@ -35,6 +36,9 @@ pub(super) fn verify(
     };
     writer::empty(out, query, &frame, rcode, false);
     if let TsigRejection::Refused(refusal) = unsigned {
+        if let Some(updates) = routing.updates() {
+            updates.log_bad_signature(query, received, &refusal);
+        }
         refusal.append(out, unix_seconds());
     }
     Err(QueryOutcome::answered("tsig", rcode).with_error(reason))

@@ -1,4 +1,5 @@
 mod forwarding;
+mod updates;
 mod zones;
 
 use std::sync::Mutex;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use portolan_proto::{ExtendedDnsError, HEADER_LEN, Name, Query, Rcode, UpdateMessage};
-use portolan_tsig::{RejectedTsigRequest, unix_seconds};
+use portolan_tsig::unix_seconds;
 
 use crate::block::tsig::TsigResponseSigner;
 use crate::block::updates::ListenerUpdateState;
@@ -19,10 +19,6 @@ use crate::{
 /// The reason for the log if a UDP worker has kept only the header of an update.
 const OVERSIZED_REASON: &str =
     "the message is empty or too large for UDP: send large updates over TCP";
-
-/// The reason for the log if an update is signed with HMAC-MD5.
-const MD5_REASON: &str = "BADKEY: HMAC-MD5 is not supported: configure the client to use \
-                          hmac-sha256; for certbot, set dns_rfc2136_algorithm = HMAC-SHA256";
 
 /// An update that the server rejects before it reaches a handler.
 struct UpdateRejection {
@@ -49,14 +45,10 @@ pub(super) fn begin(
         query,
         received,
     };
-    let log = |key: Option<&Name>, reason: &str| {
-        let (client, zone) = (received.client.ip(), query.qname.to_name());
-        state.log_rejection(client, Some(&zone), key, reason, received.now);
-    };
     let signing = match state.keys().verify(received.message, unix_seconds()) {
         Ok(signer) => signer,
         Err(refusal) => {
-            log(refusal.key(), tsig_reason(&refusal));
+            state.log_bad_signature(query, received, &refusal);
             let outcome = QueryOutcome::answered("tsig", refusal.rcode());
             responder.respond(&outcome.with_error(refusal.reason()), None, out);
             refusal.append(out, unix_seconds());
@@ -77,7 +69,7 @@ pub(super) fn begin(
             if rejection.outcome.rcode == Some(Rcode::FORMERR) {
                 shared.families.malformed.inc();
             }
-            log(key, &rejection.reason);
+            state.log_rejection(received, Some(&query.qname), key, &rejection.reason);
             return Ok(responder.respond(&rejection.outcome, signing, out));
         }
     };
@@ -86,7 +78,7 @@ pub(super) fn begin(
         key: key.cloned(),
         client: received.client,
     });
-    // An update that is refused at once costs no task, so clients without a key cannot pile them up.
+    // An update that is refused at once needs no task, so clients without a key cannot start any.
     match result
         .as_mut()
         .poll(&mut Context::from_waker(Waker::noop()))
@@ -109,7 +101,7 @@ fn read_envelope<'m>(
             (Transport::Udp, HEADER_LEN) => OVERSIZED_REASON.to_owned(),
             _ => error.to_string(),
         };
-        state.log_rejection(received.client.ip(), None, None, &reason, received.now);
+        state.log_rejection(received, None, None, &reason);
         Rcode::FORMERR
     })
 }
@@ -180,12 +172,4 @@ fn unknown_zone(state: &ListenerUpdateState, zone: &Name) -> Box<UpdateRejection
         },
         reason: state.explain_unknown_zone(zone),
     })
-}
-
-fn tsig_reason(refusal: &RejectedTsigRequest) -> &'static str {
-    if refusal.uses_md5() {
-        MD5_REASON
-    } else {
-        refusal.reason()
-    }
 }
