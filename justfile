@@ -279,6 +279,21 @@ bench-peers *arguments: dist
     sync dist/portolan && dd if=dist/portolan iflag=nocache count=0 status=none
     cargo bench --locked --bench queries -- --binary dist/portolan --write docs/internals {{ arguments }}
 
+# Measure durable dynamic updates beside BIND and Knot DNS. Needs root and `scripts/setup peers`.
+[group('benchmarks')]
+bench-updates binary="dist/portolan" *arguments: (bench-binary binary "updates" arguments)
+
+# Measure answers from 100,000 keys in etcd beside CoreDNS. Needs `scripts/setup peers`.
+[group('benchmarks')]
+bench-etcd binary="dist/portolan" *arguments: (bench-binary binary "etcd" arguments)
+
+# The server is already built, so only the benchmark's own code is optimized.
+[private]
+bench-binary binary scenario arguments:
+    @test -x {{ quote(binary) }} || { echo {{ quote(binary) }}' is not a program; `just dist` builds dist/portolan' >&2; exit 1; }
+    cargo test --locked --config profile.dev.package.portolan.opt-level=1 --bench queries -- \
+        --binary {{ quote(binary) }} --scenario {{ scenario }} --rounds 7 --milliseconds 700 {{ arguments }}
+
 # Compare the cost of a query with each release of tests/releases.txt. Needs Valgrind and Knot DNS.
 [group('benchmarks')]
 bench-release: dist

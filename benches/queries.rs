@@ -119,7 +119,11 @@ fn measure(options: &QueryBenchOptions) -> anyhow::Result<()> {
                 println!("{}", results.table());
                 resources.push(results);
             }
-            None => println!("\n{}: left out, knotd is not installed", scenario.word()),
+            None => println!(
+                "\n{}: left out, it needs {}",
+                scenario.word(),
+                scenario.requirements()
+            ),
         }
     }
     let answers = options.wants(answers::WORD).then(answers::measure);

@@ -168,17 +168,19 @@ impl QueryGenerator {
     fn has_covered_all(&self, counts: &LoadResults) -> bool {
         match self.selection {
             NameSelection::Known(count)
+            | NameSelection::Verified(count)
             | NameSelection::Absent(count)
             | NameSelection::Listed(count) => counts.good + counts.bad >= u64::from(count),
             NameSelection::Unknown(_) => false,
         }
     }
 
-    /// Returns whether `response` has the code that the names call for. The records are not checked,
-    /// because the echo server returns none.
+    /// Returns whether `response` has the code that the names call for. The records are checked only
+    /// on request, because the echo server returns none.
     pub(crate) fn is_expected(&self, response: &[u8]) -> bool {
         let expected = match self.selection {
-            NameSelection::Known(_) | NameSelection::Unknown(_) => 0,
+            NameSelection::Verified(_) if !names::has_own_address(response) => return false,
+            NameSelection::Known(_) | NameSelection::Verified(_) | NameSelection::Unknown(_) => 0,
             NameSelection::Absent(_) | NameSelection::Listed(_) => NXDOMAIN,
         };
         matches!(response, [_, _, flags, code, ..] if flags & 0x80 != 0 && code & 0x0f == expected)
@@ -222,7 +224,9 @@ impl QueryGenerator {
         let header = [i0, i1, 1, 0, 0, 1, 0, 0, 0, 0, 0, u8::from(self.edns)];
         self.octets.extend_from_slice(&header);
         match self.selection {
-            NameSelection::Known(count) => names::write_known(&mut self.octets, self.next, count),
+            NameSelection::Known(count) | NameSelection::Verified(count) => {
+                names::write_known(&mut self.octets, self.next, count);
+            }
             NameSelection::Unknown(round) => {
                 names::write_unknown(&mut self.octets, round, self.next);
             }

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 
-use crate::load_spec::{LoadResults, LoadSpec};
+use crate::load_spec::{LoadResults, LoadSpec, NameSelection};
 use crate::machine::CpuAffinity;
 use crate::servers::BenchServer;
 use crate::{account, encrypted, machine};
@@ -42,8 +42,12 @@ pub(crate) fn measure(
     let client_used = account::time_of_ended_children()?.saturating_sub(client_before);
     // Reject error responses, since refusing queries is cheap but useless.
     let received = number(counts.good + counts.bad);
+    let min_good_share = match run.selection {
+        NameSelection::Verified(_) => 1.0,
+        _ => MIN_GOOD_SHARE,
+    };
     ensure!(
-        number(counts.good) >= received * MIN_GOOD_SHARE && counts.good > 0,
+        number(counts.good) >= received * min_good_share && counts.good > 0,
         "{} does not answer what it is asked: {counts}",
         server.name(),
     );

@@ -34,6 +34,8 @@ pub(crate) enum LoadShape {
 pub(crate) enum NameSelection {
     /// This many known names, queried repeatedly.
     Known(u32),
+    /// Like `Known`, and the address in each response is checked.
+    Verified(u32),
     /// Names that are unique to the round with this number, each queried once.
     Unknown(u32),
     /// This many names that do not exist in the zone.
@@ -129,6 +131,7 @@ impl LoadSpec {
     pub(crate) fn arguments(&self) -> [String; 5] {
         let selection = match self.selection {
             NameSelection::Known(count) => format!("known:{count}"),
+            NameSelection::Verified(count) => format!("verified:{count}"),
             NameSelection::Unknown(round) => format!("unknown:{round}"),
             NameSelection::Absent(count) => format!("absent:{count}"),
             NameSelection::Listed(count) => format!("listed:{count}"),
@@ -165,6 +168,7 @@ impl LoadSpec {
             },
             selection: match kind {
                 "known" => NameSelection::Known(number),
+                "verified" => NameSelection::Verified(number),
                 "absent" => NameSelection::Absent(number),
                 "listed" => NameSelection::Listed(number),
                 _ => NameSelection::Unknown(number),

@@ -133,8 +133,8 @@ const DIRECTORIES: [&str; 6] = [
     "/bin",
 ];
 
-/// The other servers, each with the flag that prints its version.
-const VERSIONS: [(&str, &str); 9] = [
+/// The other programs, each with the flag that prints its version.
+const VERSIONS: [(&str, &str); 11] = [
     ("dnsmasq", "--version"),
     ("knotd", "--version"),
     ("nsd", "-v"),
@@ -144,4 +144,6 @@ const VERSIONS: [(&str, &str); 9] = [
     ("pdns_recursor", "--version"),
     ("hickory-dns", "--version"),
     ("coredns", "-version"),
+    ("etcd", "--version"),
+    ("dnsperf", "-h"),
 ];

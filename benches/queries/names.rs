@@ -53,6 +53,19 @@ impl NameSet {
         })
     }
 
+    /// Formats the names as requests of `etcdctl txn`, with keys and values like those of
+    /// external-dns.
+    pub(crate) fn etcd_requests(&self) -> String {
+        self.lines(|text, number| {
+            let path = owner(number).rsplit('.').collect::<Vec<_>>().join("/");
+            let value = format!(
+                r#"{{"host":"{}","ttl":60,"targetstrip":1}}"#,
+                address(number)
+            );
+            writeln!(text, "put /skydns/{path}/{number:08x} {value:?}")
+        })
+    }
+
     /// Calls `line` for each name and returns the text that it wrote.
     fn lines(&self, line: impl Fn(&mut String, u32) -> std::fmt::Result) -> String {
         let mut text = String::new();
@@ -87,6 +100,16 @@ pub(crate) fn write_absent(octets: &mut Vec<u8>, number: u32, count: u32) {
 /// Writes one of the first `count` names of the block list in wire format.
 pub(crate) fn write_listed(octets: &mut Vec<u8>, number: u32, count: u32) {
     write_wire(octets, &listed(spread(number, count)));
+}
+
+/// Returns whether `response` ends with its only answer, and that answer is the address of the host
+/// in the question.
+pub(crate) fn has_own_address(response: &[u8]) -> bool {
+    // The digits of the host's number follow the header, the length of the label and `host`.
+    let digits = response.get(17..24).and_then(|it| str::from_utf8(it).ok());
+    let number = digits.and_then(|it| it.parse().ok());
+    response.get(6..12) == Some(&[0, 1, 0, 0, 0, 0])
+        && number.is_some_and(|number| response.ends_with(&address(number).octets()))
 }
 
 /// Returns name `number` of the block list. The names are pronounceable, share few prefixes and
@@ -127,11 +150,11 @@ fn write_wire(octets: &mut Vec<u8>, name: &str) {
 }
 
 /// Returns host name `number`.
-fn owner(number: u32) -> String {
+pub(crate) fn owner(number: u32) -> String {
     format!("host{number:07}.{ZONE}")
 }
 
 /// Returns the address of host `number`.
-fn address(number: u32) -> Ipv4Addr {
+pub(crate) fn address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from(0x0a00_0000 + number)
 }

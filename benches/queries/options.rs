@@ -29,6 +29,8 @@ pub(crate) struct QueryBenchOptions {
     pub(crate) list_names: u32,
     /// The number of forwarded zones whose memory is measured.
     pub(crate) zones: u32,
+    /// The number of keys in etcd.
+    pub(crate) keys: u32,
     /// The number of rounds per scenario.
     pub(crate) rounds: u32,
     /// The load duration per server and round, in milliseconds.
@@ -86,6 +88,7 @@ impl QueryBenchOptions {
             names: 10_000,
             list_names: 500_000,
             zones: 116_000,
+            keys: 100_000,
             rounds: 40,
             milliseconds: 200,
             builds: Vec::new(),
@@ -111,6 +114,7 @@ impl QueryBenchOptions {
                 "--names" => options.names = number()?,
                 "--list-names" => options.list_names = number()?,
                 "--zones" => options.zones = number()?,
+                "--keys" => options.keys = number()?,
                 "--skip" => options.skipped = value.split(',').map(str::to_owned).collect(),
                 "--rounds" => options.rounds = number()?,
                 "--milliseconds" => options.milliseconds = number()?,
@@ -121,7 +125,12 @@ impl QueryBenchOptions {
                 _ => bail!(usage()),
             }
         }
-        for count in [options.names, options.list_names, options.zones] {
+        for count in [
+            options.names,
+            options.list_names,
+            options.zones,
+            options.keys,
+        ] {
             ensure!((1..=1_000_000).contains(&count), usage());
         }
         ensure!((1..=1000).contains(&options.rounds), usage());
@@ -169,7 +178,7 @@ fn words() -> impl Iterator<Item = &'static str> {
 fn usage() -> String {
     let words: Vec<_> = words().collect();
     format!(
-        "usage: queries [--names N] [--list-names N] [--zones N] [--rounds 1..1000] \
+        "usage: queries [--names N] [--list-names N] [--zones N] [--keys N] [--rounds 1..1000] \
          [--milliseconds 50..20000] [--binary PATH,...] [--peers NAME,...] \
          [--scenario WORD,...] [--skip WORD,...] [--write DIRECTORY]\n\
          words: {}\nnames of peers: {}",

@@ -1,10 +1,14 @@
-//! Measurements of memory, disk space and search time. They are taken once rather than in rounds,
-//! and only for the first Portolan binary.
+//! Measurements of single features: their memory, disk space and search time, dynamic updates, and
+//! answers from etcd. They are taken only for the first Portolan binary.
 
+#[path = "resources/etcd.rs"]
+mod etcd;
 #[path = "resources/history.rs"]
 mod history;
 #[path = "resources/lists.rs"]
 mod lists;
+#[path = "resources/updates.rs"]
+mod updates;
 
 use std::time::Duration;
 
@@ -26,12 +30,18 @@ pub(crate) enum ResourceScenario {
     HistorySize,
     /// The memory of forwarded zones.
     ForwardMemory,
+    /// The rate and latency of durable dynamic updates.
+    Updates,
+    /// The cost of answers from etcd's keys.
+    Etcd,
 }
 
 /// The figures of one resource scenario.
 pub(crate) struct ResourceResults {
     pub(crate) title: String,
     pub(crate) figures: Vec<ResourceFigure>,
+    /// Whether the table has a column for each quantity, rather than a row for each figure.
+    has_columns: bool,
 }
 
 /// One measured quantity of one server.
@@ -50,7 +60,13 @@ struct ForwarderFactory<'a> {
 }
 
 impl ResourceScenario {
-    pub(crate) const ALL: [Self; 3] = [Self::ListMemory, Self::HistorySize, Self::ForwardMemory];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::ListMemory,
+        Self::HistorySize,
+        Self::ForwardMemory,
+        Self::Updates,
+        Self::Etcd,
+    ];
 
     /// Returns the scenario's name on the command line.
     pub(crate) fn word(self) -> &'static str {
@@ -58,14 +74,32 @@ impl ResourceScenario {
             Self::ListMemory => "blocklist-size",
             Self::HistorySize => "querylog-size",
             Self::ForwardMemory => "forwards-size",
+            Self::Updates => "updates",
+            Self::Etcd => "etcd",
         }
     }
 
-    /// Takes the measurements. Returns `None` if Knot DNS, the upstream, is not installed.
+    /// Describes the things without which the scenario is left out.
+    pub(crate) fn requirements(self) -> &'static str {
+        match self {
+            Self::ListMemory | Self::HistorySize | Self::ForwardMemory => "knotd",
+            Self::Updates => "dnsperf, root privileges, and a TMPDIR that is on a disk",
+            Self::Etcd => "etcd and etcdctl",
+        }
+    }
+
+    /// Takes the measurements. Returns `None` if one of the requirements is missing.
     pub(crate) fn run(
         self,
         options: &QueryBenchOptions,
     ) -> anyhow::Result<Option<ResourceResults>> {
+        let measure = match self {
+            Self::ListMemory => lists::measure_block_list,
+            Self::HistorySize => history::measure,
+            Self::ForwardMemory => lists::measure_forwarded_zones,
+            Self::Updates => return updates::measure(options),
+            Self::Etcd => return etcd::measure(options),
+        };
         let names = NameSet::new(options.names);
         let Some(upstream) = servers::knot(&names, ServerPlacement::on(CpuAffinity::First))? else {
             return Ok(None);
@@ -77,31 +111,46 @@ impl ResourceScenario {
             names,
             upstream,
         };
-        let results = match self {
-            Self::ListMemory => lists::measure_block_list(&factory),
-            Self::HistorySize => history::measure(&factory),
-            Self::ForwardMemory => lists::measure_forwarded_zones(&factory),
-        };
-        results.map(Some)
+        measure(&factory).map(Some)
     }
 }
 
 impl ResourceResults {
     fn new(title: String) -> Self {
-        let figures = Vec::new();
-        Self { title, figures }
+        Self {
+            title,
+            figures: Vec::new(),
+            has_columns: false,
+        }
+    }
+
+    /// Creates results in which every server has the same quantities.
+    fn with_columns(title: String) -> Self {
+        Self {
+            has_columns: true,
+            ..Self::new(title)
+        }
     }
 
     fn add(&mut self, server: &BenchServer, quantity: &'static str, value: f64) {
-        self.figures.push(ResourceFigure {
-            server: server.name().to_owned(),
-            quantity,
-            value,
-        });
+        self.add_row(server.name(), [(quantity, value)]);
+    }
+
+    fn add_row(&mut self, server: &str, figures: impl IntoIterator<Item = (&'static str, f64)>) {
+        for (quantity, value) in figures {
+            self.figures.push(ResourceFigure {
+                server: server.to_owned(),
+                quantity,
+                value,
+            });
+        }
     }
 
     /// Renders the figures as a Markdown table.
     pub(crate) fn table(&self) -> String {
+        if self.has_columns {
+            return self.table_with_columns();
+        }
         let head = format!(
             "\n## {}\n\n| server | quantity | value |\n|---|---|---|\n",
             self.title
@@ -110,6 +159,28 @@ impl ResourceResults {
         let rows =
             rows.map(|it| format!("| {} | {} | {:.1} |\n", it.server, it.quantity, it.value));
         [head].into_iter().chain(rows).collect()
+    }
+
+    /// Renders a row for each server, with three digits or more for values from 1.
+    fn table_with_columns(&self) -> String {
+        let mut text = format!("\n## {}\n\n", self.title);
+        let rows = self.figures.chunk_by(|a, b| a.server == b.server);
+        for (index, row) in rows.enumerate() {
+            if index == 0 {
+                let quantities: Vec<_> = row.iter().map(|it| it.quantity).collect();
+                let rule = "---|".repeat(row.len());
+                text += &format!("| server | {} |\n|---|{rule}\n", quantities.join(" | "));
+            }
+            let values = row.iter().map(|it| match it.value {
+                0.0 | 100.0.. => format!("{:.0}", it.value),
+                10.0.. => format!("{:.1}", it.value),
+                _ => format!("{:.2}", it.value),
+            });
+            let server = row.first().map(|it| it.server.clone());
+            let cells: Vec<_> = server.into_iter().chain(values).collect();
+            text += &format!("| {} |\n", cells.join(" | "));
+        }
+        text
     }
 }
 
@@ -169,3 +240,6 @@ pub(crate) const HISTORY_ENTRIES: &str = "entries in the history";
 pub(crate) const MEMORY_PER_QUERY: &str = "bytes of memory per query";
 pub(crate) const DISK_PER_QUERY: &str = "bytes on disk per query";
 pub(crate) const SEARCH_TIME: &str = "ms for a search that matches nothing";
+pub(crate) const UPDATE_RATE: &str = "updates/s";
+pub(crate) const WORST_LATENCY: &str = "worst ms";
+pub(crate) const ANSWER_COST: &str = "us/answer";

@@ -3,10 +3,14 @@
 
 #[path = "servers/coredns.rs"]
 mod coredns;
+#[path = "servers/etcd.rs"]
+mod etcd;
 #[path = "servers/peers.rs"]
 mod peers;
 #[path = "servers/portolan.rs"]
 mod portolan;
+#[path = "servers/updates.rs"]
+mod updates;
 
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
@@ -14,6 +18,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 pub(crate) use coredns::{COREDNS, USUAL_COREDNS, coredns};
+pub(crate) use etcd::{ETCD_READERS, etcd, etcd_reader};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{RData, RecordType};
 pub(crate) use peers::{
@@ -25,6 +30,7 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::{eventually, pause};
 use portolan_testkit::{exposition, process};
+pub(crate) use updates::{KEY_ALGORITHM, KEY_NAME, KEY_SECRET, update_servers};
 
 use crate::churn::ContainerChurn;
 use crate::encrypted::EncryptedTransport;
@@ -33,7 +39,7 @@ use crate::machine::CpuAffinity;
 use crate::names::{NameSet, ZONE};
 use crate::{account, encrypted, machine};
 
-/// A running DNS server that the query benchmark measures.
+/// A running server that the query benchmark measures.
 pub(crate) struct BenchServer {
     /// The name in reports.
     name: String,

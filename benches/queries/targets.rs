@@ -36,7 +36,7 @@ enum TargetThreshold {
     Memory(f64),
 }
 
-/// An upper limit on one quantity of a resource scenario.
+/// A limit on one quantity of a resource scenario.
 struct ResourceTarget {
     /// The report name of the Portolan variant that must meet the target.
     own: &'static str,
@@ -46,8 +46,11 @@ struct ResourceTarget {
 
 #[derive(Clone, Copy)]
 enum ResourceLimit {
+    /// At most this value.
     Value(f64),
-    /// A multiple of a peer's value for `quantity`.
+    /// At least the value of this peer.
+    AtLeastPeer(&'static str),
+    /// At most a multiple of a peer's value for `quantity`.
     Ratio {
         times: f64,
         peer: &'static str,
@@ -159,8 +162,13 @@ impl ResourceTarget {
                 .ok_or_else(|| format!("{server} was left out"))
         };
         let own = value(self.own, self.quantity);
-        let (most, bar, measured) = match self.limit {
+        let (limit, bar, measured) = match self.limit {
             ResourceLimit::Value(most) => (most, format!("at most {most}"), own),
+            ResourceLimit::AtLeastPeer(peer) => (
+                1.0,
+                format!("at least 1 of {peer}"),
+                own.and_then(|own| Ok(own / value(peer, self.quantity)?)),
+            ),
             ResourceLimit::Ratio {
                 times,
                 peer,
@@ -173,7 +181,10 @@ impl ResourceTarget {
         };
         let reached = measured.map(|measured| TargetResult {
             text: format!("{measured:.2}"),
-            is_met: measured <= most,
+            is_met: match self.limit {
+                ResourceLimit::AtLeastPeer(_) => measured >= limit,
+                ResourceLimit::Value(_) | ResourceLimit::Ratio { .. } => measured <= limit,
+            },
         });
         line(&format!("{}: {}", self.own, self.quantity), &bar, reached)
     }

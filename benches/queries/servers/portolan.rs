@@ -12,7 +12,7 @@ use crate::churn::ContainerChurn;
 use crate::encrypted::EncryptedTransport;
 use crate::features::{ForwarderFeature, LIST_FILE};
 use crate::names::ZONE;
-use crate::options::PortolanBuild;
+use crate::options::{PortolanBuild, QueryBenchOptions};
 use crate::{encrypted, features};
 
 /// A configuration variant of Portolan in the query benchmark.
@@ -94,6 +94,31 @@ pub(crate) fn portolan(
         churn: churn.transpose()?,
         metrics,
         ..server
+    })
+}
+
+/// Returns the command that runs the first Portolan binary with its default features, and with
+/// `directives` in a server block for the zone.
+pub(super) fn with_directives(
+    name: &str,
+    directives: &str,
+    placement: ServerPlacement,
+    options: &QueryBenchOptions,
+) -> anyhow::Result<ServerCommand> {
+    let build = options.builds.first().context("no binary")?;
+    let address = placement.address();
+    let (ip, port, metrics) = (address.ip(), address.port(), process::free_port());
+    let corefile = format!(
+        "{ZONE}:{port} {{\n bind {ip}\n errors\n prometheus 127.0.0.1:{metrics}\n \
+         multisocket {}\n {directives}\n}}\n",
+        placement.workers
+    );
+    Ok(ServerCommand {
+        name: name.to_owned(),
+        program: build.path.to_str().context("a path in UTF-8")?.to_owned(),
+        arguments: String::new(),
+        files: vec![("Corefile", corefile)],
+        address,
     })
 }
 

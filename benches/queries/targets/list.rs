@@ -1,10 +1,11 @@
 //! The list of performance targets.
 
+use super::ResourceLimit::AtLeastPeer;
 use super::TargetThreshold::{Cost, Memory, P50, P99, Responses};
 use super::{PerformanceTarget, ResourceLimit, ResourceTarget, TargetThreshold};
 use crate::resources::{
-    BYTES_PER_NAME, BYTES_PER_ZONE, DISK_PER_QUERY, LIST_MIB, MEMORY_PER_QUERY, REFRESH_LOST,
-    REFRESH_MIB, SEARCH_TIME,
+    ANSWER_COST, BYTES_PER_NAME, BYTES_PER_ZONE, DISK_PER_QUERY, LIST_MIB, MEMORY_PER_QUERY,
+    REFRESH_LOST, REFRESH_MIB, SEARCH_TIME, UPDATE_RATE, WORST_LATENCY,
 };
 use crate::scenario::QueryScenario;
 use crate::scenario::QueryScenario::{
@@ -163,7 +164,7 @@ pub(super) const TARGETS: &[PerformanceTarget] = &[
     ),
 ];
 
-/// The targets for memory, disk space and search time, in table order.
+/// The targets of the resource scenarios, in table order.
 pub(super) const RESOURCE_TARGETS: &[ResourceTarget] = &[
     resource(
         LIST,
@@ -197,6 +198,21 @@ pub(super) const RESOURCE_TARGETS: &[ResourceTarget] = &[
         BYTES_PER_ZONE,
         ResourceLimit::Value(1024.0),
     ),
+    resource(ONE_UPDATE, UPDATE_RATE, AtLeastPeer("named, 1 outstanding")),
+    resource(ONE_UPDATE, UPDATE_RATE, AtLeastPeer("knot, 1 outstanding")),
+    resource(
+        MANY_UPDATES,
+        UPDATE_RATE,
+        AtLeastPeer("named, 64 outstanding"),
+    ),
+    resource(
+        MANY_UPDATES,
+        UPDATE_RATE,
+        AtLeastPeer("knot, 64 outstanding"),
+    ),
+    resource(ONE_UPDATE, WORST_LATENCY, KEA_TIMEOUT),
+    resource(MANY_UPDATES, WORST_LATENCY, KEA_TIMEOUT),
+    resource(PORTOLAN, ANSWER_COST, ratio(0.1, COREDNS, ANSWER_COST)),
 ];
 
 const fn target(
@@ -239,6 +255,13 @@ const MAX_RESIDENT_MIB: f64 = 47.7;
 /// The report names of Portolan with a block list and with a query history.
 const LIST: &str = "portolan, list";
 const HISTORY: &str = "portolan, querylog";
+
+/// The report names of Portolan with one update at a time and with many.
+const ONE_UPDATE: &str = "portolan, 1 outstanding";
+const MANY_UPDATES: &str = "portolan, 64 outstanding";
+
+/// The time that Kea waits for the response to an update, in milliseconds.
+const KEA_TIMEOUT: ResourceLimit = ResourceLimit::Value(500.0);
 
 /// The labels of the targets.
 const MANY: &str = "local, many sources";
