@@ -106,10 +106,6 @@ const UNSUPPORTED_COREDNS: &[(&str, &str)] = &[
         "write 'forward ZONE ADDRESS' with an authoritative server of the zone",
     ),
     (
-        "etcd",
-        "write 'forward ZONE ADDRESS' with a server that reads etcd, such as CoreDNS",
-    ),
-    (
         "federation",
         "remove it: Kubernetes no longer has these names",
     ),

@@ -28,7 +28,9 @@ pub(crate) fn digest(raw: &[RawServerBlock], blocks: &[Located<ServerBlock>]) ->
                 hash.mark(b'P');
                 hash.words([&property.name]);
                 let is_secret = directive.name.text == tsig::FORM.name();
-                if !(is_secret && property.name.text == "secret") {
+                if property.name.text == "credentials" {
+                    hash.secret_words(&property.arguments);
+                } else if !(is_secret && property.name.text == "secret") {
                     hash.words(&property.arguments);
                 }
             }
@@ -55,6 +57,12 @@ impl ConfigHasher {
             self.0.update(token.text.len().to_be_bytes());
             self.0.update(token.text.as_bytes());
         }
+    }
+
+    /// Adds a keyed hash of words that include a password.
+    fn secret_words(&mut self, tokens: &[Token]) {
+        let words: Vec<&str> = tokens.iter().map(|token| token.text.as_str()).collect();
+        self.0.update(PROCESS_KEY.hash_one(words).to_be_bytes());
     }
 
     /// Adds keyed hashes of the secrets, which show that they changed without revealing them.

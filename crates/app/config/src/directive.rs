@@ -46,6 +46,8 @@ use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::scope::ServerBlockSetup;
 use portolan_dnstap::directive as dnstap;
 use portolan_dnstap::directive::DnstapSettings;
+use portolan_etcd::directive as etcd;
+use portolan_etcd::directive::EtcdDirective;
 use portolan_files::hosts::directive as hosts;
 use portolan_files::hosts::directive::HostsFileConfig;
 use portolan_files::traefik::directive as traefik_externals;
@@ -211,6 +213,8 @@ directives! {
     zone: Vec<Located<SynthesizedZone>> => Fixed,
     /// Zones transferred from other servers.
     secondary: Vec<Located<SecondaryZones>> => Fixed,
+    /// Names from SkyDNS keys in etcd, searched in this order.
+    etcd: Vec<Located<EtcdDirective>> => Fixed,
     /// Names from containers.
     docker_cluster: Option<Located<DockerClusterSettings>> => Fixed,
     /// Names from Traefik's files.
@@ -288,6 +292,12 @@ impl ServerBlock {
         self.answering_gateways()
             .flat_map(|it| &it.zones)
             .filter(|zone| !zone.is_root())
+    }
+
+    /// Iterates over the zones of the `etcd` directives that have `exact`.
+    pub fn exact_etcd_zones(&self) -> impl Iterator<Item = &Name> {
+        let exact = self.etcd.iter().filter(|it| it.is_exact);
+        exact.flat_map(|it| &it.zones)
     }
 
     /// Returns whether any `k8s_gateway` directive supplies names only to `publish`, without

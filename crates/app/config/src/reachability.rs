@@ -166,6 +166,10 @@ impl ServerBlock {
             let fallthrough = gateway.fallthrough.iter().flat_map(|fall| &fall.zones);
             gateway.zones.iter().chain(fallthrough)
         });
+        let etcd = self.etcd.iter().flat_map(|etcd| {
+            let fallthrough = etcd.fallthrough.iter().flat_map(|fall| &fall.zones);
+            etcd.zones.iter().chain(fallthrough)
+        });
         let auto = self.auto.iter().flat_map(|auto| &auto.zones);
         let zone = self.zone.iter().flat_map(|zone| &zone.zones);
         let cache = self.cache.iter().flat_map(|cache| &cache.zones);
@@ -186,6 +190,7 @@ impl ServerBlock {
             .chain(secondary)
             .chain(auto)
             .chain(zone)
+            .chain(etcd)
             .chain(docker)
             .chain(traefik)
             .chain(cache)

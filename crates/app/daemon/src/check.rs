@@ -53,6 +53,12 @@ pub fn check(loaded: &LoadedConfig) -> Vec<ConfigCheckFinding> {
             }));
         }
         findings.extend(unreadable_lists(block).map(|it| ConfigCheckFinding::from(&it)));
+        for etcd in &block.etcd {
+            findings.extend(etcd.connection.check_files().err().map(|error| {
+                let (position, message) = (etcd.position.clone(), error.to_string());
+                ConfigCheckFinding::from(&ConfigWarning { position, message })
+            }));
+        }
         if let Some(tls) = &block.tls {
             findings.extend(certificates::warnings(tls).into_iter().map(|message| {
                 let position = tls.position.clone();

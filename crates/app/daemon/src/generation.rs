@@ -3,6 +3,7 @@
 
 mod build;
 mod clients;
+mod etcd;
 mod listeners;
 mod local;
 mod next;
@@ -84,6 +85,7 @@ impl ConfigGeneration {
                     // A source that misses the timeout is served once it has loaded.
                     drop(timeout_at(started + limit, source.loaded()).await);
                 }
+                etcd::wait_until_loaded(&next, started + load_timeout).await;
                 let limit = load_timeout.max(FILE_LOAD_TIMEOUT);
                 let remaining = limit.saturating_sub(started.elapsed());
                 services
@@ -198,6 +200,7 @@ impl ConfigGeneration {
             source.gate_readiness(&services.sources);
         }
         services.zones.gate_readiness(&services.sources.readiness);
+        etcd::gate_readiness(next, services);
         let (next, before) = (&next.retained.clusters, &self.retained.clusters);
         clusters::gate_readiness(next, before, &services.sources.readiness, &services.stop);
     }

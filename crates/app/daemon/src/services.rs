@@ -10,6 +10,7 @@ use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
 use portolan_console::{ActiveCaches, ActiveConfig, ConsoleAccess};
 use portolan_dnstap::DnstapOutputs;
+use portolan_etcd::EtcdService;
 use portolan_forward as forward;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
@@ -90,6 +91,8 @@ pub(crate) struct SharedServices {
     pub(crate) socket_budget: forward::SocketBudget,
     /// The services that load zones and keep them up to date.
     pub(crate) zones: ZoneServices,
+    /// The copies of the keys that `etcd` directives serve.
+    pub(crate) etcd: EtcdService,
     /// Tracks the background tasks of upstreams, caches and logs.
     pub(crate) tasks: TaskTracker,
     /// Cancels the background tasks at shutdown.
@@ -218,6 +221,7 @@ impl SharedServices {
             pending: limits.pending,
             socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
             zones,
+            etcd: EtcdService::new(registry, &tasks, &stop)?,
             tasks,
             stop,
             layers: TableLayerIdAllocator::default(),

@@ -435,6 +435,13 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
         fallthrough: None,
         passes: ImplicitFallthrough::Chase,
     }));
+    locals.extend(block.etcd.iter().map(|etcd| LocalDataStage {
+        name: "etcd",
+        position: &etcd.position,
+        zones: &etcd.zones,
+        fallthrough: etcd.fallthrough.as_ref(),
+        passes: ImplicitFallthrough::Chase,
+    }));
     if let Some(directive) = &block.docker_cluster {
         locals.push(LocalDataStage {
             name: "docker-cluster",

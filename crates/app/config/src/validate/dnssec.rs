@@ -13,7 +13,7 @@ impl ServerBlock {
     }
 
     /// Returns the zones configured by `file`, `auto`, `secondary`, `zone` and `k8s_gateway`.
-    fn configured_zones(&self) -> impl Iterator<Item = &Name> {
+    pub(crate) fn configured_zones(&self) -> impl Iterator<Item = &Name> {
         let files = self.file.iter().map(|it| &it.zones);
         let found = self.auto.iter().map(|it| &it.zones);
         let secondaries = self.secondary.iter().map(|it| &it.zones);
@@ -24,6 +24,7 @@ impl ServerBlock {
             .chain(synthesized)
             .flatten()
             .chain(self.gateway_zones())
+            .chain(self.exact_etcd_zones())
     }
 }
 
@@ -34,10 +35,14 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     };
     for zone in &dnssec.zones {
         if !block.may_have_zone(zone) && !block.configured_zones().any(|it| it.is_within(zone)) {
-            let message = format!(
-                "this block has no zone {zone} to sign: write 'zone' for local names, 'file' for \
-                 a zone file, or 'secondary' in place of 'forward'"
-            );
+            let fix = match block.etcd.iter().any(|it| it.zone_of(zone).is_some()) {
+                true => "add 'exact' to 'etcd', which makes a zone of its keys",
+                false => {
+                    "write 'zone' for local names, 'file' for a zone file, or 'secondary' in \
+                     place of 'forward'"
+                }
+            };
+            let message = format!("this block has no zone {zone} to sign: {fix}");
             sink.error(ConfigError::plugin("dnssec", &dnssec.position, message));
         }
     }

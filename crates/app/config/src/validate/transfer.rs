@@ -16,14 +16,20 @@ pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
         .chain(synthesized)
         .chain(secondaries)
         .chain(block.gateway_zones())
+        .chain(block.exact_etcd_zones())
         .collect();
     for transfer in &block.transfer {
         let is_within = |apex: &&Name| transfer.zones.iter().any(|zone| apex.is_within(zone));
         // The zones of `auto` are unknown until its directory is scanned.
         if block.auto.is_empty() && !served.iter().any(is_within) {
+            let fix = match block.etcd.iter().any(|it| !it.is_exact) {
+                true => "add 'exact' to 'etcd', which makes a zone of its keys",
+                false => {
+                    "add 'zone' to build a zone from the local names, or 'file' to load a zone file"
+                }
+            };
             let message = format!(
-                "this block serves no zone within {}, so there is nothing to transfer: add 'zone' \
-                 to build a zone from the local names, or 'file' to load a zone file",
+                "this block serves no zone within {}, so there is nothing to transfer: {fix}",
                 list(&transfer.zones)
             );
             sink.warn(&transfer.position, message);

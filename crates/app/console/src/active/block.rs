@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portolan_authority::active_zones::{ActiveZone, ActiveZones};
 use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_etcd::RunningEtcd;
 use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
 use portolan_proto::{Name, Opcode, Rtype};
@@ -43,6 +44,8 @@ pub struct ActiveServerBlock {
     /// The record table layers that the server block answers from, in lookup order.
     pub layers: Vec<LocalRecordLayer>,
     pub(crate) zones: ActiveZones,
+    /// The `etcd` directives, whose watches run for as long as a configuration refers to them.
+    pub etcd: Vec<Arc<RunningEtcd>>,
     /// The directive, apex and location of each zone that the configuration names.
     zone_locations: Vec<(&'static str, Name, String)>,
     /// The first name and the location of each pool.
@@ -109,6 +112,7 @@ impl ActiveServerBlock {
                 .collect(),
             layers: layers.to_vec(),
             zones,
+            etcd: Vec::new(),
             zone_locations: zone_locations(block),
             pool_locations: block
                 .pool
@@ -129,6 +133,12 @@ impl ActiveServerBlock {
                 (tsig.zones.clone(), types)
             }),
         }
+    }
+
+    /// Adds the block's `etcd` directives.
+    #[must_use]
+    pub fn with_etcd(self, etcd: Vec<Arc<RunningEtcd>>) -> Self {
+        Self { etcd, ..self }
     }
 
     /// Returns the server block's running instance on one listener, or `None` if it has none. The

@@ -25,7 +25,7 @@ use super::clients::ClientDirectoryPlan;
 use super::listeners::ListenerSetup;
 use super::local::ServerBlockSources;
 use super::next::{PendingConfigGeneration, StateKeptAcrossReloads};
-use super::upstreams;
+use super::{etcd, upstreams};
 use crate::hooks::{QueryErrorHook, QueryLogs};
 use crate::pipeline::{ServerBlockPipeline, ZoneServingContext};
 use crate::services::SharedServices;
@@ -129,19 +129,21 @@ impl<'a> ConfigGenerationBuilder<'a> {
         self.next.publishers.extend(publishers);
         let resolver = self.resolver(block).await?;
         let forward_policy = self.forward_policy(block, resolver.as_ref());
+        let etcd = etcd::start(block, self.services).await?;
         let counters = &self.services.directive_counters;
         let zone_context = ZoneServingContext {
             zones: &self.services.zones,
             keys: Arc::clone(&self.keys),
             pools: pools.map(|it| it.resolved()).unwrap_or_default(),
             activated: &self.next.activated,
+            etcd: &etcd,
         };
         let directive = block.docker_cluster.as_deref();
         let member =
             directive.and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
         let names = LocalNameSources {
             gateways,
-            feeds: Vec::new(),
+            feeds: etcd.iter().flat_map(|it| it.feeds()).collect(),
             layers: &local.layers,
             startup: local.startup.clone(),
             versions: member.map(|member| member.versions()),
@@ -203,7 +205,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
         clients.add_block(block, &built_blocks, &pipeline.zones, resolver.as_ref());
         let zones = pipeline.active_zones;
         let active = ActiveServerBlock::new(block, &local.layers, zones, resolver, built_blocks);
-        self.next.blocks.push(active);
+        self.next.blocks.push(active.with_etcd(etcd));
         Ok(())
     }
 
