@@ -5,6 +5,7 @@ use std::time::Duration;
 use portolan_clients::ClientSettings;
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::position::Located;
+use portolan_dynupdate::directive::StoreSettings;
 use portolan_querylog::directive::{HistorySettings, HistoryStorage};
 use portolan_wan::directive::WanAddressConfig;
 
@@ -47,7 +48,9 @@ impl ValidatedConfig {
     /// Returns whether any directive keeps data in the state directory.
     pub fn uses_state_directory(&self) -> bool {
         let history = self.query_history.as_ref();
+        let mut dynupdates = self.blocks.iter().flat_map(|block| &block.dynupdate);
         history.is_some_and(|it| it.store == HistoryStorage::StateDirectory)
             || self.blocks.iter().any(|block| !block.blocklist.is_empty())
+            || dynupdates.any(|it| it.store == StoreSettings::StateDirectory)
     }
 }

@@ -46,6 +46,8 @@ use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::scope::ServerBlockSetup;
 use portolan_dnstap::directive as dnstap;
 use portolan_dnstap::directive::DnstapSettings;
+use portolan_dynupdate::directive as dynupdate;
+use portolan_dynupdate::directive::DynupdateSettings;
 use portolan_etcd::directive as etcd;
 use portolan_etcd::directive::EtcdDirective;
 use portolan_files::hosts::directive as hosts;
@@ -219,6 +221,8 @@ directives! {
     docker_cluster: Option<Located<DockerClusterSettings>> => Fixed,
     /// Names from Traefik's files.
     traefik_externals: Option<Located<TraefikExternals>> => Fixed,
+    /// Records that people and programs change at run time.
+    dynupdate: Vec<Located<DynupdateSettings>> => Fixed,
     /// The lists and rules that block forwarded names. All that match a client apply together.
     blocklist: Vec<Located<BlocklistSettings>> => Fixed,
     /// The cache of forwarded answers.

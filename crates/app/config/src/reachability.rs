@@ -193,6 +193,7 @@ impl ServerBlock {
             .chain(etcd)
             .chain(docker)
             .chain(traefik)
+            .chain(self.dynamic_zones())
             .chain(cache)
             .chain(forward)
     }

@@ -6,6 +6,7 @@
 pub(crate) mod blocklist;
 pub(crate) mod dnssec;
 pub(crate) mod docker_cluster;
+pub(crate) mod dynupdate;
 pub(crate) mod etcd;
 pub(crate) mod external_dns_docker;
 pub(crate) mod k8s_gateway;

@@ -4,6 +4,7 @@
 //! different environment than the service.
 
 mod certificates;
+mod dynupdate;
 mod finding;
 
 use std::collections::BTreeSet;
@@ -53,6 +54,11 @@ pub fn check(loaded: &LoadedConfig) -> Vec<ConfigCheckFinding> {
             }));
         }
         findings.extend(unreadable_lists(block).map(|it| ConfigCheckFinding::from(&it)));
+        findings.extend(
+            dynupdate::warnings(block)
+                .iter()
+                .map(ConfigCheckFinding::from),
+        );
         for etcd in &block.etcd {
             findings.extend(etcd.connection.check_files().err().map(|error| {
                 let (position, message) = (etcd.position.clone(), error.to_string());

@@ -24,7 +24,7 @@ pub(crate) use self::next::ListenPlan;
 use self::next::{PendingConfigGeneration, StateKeptAcrossReloads};
 use crate::services::SharedServices;
 use crate::source::RunningRecordSource;
-use crate::{clusters, pools, wan};
+use crate::{clusters, dynupdate, pools, wan};
 
 /// The minimum time for which a new configuration waits for its files. Until a hosts file is read,
 /// a container or an upstream could answer for a name that the file overrides.
@@ -70,12 +70,15 @@ impl ConfigGeneration {
         load_timeout: Duration,
     ) -> anyhow::Result<PendingConfigGeneration> {
         let mut next = PendingConfigGeneration::new(&services.stop);
-        match ConfigGenerationBuilder::new(&self.retained, &mut next, services)
-            .build(config)
-            .await
-        {
+        let builder = ConfigGenerationBuilder::new(&self.retained, &mut next, services);
+        let mut built = builder.build(config).await;
+        let started = Instant::now();
+        if built.is_ok() {
+            let loaded = (services.dynupdate).wait_until_loaded(&next.dynamic_zones, load_timeout);
+            built = loaded.await.map_err(dynupdate::start_error);
+        }
+        match built {
             Ok(()) => {
-                let started = Instant::now();
                 for source in next.retained.sources.all() {
                     let limit = if source.is_local() {
                         load_timeout.max(FILE_LOAD_TIMEOUT)
@@ -108,7 +111,11 @@ impl ConfigGeneration {
 
     /// Makes `next` the running configuration and stops everything that it does not reuse. Call
     /// this once its listeners are serving.
-    pub(crate) fn hand_over(&mut self, next: PendingConfigGeneration, services: &SharedServices) {
+    pub(crate) fn hand_over(
+        &mut self,
+        next: PendingConfigGeneration,
+        services: &mut SharedServices,
+    ) {
         let PendingConfigGeneration {
             retained,
             identities,
@@ -122,6 +129,7 @@ impl ConfigGeneration {
             clients,
             enabled,
             blocklists,
+            dynamic_zones,
             publishers,
             wan,
         } = next;
@@ -138,6 +146,7 @@ impl ConfigGeneration {
         clusters::hand_over(before.clusters, &self.retained.clusters, &services.tasks);
         services.clusters.replace(&self.retained.clusters);
         services.blocklists.activate(blocklists);
+        services.dynupdate.activate(dynamic_zones);
         services.publishers.replace(publishers);
         for source in ended {
             source.retire(&services.sources);
@@ -200,6 +209,7 @@ impl ConfigGeneration {
             source.gate_readiness(&services.sources);
         }
         services.zones.gate_readiness(&services.sources.readiness);
+        (next.dynamic_zones).gate_readiness(&services.sources.readiness);
         etcd::gate_readiness(next, services);
         let (next, before) = (&next.retained.clusters, &self.retained.clusters);
         clusters::gate_readiness(next, before, &services.sources.readiness, &services.stop);

@@ -16,6 +16,7 @@ mod bindings;
 mod check;
 mod clusters;
 mod console;
+mod dynupdate;
 mod generation;
 mod hooks;
 mod load;

@@ -137,6 +137,7 @@ fn zone_directives(block: &ServerBlock) -> ZoneDirectives<'_> {
         transfer: &block.transfer,
         dnssec: block.dnssec.as_ref(),
         has_dynamic_names: block.docker_cluster.is_some()
+            || !block.dynupdate.is_empty()
             || !block.pool.is_empty()
             || block.exact_etcd_zones().next().is_some()
             || block.answering_gateways().next().is_some(),

@@ -211,6 +211,8 @@ impl Supervisor {
         services.sources.has_final_user.send_replace(true);
         services.state_directory.release();
         services.settings.open_if_requested().await;
+        let databases = services.dynupdate.wait_for_databases().await;
+        databases.map_err(crate::dynupdate::start_error)?;
         banner(&zones);
         supervisor.counters.loaded(&supervisor.digests.current);
         Ok(supervisor)
@@ -299,7 +301,7 @@ impl Supervisor {
         self.services.server.commit(dns);
         self.admin.commit(admin);
         self.readiness.set_monitor(monitor);
-        self.generation.hand_over(next, &self.services);
+        self.generation.hand_over(next, &mut self.services);
         self.log.set_debug(debug(config));
         self.stacktrace.store(stacktrace(config), Ordering::Relaxed);
         self.reload = config.reload.as_ref().map(|reload| reload.value);

@@ -10,6 +10,7 @@ use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
 use portolan_console::{ActiveCaches, ActiveConfig, ConsoleAccess};
 use portolan_dnstap::DnstapOutputs;
+use portolan_dynupdate::DynupdateService;
 use portolan_etcd::EtcdService;
 use portolan_forward as forward;
 use portolan_health::HealthProber;
@@ -73,6 +74,8 @@ pub(crate) struct SharedServices {
     pub(crate) member_requests: MemberRequests,
     /// The block lists, with their run-time rules and pauses.
     pub(crate) blocklists: BlocklistService,
+    /// The writers of dynamic zones.
+    pub(crate) dynupdate: DynupdateService,
     /// The searchable history of recent queries.
     pub(crate) query_history: QueryHistoryService,
     /// The caches of the active configuration.
@@ -209,6 +212,7 @@ impl SharedServices {
             cluster_families: portolan_cluster::ClusterMetrics::register(registry)?,
             clusters: ActiveClusters::default(),
             blocklists: BlocklistService::new(blocklists, registry)?,
+            dynupdate: DynupdateService::new(state_directory.clone(), registry, &tasks, &stop)?,
             settings,
             state_directory,
             member_requests,

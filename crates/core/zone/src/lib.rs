@@ -42,6 +42,7 @@ pub use difference::ZoneDiff;
 pub use fields::{canonical as canonical_rdata, matches_layout as is_valid_rdata};
 pub use journal::{MAX_JOURNAL_ENTRIES, ZoneJournal};
 pub use journals::ZoneJournalSet;
+pub use master::mnemonic::{rtype_of, type_name};
 pub use master::single::{read_rdata, read_record};
 pub use master::{
     IncludeLoader, InputFile, MAX_DEPTH, MAX_FILES, MAX_OCTETS, MAX_RECORDS, MAX_WARNINGS,

@@ -8,7 +8,7 @@ mod data;
 mod entry;
 mod error;
 mod generate;
-mod mnemonic;
+pub(crate) mod mnemonic;
 mod name;
 mod rare;
 mod service;

@@ -1,1 +1,41 @@
-//! The `dynupdate` directive.
+//! The `dynupdate` directive: records that people and programs change at run time.
+//!
+//! A change arrives as an RFC 2136 message at the [`DynamicZones`] of a server block, or as a
+//! [`RecordEdit`] at one [`DynamicZone`]. Both become a request in the queue of the zone's only
+//! writer, which outlives reloads. The writer plans all waiting requests with the pure functions
+//! of `update`, commits them to its `store` together, publishes the records to the zone's feed,
+//! and then replies.
+
+#![forbid(unsafe_code)]
+
+pub mod directive;
+mod edit;
+mod handler;
+mod history;
+mod limits;
+mod metrics;
+mod problems;
+mod records;
+mod refusal;
+mod rights;
+mod seed;
+mod service;
+mod store;
+#[cfg(test)]
+mod testing;
+mod update;
+mod writer;
+mod zone;
+
+pub use self::edit::{EditAction, EditOutcome, RecordEdit, VersionCondition};
+pub use self::handler::DynamicZones;
+pub use self::history::{DeletedRrset, RefusedUpdate};
+pub use self::limits::ZoneLimits;
+pub use self::records::{ChangeOrigin, DynamicRrset};
+pub use self::refusal::{Refusal, RefusalKind};
+pub use self::seed::check_seed;
+pub use self::service::{DynupdatePlan, DynupdateService, PlannedZones, StartError};
+pub use self::zone::{BlockSources, DynamicZone, DynamicZoneStatus, StoreLocation};
+
+/// The name of the directive.
+pub const PLUGIN: &str = "dynupdate";

@@ -14,6 +14,7 @@ use portolan_basic::template::Template;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::zone::{ancestors, list};
+use portolan_dynupdate::directive::DynupdateSettings;
 use portolan_forward::ForwardConfig;
 use portolan_proto::{Class, Name};
 
@@ -462,7 +463,29 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
             passes: ImplicitFallthrough::Nothing,
         });
     }
+    for directive in &block.dynupdate {
+        locals.push(dynupdate_stage(directive, &locals));
+    }
     locals
+}
+
+/// Describes a `dynupdate` directive. If one of the `earlier` stages provides its zones, the
+/// `fallthrough` of that stage applies.
+fn dynupdate_stage<'a>(
+    directive: &'a Located<DynupdateSettings>,
+    earlier: &[LocalDataStage<'a>],
+) -> LocalDataStage<'a> {
+    let provider = earlier.iter().find(|stage| {
+        matches!(stage.name, "file" | "k8s_gateway")
+            && directive.zones.iter().all(|it| stage.zones.contains(it))
+    });
+    LocalDataStage {
+        name: "dynupdate",
+        position: &directive.position,
+        zones: &directive.zones,
+        fallthrough: provider.and_then(|stage| stage.fallthrough),
+        passes: ImplicitFallthrough::Chase,
+    }
 }
 
 /// Returns a zone that contains every name that a `rewrite` rule can put in place of the query

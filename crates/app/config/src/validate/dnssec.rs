@@ -23,6 +23,7 @@ impl ServerBlock {
             .chain(secondaries)
             .chain(synthesized)
             .flatten()
+            .chain(self.dynamic_zones())
             .chain(self.gateway_zones())
             .chain(self.exact_etcd_zones())
     }

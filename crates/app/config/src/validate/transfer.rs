@@ -15,6 +15,7 @@ pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
     let served: Vec<&Name> = files
         .chain(synthesized)
         .chain(secondaries)
+        .chain(block.dynamic_zones())
         .chain(block.gateway_zones())
         .chain(block.exact_etcd_zones())
         .collect();

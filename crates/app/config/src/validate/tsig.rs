@@ -22,7 +22,9 @@ impl ServerBlock {
         let to = to.filter_map(|to| Some(("transfer", to.key.as_ref()?)));
         let primaries = self.secondary.iter().flat_map(|copied| &copied.primaries);
         let from = primaries.filter_map(|from| Some(("secondary", from.key.as_ref()?)));
+        let rules = self.dynupdate.iter().flat_map(|it| &it.rules);
         to.chain(from)
+            .chain(rules.map(|rule| ("dynupdate", &rule.key)))
     }
 }
 
@@ -43,9 +45,14 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
     }
     let named = blocks.iter().flat_map(|block| block.tsig_key_references());
     for (plugin, name) in named.filter(|(_, name)| !known.contains_key(&name.value)) {
+        let property = if plugin == "dynupdate" {
+            "allow"
+        } else {
+            "key"
+        };
         let message = format!(
-            "no TSIG key is named '{}': 'key' takes the name of a key, not its secret; define the \
-             key with 'tsig {{ secret NAME SECRET }}'",
+            "no TSIG key is named '{}': '{property}' takes the name of a key, not its secret; \
+             define the key with 'tsig {{ secret NAME SECRET }}'",
             name.value
         );
         sink.error(ConfigError::plugin(plugin, &name.position, message));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portolan_authority::active_zones::{ActiveZone, ActiveZones};
 use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_dynupdate::DynamicZone;
 use portolan_etcd::RunningEtcd;
 use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
@@ -44,6 +45,8 @@ pub struct ActiveServerBlock {
     /// The record table layers that the server block answers from, in lookup order.
     pub layers: Vec<LocalRecordLayer>,
     pub(crate) zones: ActiveZones,
+    /// The zones of the block's `dynupdate` directives.
+    pub dynamic_zones: Vec<DynamicZone>,
     /// The `etcd` directives, whose watches run for as long as a configuration refers to them.
     pub etcd: Vec<Arc<RunningEtcd>>,
     /// The directive, apex and location of each zone that the configuration names.
@@ -89,6 +92,7 @@ impl ActiveServerBlock {
         let forwards = block.forward.iter().enumerate();
         Self {
             instances,
+            dynamic_zones: Vec::new(),
             resolver,
             merged_forwards: forwards
                 .filter(|(_, it)| !it.value.merged.is_empty())

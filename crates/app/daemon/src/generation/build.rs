@@ -29,7 +29,7 @@ use super::{etcd, upstreams};
 use crate::hooks::{QueryErrorHook, QueryLogs};
 use crate::pipeline::{ServerBlockPipeline, ZoneServingContext};
 use crate::services::SharedServices;
-use crate::{clusters, hooks, pipeline, publish};
+use crate::{clusters, dynupdate, hooks, pipeline, publish};
 
 /// A builder for a generation: the sources, caches and listener routes that run for one
 /// configuration.
@@ -130,6 +130,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let resolver = self.resolver(block).await?;
         let forward_policy = self.forward_policy(block, resolver.as_ref());
         let etcd = etcd::start(block, self.services).await?;
+        let dynamic_zones = &mut self.next.dynamic_zones;
+        let planned = (self.services.dynupdate).add_block(dynamic_zones, &block.dynupdate);
         let counters = &self.services.directive_counters;
         let zone_context = ZoneServingContext {
             zones: &self.services.zones,
@@ -143,7 +145,9 @@ impl<'a> ConfigGenerationBuilder<'a> {
             directive.and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
         let names = LocalNameSources {
             gateways,
-            feeds: etcd.iter().flat_map(|it| it.feeds()).collect(),
+            feeds: (etcd.iter().flat_map(|it| it.feeds()))
+                .chain(planned.feeds())
+                .collect(),
             layers: &local.layers,
             startup: local.startup.clone(),
             versions: member.map(|member| member.versions()),
@@ -151,6 +155,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let (tasks, stop) = (&self.services.tasks, &self.next.stop);
         let pipeline =
             ServerBlockPipeline::new(block, counters, &zone_context, names, tasks, stop).await?;
+        let updates = dynupdate::connect(planned, &pipeline.active_zones, &local.startup);
         let hooks = self.hooks(block, &local)?;
         self.add_endpoints(block);
         let mut built_blocks = Vec::new();
@@ -189,7 +194,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
                     tsig: pipeline.tsig.clone(),
                     transfers: pipeline.transfers.clone(),
                     notify_handler: pipeline.notified.clone(),
-                    update_handler: None,
+                    update_handler: updates.clone().map(|it| it as Arc<_>),
                     startup: local.startup.clone(),
                     hooks: ServerBlockTelemetry {
                         metrics,
@@ -204,7 +209,9 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let clients = &mut self.next.clients;
         clients.add_block(block, &built_blocks, &pipeline.zones, resolver.as_ref());
         let zones = pipeline.active_zones;
-        let active = ActiveServerBlock::new(block, &local.layers, zones, resolver, built_blocks);
+        let mut active =
+            ActiveServerBlock::new(block, &local.layers, zones, resolver, built_blocks);
+        active.dynamic_zones = updates.map(|it| it.all().to_vec()).unwrap_or_default();
         self.next.blocks.push(active.with_etcd(etcd));
         Ok(())
     }

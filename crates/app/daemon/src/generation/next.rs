@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use portolan_blocklist::BlocklistPlan;
 use portolan_console::ActiveServerBlock;
+use portolan_dynupdate::DynupdatePlan;
 use portolan_proto::Name;
 use portolan_publish::PlannedPublisher;
 use portolan_server::{ListenAddr, ListenerRouting};
@@ -59,6 +60,8 @@ pub(crate) struct PendingConfigGeneration {
     pub(super) enabled: BTreeSet<([String; 3], &'static str)>,
     /// The block lists. Those that no other configuration uses stop when this is dropped.
     pub(super) blocklists: BlocklistPlan,
+    /// The dynamic zones. Those that no other configuration uses stop when this is dropped.
+    pub(super) dynamic_zones: DynupdatePlan,
     pub(super) publishers: Vec<PlannedPublisher>,
     /// The settings of public address discovery, if it is enabled.
     pub(super) wan: Option<WanDiscoverySettings>,
@@ -94,6 +97,7 @@ impl PendingConfigGeneration {
             clients: ClientDirectoryPlan::default(),
             enabled: BTreeSet::new(),
             blocklists: BlocklistPlan::default(),
+            dynamic_zones: DynupdatePlan::default(),
             publishers: Vec::new(),
             wan: None,
         }

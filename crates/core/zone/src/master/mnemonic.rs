@@ -5,13 +5,13 @@ use portolan_proto::{Class, Rtype};
 use super::time;
 
 /// Parses a record type from its mnemonic or from the form `TYPE123`.
-pub(super) fn rtype_of(text: &str) -> Option<Rtype> {
+pub fn rtype_of(text: &str) -> Option<Rtype> {
     let rare = || look_up(&RARE_TYPES, text).map(Rtype);
     text.parse().ok().or_else(rare)
 }
 
 /// Returns the name of a type as it is written in zone files.
-pub(super) fn type_name(rtype: Rtype) -> String {
+pub fn type_name(rtype: Rtype) -> String {
     let rare = RARE_TYPES.iter().find(|(_, number)| *number == rtype.0);
     rare.map_or_else(|| rtype.to_string(), |(name, _)| (*name).to_owned())
 }

@@ -1,0 +1,76 @@
+//! Checks `dynupdate` against the other directives that provide its zones.
+
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::position::{Located, SourcePosition};
+use portolan_corefile::zone::list;
+use portolan_dynupdate::PLUGIN;
+use portolan_dynupdate::directive::{DynupdateSettings, StoreSettings};
+use portolan_proto::Name;
+
+use crate::directive::ServerBlock;
+
+impl ServerBlock {
+    /// Iterates over the zones of the block's `dynupdate` directives.
+    pub fn dynamic_zones(&self) -> impl Iterator<Item = &Name> {
+        self.dynupdate.iter().flat_map(|it| &it.zones)
+    }
+}
+
+/// Reports the directives of a block that cannot work together with `dynupdate`.
+pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
+    for directive in &block.dynupdate {
+        for zone in &directive.zones {
+            if let Some((position, message)) = find_conflict(block, directive, zone) {
+                sink.error(ConfigError::plugin(PLUGIN, position, message));
+            }
+        }
+        let is_routed = |zone: &Name| block.zones().any(|key| zone.is_within(key));
+        if let Some(zone) = directive.zones.iter().find(|zone| !is_routed(zone))
+            && !directive.rules.is_empty()
+        {
+            let message = format!(
+                "updates of {zone} do not reach this block: add the zone to the block's keys"
+            );
+            sink.warn(&directive.position, message);
+        }
+        let is_clustered = block.docker_cluster.iter().any(|it| it.cluster.enabled);
+        if is_clustered && !matches!(directive.store, StoreSettings::Etcd(_)) {
+            let message = format!(
+                "the other members of the cluster do not receive the dynamic records of {}: use \
+                 'store etcd' on all of them, or serve the zone there with 'secondary'",
+                list(&directive.zones)
+            );
+            sink.warn(&directive.position, message);
+        }
+    }
+}
+
+fn find_conflict<'a>(
+    block: &ServerBlock,
+    directive: &'a Located<DynupdateSettings>,
+    zone: &Name,
+) -> Option<(&'a SourcePosition, String)> {
+    if let Some(secondary) = block.secondary.iter().find(|it| it.zones.contains(zone)) {
+        let message = format!(
+            "{zone} is a secondary zone (at {}), which only its primary can change: move \
+             'dynupdate' to the primary",
+            secondary.position
+        );
+        return Some((&directive.position, message));
+    }
+    if let Some(owner) = block.zone.iter().find(|it| it.aliases.contains(zone)) {
+        let message = format!(
+            "{zone} is an alias (at {}): name the zone that it mirrors",
+            owner.position
+        );
+        return Some((&directive.position, message));
+    }
+    let seed = directive.seed.as_ref()?;
+    let file = block.file.iter().find(|it| it.zones.contains(zone))?;
+    let message = format!(
+        "{zone} also has a zone file at {}: remove that directive to make its records dynamic, or \
+         remove this seed file to keep them fixed",
+        file.position
+    );
+    Some((&seed.position, message))
+}

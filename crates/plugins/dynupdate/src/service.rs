@@ -1,0 +1,323 @@
+//! Starts and stops the writers of dynamic zones, and keeps them running across reloads.
+
+use std::path::{self, PathBuf};
+use std::sync::{Arc, Mutex, RwLock, Weak};
+use std::time::Duration;
+
+use portolan_corefile::position::{Located, SourcePosition};
+use portolan_proto::Name;
+use portolan_server::{ZoneFeed, ZoneFeedKind};
+use portolan_state::StateDirectory;
+use portolan_telemetry::readiness_gate::ReadinessGate;
+use prometheus::Registry;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::PLUGIN;
+use crate::directive::{DynupdateSettings, EtcdStoreSettings, StoreSettings};
+use crate::handler::DynamicZones;
+use crate::limits::MAX_WAITING_UPDATES;
+use crate::metrics::DynupdateMetrics;
+use crate::store::embedded::{DatabaseFiles, EmbeddedStore, default_path};
+use crate::store::{ZoneStore, blocking};
+use crate::writer::ZoneWriter;
+use crate::zone::{BlockSources, DynamicZone, SharedZone, StoreLocation};
+
+/// The writers of all dynamic zones of the process. Creating it opens no file and starts no task.
+///
+/// A zone is identified by its name and its store. Server blocks and successive configurations
+/// that agree on both share one writer.
+pub struct DynupdateService {
+    state_directory: StateDirectory,
+    files: DatabaseFiles,
+    metrics: DynupdateMetrics,
+    /// The writers that run or are ending.
+    writers: Vec<WriterEntry>,
+    /// The zones of the active configuration.
+    active: DynupdatePlan,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+}
+
+/// The dynamic zones of one configuration. Those that no other one uses stop when this is dropped.
+#[derive(Default)]
+pub struct DynupdatePlan(Vec<PlannedZone>);
+
+/// The dynamic zones of a server block that is being built.
+pub struct PlannedZones(Vec<PlannedZone>);
+
+/// The reason why a configuration cannot use a dynamic zone.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}. {remedy}")]
+pub struct StartError {
+    /// The position of the directive.
+    pub position: SourcePosition,
+    cause: String,
+    remedy: String,
+}
+
+#[derive(Clone)]
+struct PlannedZone {
+    writer: Arc<WriterLease>,
+    settings: Arc<Located<DynupdateSettings>>,
+}
+
+/// The right to use a writer, which stops when this is dropped.
+struct WriterLease {
+    zone: Arc<SharedZone>,
+    stop: CancellationToken,
+}
+
+struct WriterEntry {
+    key: ZoneKey,
+    lease: Weak<WriterLease>,
+    /// Cancelled once the writer has ended and has closed its store.
+    ended: CancellationToken,
+}
+
+/// The identity of a dynamic zone.
+#[derive(Clone, PartialEq, Eq)]
+struct ZoneKey {
+    apex: Name,
+    /// The configured location, with an absolute path.
+    location: StoreLocation,
+    etcd: Option<EtcdStoreSettings>,
+}
+
+impl DynupdateService {
+    /// Creates the service. Its tasks end when `stop` is cancelled.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the registry already contains one of the metrics.
+    pub fn new(
+        state_directory: StateDirectory,
+        registry: &Registry,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> prometheus::Result<Self> {
+        Ok(Self {
+            state_directory,
+            files: DatabaseFiles::default(),
+            metrics: DynupdateMetrics::register(registry)?,
+            writers: Vec::new(),
+            active: DynupdatePlan::default(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        })
+    }
+
+    /// Adds the zones of a server block to `plan`, and starts to load those that are new.
+    pub fn add_block(
+        &mut self,
+        plan: &mut DynupdatePlan,
+        directives: &[Located<DynupdateSettings>],
+    ) -> PlannedZones {
+        let mut zones = Vec::new();
+        for directive in directives {
+            let settings = Arc::new(directive.clone());
+            zones.extend(directive.zones.iter().map(|apex| PlannedZone {
+                writer: self.writer(apex, directive),
+                settings: Arc::clone(&settings),
+            }));
+        }
+        plan.0.extend(zones.iter().cloned());
+        PlannedZones(zones)
+    }
+
+    /// Waits until the zones of `plan` have loaded, but for those in etcd at most `etcd_timeout`.
+    /// No file is opened before the process has its final user, so until then this does not wait
+    /// for databases.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a database or its seed file cannot be read.
+    pub async fn wait_until_loaded(
+        &self,
+        plan: &DynupdatePlan,
+        etcd_timeout: Duration,
+    ) -> Result<(), StartError> {
+        let deadline = Instant::now() + etcd_timeout;
+        for planned in &plan.0 {
+            let zone = &planned.writer.zone;
+            if matches!(planned.settings.store, StoreSettings::Etcd(_)) {
+                // A zone that misses the timeout is served once it has loaded.
+                drop(timeout_at(deadline, zone.wait_until_loaded()).await);
+            } else if !self.state_directory.is_held() {
+                planned.wait_for_first_attempt().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the databases of the active configuration have loaded. Call this once the
+    /// process has its final user.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a database or its seed file cannot be read.
+    pub async fn wait_for_databases(&self) -> Result<(), StartError> {
+        self.wait_until_loaded(&self.active, Duration::ZERO).await
+    }
+
+    /// Makes `plan` the active configuration, and stops the zones that it does not use.
+    pub fn activate(&mut self, plan: DynupdatePlan) {
+        for planned in &plan.0 {
+            if let Some(path) = seed_path(&planned.settings) {
+                planned.writer.zone.seed.send_replace(Some(path));
+            }
+        }
+        self.active = plan;
+        for WriterEntry { key, .. } in &self.writers {
+            if self
+                .active
+                .0
+                .iter()
+                .all(|it| it.writer.zone.apex != key.apex)
+            {
+                self.metrics.remove_zone(&key.apex);
+            }
+        }
+        self.writers.retain(|it| !it.ended.is_cancelled());
+    }
+
+    /// Returns the running writer of a zone, or starts one.
+    fn writer(&mut self, apex: &Name, settings: &DynupdateSettings) -> Arc<WriterLease> {
+        let key = self.key(apex, &settings.store);
+        let same = || self.writers.iter().filter(|it| it.key == key);
+        if let Some(running) = same().find_map(|it| it.lease.upgrade()) {
+            return running;
+        }
+        let predecessors: Vec<_> = same().map(|it| it.ended.clone()).collect();
+        let (queue, jobs) = mpsc::channel(MAX_WAITING_UPDATES);
+        let zone = Arc::new(SharedZone {
+            apex: apex.clone(),
+            feed: ZoneFeed::new(ZoneFeedKind::Dynamic, apex.clone()),
+            records: RwLock::default(),
+            history: Mutex::default(),
+            location: Mutex::new(key.location.clone()),
+            is_loaded: watch::Sender::new(false),
+            error: watch::Sender::new(None),
+            seed: watch::Sender::new(seed_path(settings)),
+            queue,
+            permits: Arc::new(Semaphore::new(MAX_WAITING_UPDATES)),
+            metrics: self.metrics.add_zone(apex),
+        });
+        let (stop, ended) = (self.stop.child_token(), CancellationToken::new());
+        let store = self.store(&zone, &settings.store);
+        let run = ZoneWriter::new(Arc::clone(&zone), store, jobs).run(stop.clone());
+        let (files, on_end) = (self.files.clone(), ended.clone().drop_guard());
+        self.tasks.spawn(async move {
+            // An earlier writer of the zone may still be committing its last updates.
+            for predecessor in predecessors {
+                predecessor.cancelled().await;
+            }
+            Box::pin(run).await;
+            drop(blocking(move || files.close_unused()).await);
+            drop(on_end);
+        });
+        let writer = Arc::new(WriterLease { zone, stop });
+        let lease = Arc::downgrade(&writer);
+        self.writers.push(WriterEntry { key, lease, ended });
+        writer
+    }
+
+    /// Creates the store of a zone, without opening it.
+    fn store(&self, zone: &Arc<SharedZone>, settings: &StoreSettings) -> Box<dyn ZoneStore> {
+        match settings {
+            StoreSettings::Etcd(_) => Box::new(crate::store::MissingStore),
+            StoreSettings::StateDirectory | StoreSettings::Database(_) => {
+                Box::new(EmbeddedStore::new(
+                    Arc::clone(zone),
+                    *settings == StoreSettings::StateDirectory,
+                    self.state_directory.clone(),
+                    self.files.clone(),
+                ))
+            }
+        }
+    }
+
+    fn key(&self, apex: &Name, settings: &StoreSettings) -> ZoneKey {
+        let file = |it: PathBuf| StoreLocation::Database(path::absolute(&it).unwrap_or(it));
+        let (location, etcd) = match (settings, self.state_directory.path()) {
+            (StoreSettings::StateDirectory, None) => (StoreLocation::Memory, None),
+            (StoreSettings::StateDirectory, Some(root)) => (file(default_path(root, apex)), None),
+            (StoreSettings::Database(path), _) => (file(path.clone()), None),
+            (StoreSettings::Etcd(it), _) => {
+                (StoreLocation::Etcd(it.path.clone()), Some(it.clone()))
+            }
+        };
+        ZoneKey {
+            apex: apex.clone(),
+            location,
+            etcd,
+        }
+    }
+}
+
+impl DynupdatePlan {
+    /// Delays readiness until all zones have loaded.
+    pub fn gate_readiness(&self, gate: &ReadinessGate) {
+        let writers = self.0.iter().map(|planned| &planned.writer);
+        for writer in writers.filter(|it| !*it.zone.is_loaded.borrow()) {
+            // Queries are answered from memory, so a store that fails later does not matter.
+            let (loaded, reachable) = (writer.zone.is_loaded.subscribe(), watch::channel(true).1);
+            gate.hold(PLUGIN, &loaded, reachable, writer.stop.clone());
+        }
+    }
+}
+
+impl PlannedZones {
+    /// Returns the feeds through which the zones of the block receive their dynamic records.
+    pub fn feeds(&self) -> Vec<Arc<ZoneFeed>> {
+        let zones = self.0.iter().map(|planned| &planned.writer.zone);
+        zones.map(|zone| Arc::clone(&zone.feed)).collect()
+    }
+
+    /// Connects the zones to the other sources of the block. Returns `None` if there are no zones.
+    pub fn connect(self, sources: BlockSources) -> Option<Arc<DynamicZones>> {
+        let sources = Arc::new(sources);
+        let zones = self.0.into_iter().map(|planned| DynamicZone {
+            shared: Arc::clone(&planned.writer.zone),
+            settings: planned.settings,
+            sources: Arc::clone(&sources),
+        });
+        let zones: Vec<DynamicZone> = zones.collect();
+        (!zones.is_empty()).then(|| Arc::new(DynamicZones::new(zones)))
+    }
+}
+
+impl PlannedZone {
+    /// Waits until the zone has loaded, or has failed to.
+    async fn wait_for_first_attempt(&self) -> Result<(), StartError> {
+        let zone = &self.writer.zone;
+        let mut errors = zone.error.subscribe();
+        let error = tokio::select! {
+            biased;
+            () = zone.wait_until_loaded() => None,
+            error = errors.wait_for(Option::is_some) => error.ok().and_then(|it| it.clone()),
+        };
+        error.map_or(Ok(()), |error| {
+            Err(StartError {
+                position: self.settings.position.clone(),
+                cause: error.cause,
+                remedy: error.remedy,
+            })
+        })
+    }
+}
+
+impl Drop for WriterLease {
+    fn drop(&mut self) {
+        self.stop.cancel();
+    }
+}
+
+fn seed_path(settings: &DynupdateSettings) -> Option<PathBuf> {
+    settings.seed.as_ref().map(|seed| seed.value.clone())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,203 @@
+//! The processing of updates (RFC 2136 section 3) and edits, as pure functions.
+//!
+//! [`prescan`] makes the checks that need no records. [`BatchPlanner`] then takes the requests in
+//! order. It checks each against the records as the earlier ones have left them, and collects the
+//! changes of those that succeed into one commit.
+
+mod draft;
+mod prerequisites;
+pub(crate) mod prescan;
+#[cfg(test)]
+mod tests;
+pub(crate) mod types;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_proto::{Name, Rtype, UpdateMessage};
+use portolan_zone::{OtherRrsets, is_newer};
+
+use self::draft::ZoneDraft;
+use crate::edit::RecordEdit;
+use crate::limits::ZoneLimits;
+use crate::records::{
+    ChangeOrigin, DynamicRrset, ZoneChange, ZoneRecords, ZoneTotals, unix_seconds,
+};
+use crate::refusal::{Refusal, RefusalKind};
+use crate::store::StoreProperties;
+use crate::store::format::stored_size;
+
+/// A request to change a zone.
+#[derive(Debug)]
+pub(crate) enum ChangeRequest {
+    Update(UpdateMessage),
+    Edit(RecordEdit),
+}
+
+/// The inputs of one request, other than the dynamic records.
+pub(crate) struct RequestContext<'a> {
+    pub(crate) origin: &'a Arc<ChangeOrigin>,
+    pub(crate) limits: ZoneLimits,
+    /// Returns the RRsets of the other sources at a name, or `None` if the zone is unavailable.
+    pub(crate) others: &'a dyn Fn(&Name) -> Option<OtherRrsets>,
+    /// The serial that queries see. It differs from the stored one if the zone has other sources.
+    pub(crate) served_serial: Option<u32>,
+}
+
+/// The effect of a request on one RRset.
+#[derive(Clone, Debug)]
+pub(crate) struct RrsetChange {
+    pub(crate) name: Name,
+    pub(crate) rtype: Rtype,
+    pub(crate) before: Option<DynamicRrset>,
+    pub(crate) after: Option<DynamicRrset>,
+}
+
+/// The RRsets that a request changes, or the reason why it changes none.
+pub(crate) type RequestResult = Result<Vec<RrsetChange>, Refusal>;
+
+/// A builder of one commit from several requests.
+pub(crate) struct BatchPlanner<'a> {
+    apex: &'a Name,
+    records: &'a ZoneRecords,
+    store: StoreProperties,
+    /// The changes of the requests so far.
+    change: ZoneChange,
+    /// The totals of the zone with `change` applied.
+    totals: ZoneTotals,
+    /// An upper bound of the size of `change` in the store.
+    stored_bytes: usize,
+}
+
+impl<'a> BatchPlanner<'a> {
+    pub(crate) fn new(apex: &'a Name, records: &'a ZoneRecords, store: StoreProperties) -> Self {
+        Self {
+            apex,
+            records,
+            store,
+            change: ZoneChange {
+                serial: records.serial,
+                ..ZoneChange::default()
+            },
+            totals: records.totals,
+            stored_bytes: 0,
+        }
+    }
+
+    /// Adds a request that has passed [`prescan`]. Returns `None`, and adds nothing, if the request
+    /// only fits into a commit of its own.
+    pub(crate) fn add(
+        &mut self,
+        request: &ChangeRequest,
+        context: &RequestContext<'_>,
+    ) -> Option<RequestResult> {
+        self.try_add(request, context).transpose()
+    }
+
+    /// Returns the change and the totals after it, or `None` if nothing changes.
+    pub(crate) fn finish(self) -> Option<(ZoneChange, ZoneTotals)> {
+        (!self.change.names.is_empty()).then_some((self.change, self.totals))
+    }
+
+    fn try_add(
+        &mut self,
+        request: &ChangeRequest,
+        context: &RequestContext<'_>,
+    ) -> Result<Option<Vec<RrsetChange>>, Refusal> {
+        let mut draft = ZoneDraft::new(self, context);
+        match request {
+            ChangeRequest::Update(message) => {
+                prerequisites::check(&mut draft, &message.prerequisites)?;
+                for record in &message.updates {
+                    draft.update(record)?;
+                }
+            }
+            ChangeRequest::Edit(edit) => draft.edit(edit)?,
+        }
+        let outcome = draft.finish()?;
+        if outcome.changes.is_empty() {
+            return Ok(Some(Vec::new()));
+        }
+        let totals = self.checked_totals(&outcome.names, context.limits)?;
+        let Some(stored_bytes) = self.checked_size(&outcome.names)? else {
+            return Ok(None);
+        };
+        // RFC 2136 section 3.6: the serial rises, unless the update has raised it.
+        let serial = (outcome.serial).unwrap_or_else(|| self.next_serial(context.origin));
+        self.change.serial = Some(serial);
+        self.change.names.extend(outcome.names);
+        (self.totals, self.stored_bytes) = (totals, stored_bytes);
+        Ok(Some(outcome.changes))
+    }
+
+    /// Returns the RRsets of a name after the requests so far.
+    fn rrsets(&self, name: &Name) -> &[DynamicRrset] {
+        let changed = self.change.names.get(name);
+        changed.map_or_else(|| self.records.rrsets(name), Vec::as_slice)
+    }
+
+    /// Returns the totals with `names` applied, unless they grow beyond a limit.
+    fn checked_totals(
+        &self,
+        names: &BTreeMap<Name, Vec<DynamicRrset>>,
+        limits: ZoneLimits,
+    ) -> Result<ZoneTotals, Refusal> {
+        let totals = names.iter().fold(self.totals, |totals, (name, sets)| {
+            totals.replacing(name, self.rrsets(name), sets)
+        });
+        let (property, limit, unit) =
+            if totals.records > self.totals.records.max(limits.max_records) {
+                ("max_records", limits.max_records, "records")
+            } else if totals.bytes > self.totals.bytes.max(limits.max_bytes) {
+                ("max_bytes", limits.max_bytes, "bytes")
+            } else {
+                return Ok(totals);
+            };
+        let reason = format!("the zone would exceed its limit of {limit} {unit} ({property})");
+        let hint = format!("Delete some records, or raise {property} in dynupdate.");
+        Err(Refusal::new(RefusalKind::ZoneFull, reason).with_hint(hint))
+    }
+
+    /// Returns the size of the commit with `names` added, or `None` if they need their own commit.
+    fn checked_size(
+        &self,
+        names: &BTreeMap<Name, Vec<DynamicRrset>>,
+    ) -> Result<Option<usize>, Refusal> {
+        let (max_names, max_bytes) = (self.store.max_names, self.store.max_bytes);
+        let bytes: usize = names.iter().map(|(name, it)| stored_size(name, it)).sum();
+        let reason = if names.len() > max_names {
+            format!("the store accepts changes to at most {max_names} names in one update")
+        } else if bytes > max_bytes {
+            format!("the store accepts at most {max_bytes} bytes for the names of one update")
+        } else {
+            let bytes = self.stored_bytes + bytes;
+            let fits = self.change.names.len() + names.len() <= max_names && bytes <= max_bytes;
+            return Ok(fits.then_some(bytes));
+        };
+        Err(Refusal::new(RefusalKind::TooLarge, reason).with_hint("Send smaller updates."))
+    }
+
+    fn next_serial(&self, origin: &ChangeOrigin) -> u32 {
+        // RFC 1982: serials are numbers modulo 2^32. RFC 2136 section 7.11 excludes zero.
+        let clock = unix_seconds(origin.time) & u64::from(u32::MAX);
+        let clock = u32::try_from(clock).unwrap_or_default();
+        let serial = match self.change.serial.map(|it| it.wrapping_add(1)) {
+            Some(next) if !self.store.is_shared || !is_newer(clock, next) => next,
+            _ => clock,
+        };
+        serial.max(1)
+    }
+}
+
+impl ChangeRequest {
+    /// Returns the name and type of the first change, or else of the first prerequisite.
+    pub(crate) fn subject(&self) -> Option<(Name, Rtype)> {
+        match self {
+            Self::Update(message) => {
+                let first = message.updates.iter().chain(&message.prerequisites).next();
+                first.map(|record| (record.owner.clone(), record.rtype))
+            }
+            Self::Edit(edit) => Some((edit.name.clone(), edit.rtype)),
+        }
+    }
+}

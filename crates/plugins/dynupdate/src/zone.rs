@@ -1,0 +1,299 @@
+//! The handle through which a server block reads and changes one dynamic zone.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
+
+use portolan_corefile::position::{Located, SourcePosition};
+use portolan_proto::{Name, Rtype};
+use portolan_server::{OtherZoneSources, ServedZones, SourceStartupProgress, ZoneFeed};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::{Instant, timeout};
+
+use crate::directive::DynupdateSettings;
+use crate::edit::{EditOutcome, RecordEdit};
+use crate::history::{DeletedRrset, RefusedUpdate, ZoneHistory};
+use crate::limits::{MAX_WAITING_UPDATES, UPDATE_TIMEOUT, ZoneLimits};
+use crate::metrics::ZoneMetrics;
+use crate::records::{ChangeOrigin, DynamicRrset, ZoneRecords, with_serial};
+use crate::refusal::{Refusal, RefusalKind};
+use crate::store::StoreError;
+use crate::update::{ChangeRequest, RrsetChange, prescan};
+use crate::writer::{PendingChange, WriterJob, report};
+
+/// A dynamic zone as one server block sees it. Clones share the same state.
+#[derive(Clone)]
+pub struct DynamicZone {
+    pub(crate) shared: Arc<SharedZone>,
+    pub(crate) settings: Arc<Located<DynupdateSettings>>,
+    pub(crate) sources: Arc<BlockSources>,
+}
+
+/// The parts of a server block that changes are checked against.
+#[derive(Default)]
+pub struct BlockSources {
+    /// The records of the block's other sources.
+    pub others: Option<Arc<dyn OtherZoneSources>>,
+    /// The zones as they are served, which know the current serials.
+    pub served: ServedZones,
+    /// The loading progress of the other sources.
+    pub startup: SourceStartupProgress,
+}
+
+/// The state of a dynamic zone.
+#[derive(Clone, Debug)]
+pub struct DynamicZoneStatus {
+    /// The place in which the records are stored.
+    pub location: StoreLocation,
+    /// Whether the records have been read from the store.
+    pub is_loaded: bool,
+    /// The last error of the store, unless it has worked since.
+    pub error: Option<String>,
+    /// Whether the SOA and the apex NS records are dynamic, because they came from a seed file.
+    pub is_seeded: bool,
+    /// The number of dynamic records.
+    pub records: usize,
+    /// The size of the dynamic records in uncompressed wire form.
+    pub bytes: usize,
+    /// The limits of the zone.
+    pub limits: ZoneLimits,
+}
+
+/// The place in which the records of a zone are stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StoreLocation {
+    /// Only memory, so the records are lost when the server stops.
+    Memory,
+    /// The embedded database in this file.
+    Database(PathBuf),
+    /// etcd, below this path.
+    Etcd(String),
+}
+
+/// The state that a zone's writer shares with the handles of all blocks and generations.
+pub(crate) struct SharedZone {
+    pub(crate) apex: Name,
+    pub(crate) feed: Arc<ZoneFeed>,
+    /// The committed records. Only the writer changes them.
+    pub(crate) records: RwLock<ZoneRecords>,
+    pub(crate) history: Mutex<ZoneHistory>,
+    pub(crate) location: Mutex<StoreLocation>,
+    pub(crate) is_loaded: watch::Sender<bool>,
+    /// The last error of the store, unless it has worked since.
+    pub(crate) error: watch::Sender<Option<StoreError>>,
+    /// The seed file of the active configuration.
+    pub(crate) seed: watch::Sender<Option<PathBuf>>,
+    pub(crate) queue: mpsc::Sender<WriterJob>,
+    /// One permit for each change that may wait, in the queue or for the zone to load.
+    pub(crate) permits: Arc<Semaphore>,
+    pub(crate) metrics: ZoneMetrics,
+}
+
+/// The interval at which a waiting change checks whether the other sources have loaded.
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+impl DynamicZone {
+    /// Returns the name of the zone.
+    pub fn apex(&self) -> &Name {
+        &self.shared.apex
+    }
+
+    /// Returns the position of the `dynupdate` directive.
+    pub fn position(&self) -> &SourcePosition {
+        &self.settings.position
+    }
+
+    /// Changes one RRset, and logs the change or the refusal. The change is stored and visible to
+    /// queries when this returns. Once it is queued, dropping the future does not cancel it.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason why nothing was changed.
+    pub async fn edit(&self, edit: RecordEdit) -> Result<EditOutcome, Refusal> {
+        let (name, rtype) = (edit.name.clone(), edit.rtype);
+        let origin = ChangeOrigin::now(edit.author.clone(), edit.client);
+        let checked = prescan::check_edit(self.apex(), &edit, self.settings.limits);
+        let changes = self
+            .submit(ChangeRequest::Edit(edit), origin, checked)
+            .await?;
+        let Some(change) = changes.into_iter().next() else {
+            let current = self.rrset(&name, rtype);
+            return Ok(EditOutcome {
+                has_changed: false,
+                before: current.clone(),
+                after: current,
+            });
+        };
+        Ok(EditOutcome {
+            has_changed: true,
+            before: change.before,
+            after: change.after,
+        })
+    }
+
+    /// Returns one dynamic RRset, even if another source hides it.
+    pub fn rrset(&self, name: &Name, rtype: Rtype) -> Option<DynamicRrset> {
+        self.rrsets(name).into_iter().find(|it| it.rtype() == rtype)
+    }
+
+    /// Returns the dynamic RRsets of a name, sorted by type.
+    pub fn rrsets(&self, name: &Name) -> Vec<DynamicRrset> {
+        let records = self.shared.records();
+        with_current_serial(records.rrsets(name), records.serial)
+    }
+
+    /// Returns a consistent copy of all dynamic RRsets, in the canonical order of their names.
+    pub fn all_rrsets(&self) -> Vec<(Name, Vec<DynamicRrset>)> {
+        let records = self.shared.records();
+        let copy = |(name, sets): (&Name, &Vec<DynamicRrset>)| {
+            (name.clone(), with_current_serial(sets, records.serial))
+        };
+        let mut all: Vec<_> = records.names.iter().map(copy).collect();
+        drop(records);
+        all.sort_by_cached_key(|(name, _)| {
+            let mut labels: Vec<Vec<u8>> = name.labels().map(<[u8]>::to_vec).collect();
+            labels.reverse();
+            labels
+        });
+        all
+    }
+
+    /// Returns the last refusals of correctly signed updates, newest first.
+    pub fn refusals(&self) -> Vec<RefusedUpdate> {
+        self.shared.history().refusals.iter().cloned().collect()
+    }
+
+    /// Returns the RRsets that were deleted last, newest first. They may exist again.
+    pub fn deletions(&self) -> Vec<DeletedRrset> {
+        self.shared.history().deletions.iter().cloned().collect()
+    }
+
+    /// Returns the state of the zone.
+    pub fn status(&self) -> DynamicZoneStatus {
+        let records = self.shared.records();
+        DynamicZoneStatus {
+            location: self.shared.location(),
+            is_loaded: *self.shared.is_loaded.borrow(),
+            error: self.shared.error.borrow().as_ref().map(ToString::to_string),
+            is_seeded: records.is_seeded(self.apex()),
+            records: records.totals.records,
+            bytes: records.totals.bytes,
+            limits: self.settings.limits,
+        }
+    }
+
+    /// Hands a change to the writer if it has passed the checks that need no records, and waits
+    /// for the result. Either this or the writer reports the result.
+    pub(crate) async fn submit(
+        &self,
+        request: ChangeRequest,
+        origin: Arc<ChangeOrigin>,
+        checked: Result<(), Refusal>,
+    ) -> Result<Vec<RrsetChange>, Refusal> {
+        let change = Arc::new(PendingChange {
+            request,
+            origin,
+            limits: self.settings.limits,
+            sources: Arc::clone(&self.sources),
+        });
+        let queued = match checked {
+            Ok(()) => self.enqueue(&change).await,
+            Err(refusal) => Err(refusal),
+        };
+        let refusal = match queued {
+            Ok(reply) => match reply.await {
+                Ok(result) => return result,
+                Err(_) => not_dynamic_any_more(),
+            },
+            Err(refusal) => refusal,
+        };
+        report::refused(&self.shared, &change.request, &change.origin, &refusal);
+        Err(refusal)
+    }
+
+    async fn enqueue(
+        &self,
+        change: &Arc<PendingChange>,
+    ) -> Result<oneshot::Receiver<Result<Vec<RrsetChange>, Refusal>>, Refusal> {
+        let permit = Arc::clone(&self.shared.permits).try_acquire_owned();
+        let permit = permit.map_err(|_| {
+            let reason = format!("{MAX_WAITING_UPDATES} updates are already waiting");
+            Refusal::new(RefusalKind::NotReady, reason)
+        })?;
+        let loaded = timeout(UPDATE_TIMEOUT, self.wait_until_loaded()).await;
+        loaded.map_err(|_| Refusal::new(RefusalKind::NotReady, "the zone is still loading"))?;
+        let (reply, receiver) = oneshot::channel();
+        let job = WriterJob {
+            change: Arc::clone(change),
+            deadline: Instant::now() + UPDATE_TIMEOUT,
+            reply,
+            permit,
+        };
+        // The queue has room for every permit, so it only fails once the writer has ended.
+        let sent = self.shared.queue.try_send(job);
+        sent.map(|()| receiver).map_err(|_| not_dynamic_any_more())
+    }
+
+    /// Waits for the stored records, and for the other sources. Before those have loaded, an update
+    /// could take the name of a container.
+    async fn wait_until_loaded(&self) {
+        self.shared.wait_until_loaded().await;
+        while self.sources.startup.is_waiting() {
+            tokio::time::sleep(STARTUP_POLL_INTERVAL).await;
+        }
+    }
+}
+
+impl SharedZone {
+    pub(crate) fn records(&self) -> RwLockReadGuard<'_, ZoneRecords> {
+        self.records.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn history(&self) -> MutexGuard<'_, ZoneHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn location(&self) -> StoreLocation {
+        let location = self.location.lock();
+        location.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_location(&self, location: StoreLocation) {
+        *self.location.lock().unwrap_or_else(PoisonError::into_inner) = location;
+    }
+
+    pub(crate) async fn wait_until_loaded(&self) {
+        // This owns the sender, so the channel cannot close.
+        drop(self.is_loaded.subscribe().wait_for(|it| *it).await);
+    }
+}
+
+impl fmt::Debug for DynamicZone {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("DynamicZone").field(self.apex()).finish()
+    }
+}
+
+impl fmt::Display for StoreLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Memory => f.write_str("memory"),
+            Self::Database(path) => write!(f, "{}", path.display()),
+            Self::Etcd(path) => write!(f, "etcd {path}"),
+        }
+    }
+}
+
+fn with_current_serial(sets: &[DynamicRrset], serial: Option<u32>) -> Vec<DynamicRrset> {
+    let current = |set: &DynamicRrset| DynamicRrset {
+        rrset: with_serial(&set.rrset, serial),
+        origin: Arc::clone(&set.origin),
+    };
+    sets.iter().map(current).collect()
+}
+
+fn not_dynamic_any_more() -> Refusal {
+    let reason = "the server is stopping, or its configuration has changed";
+    Refusal::new(RefusalKind::NotReady, reason)
+}
