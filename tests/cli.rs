@@ -14,6 +14,7 @@ mod inspect;
 mod limits;
 mod messages;
 mod ports;
+mod record;
 mod released;
 mod reload;
 mod reload_all;

@@ -7,6 +7,7 @@ pub(crate) mod browser;
 mod causes;
 mod container;
 mod directives;
+pub(crate) mod dynamic;
 mod events;
 mod explain;
 pub(crate) mod fixture;

@@ -6,6 +6,8 @@ browser.py look URL...        faults of accessibility, words of the browser's co
 browser.py look_logged_in URL TOKEN PATH...
                               the same checks for the login page, and for each PATH after the login
 browser.py allow URL TOKEN    logs in and changes rules and pauses without JavaScript, and lists what it saw
+browser.py edit_records URL TOKEN
+                              adds, edits and deletes a record without JavaScript, and checks the layout of those pages
 browser.py plain URL NAME     the rows of `records` and the explanation of a name, without JavaScript
 browser.py live URL TEXT      says "open", then "seen" as soon as the page has the text by itself
 browser.py walk URL           follows every link and form in the frame of a page
@@ -148,6 +150,49 @@ def allow(browser, base, token):
     return seen
 
 
+def edit_records(browser, base, token):
+    context = browser.new_context(java_script_enabled=False)
+    page = context.new_page()
+    seen = {}
+
+    def values():
+        return sorted(page.locator("tbody td:nth-child(3)").all_inner_texts())
+
+    def add(value):
+        page.get_by_label("Name", exact=True).fill("printer.example.org")
+        page.get_by_label("Value", exact=True).fill(value)
+        press(page, "Add record")
+
+    page.goto(base + "records")
+    press(page, "Log in", "link")
+    log_in(page, token)
+    add("192.0.2")
+    typed = [page.get_by_label(label, exact=True).input_value() for label in ["Name", "Value"]]
+    seen["rejected"] = [page.locator("h1").inner_text(), *typed]
+    add("192.0.2.8")
+    add("192.0.2.9")
+    seen["added"] = values()
+    press(page, "Edit printer.example.org A 192.0.2.8", "link")
+    page.get_by_label("Value", exact=True).fill("192.0.2.7")
+    page.get_by_label("TTL in seconds").fill("60")
+    press(page, "Save")
+    seen["edited"] = values()
+    press(page, "Delete printer.example.org A 192.0.2.9")
+    seen["deleted"] = values()
+    page.goto(base + "records")
+    seen["places"] = [page.get_by_role("row", name=name).locator("td").last.inner_text() for name in ["router", "web"]]
+
+    # The checks of the layout need JavaScript.
+    page = browser.new_context(storage_state=context.storage_state()).new_page()
+    seen["faults"] = []
+    follow(page, base, seen["faults"])
+    page.goto(base + "records", wait_until="load")
+    seen["faults"] += inspect(page, "dynamic records")
+    press(page, "Edit printer.example.org A 192.0.2.7", "link")
+    seen["faults"] += inspect(page, "dynamic record")
+    return seen
+
+
 def plain(browser, base, name):
     page = browser.new_context(java_script_enabled=False).new_page()
     rows = []
@@ -252,7 +297,7 @@ def check_queries_layout(browser, base, cookies):
 
 with sync_playwright() as playwright:
     chromium = playwright.chromium.launch(executable_path="/usr/bin/chromium", args=["--no-sandbox"])
-    commands = [look, look_logged_in, allow, plain, live, walk, queries]
+    commands = [look, look_logged_in, allow, edit_records, plain, live, walk, queries]
     said = {command.__name__: command for command in commands}[sys.argv[1]](chromium, *sys.argv[2:])
     print(json.dumps(said), flush=True)
     chromium.close()

@@ -73,6 +73,8 @@ fn responses_match_the_openapi_description() -> anyhow::Result<()> {
             "/flush" => "?name=www.example.net",
             // These need the token; see `console::blocking`.
             path if path.starts_with("/block/") => continue,
+            // These need a dynamic zone; see `console::dynamic`.
+            path if path.starts_with("/records/") || path.starts_with("/zones/") => continue,
             // These need a publisher; see `publish::explain`.
             "/publish/confirm" | "/publish/take-over" => continue,
             // This needs the token; see `clients::console`.

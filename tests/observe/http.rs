@@ -64,6 +64,19 @@ pub(crate) fn post_form(
     exchange(port, "localhost", "POST", path, &fields, form)
 }
 
+/// Sends a request with a body.
+pub(crate) fn send(
+    port: u16,
+    method: &str,
+    path: &str,
+    fields: &[&str],
+    body: &str,
+) -> anyhow::Result<HttpResponse> {
+    let length = format!("Content-Length: {}", body.len());
+    let fields = [fields, &[&length]].concat();
+    exchange(port, "localhost", method, path, &fields, body)
+}
+
 fn exchange(
     port: u16,
     host: &str,

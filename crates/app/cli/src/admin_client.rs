@@ -18,8 +18,8 @@ const IO_TIMEOUT: Duration = Duration::from_secs(2);
 /// The admin address to use if the configuration specifies none.
 const DEFAULT_ADDRESS: &str = ":8080";
 
-/// The maximum size of a response, in bytes.
-const MAX_RESPONSE_SIZE: u64 = 1 << 20;
+/// The maximum size of a response, in bytes. The largest one is an exported zone.
+const MAX_RESPONSE_SIZE: usize = 256 << 20;
 
 /// The read timeout for interactive commands, which is longer than a query to upstreams can take.
 const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -109,6 +109,16 @@ impl AdminApiAddress {
 
     /// Sends a request and returns the response body.
     pub(crate) fn request(&self, method: RouteMethod, path: &str) -> anyhow::Result<String> {
+        self.request_with_body(method, path, "")
+    }
+
+    /// Sends a request with a JSON body, and returns the response body.
+    pub(crate) fn request_with_body(
+        &self,
+        method: RouteMethod,
+        path: &str,
+        body: &str,
+    ) -> anyhow::Result<String> {
         match self {
             Self::Socket(name) => {
                 let stream = socket::connect(name).map_err(|error| {
@@ -116,7 +126,7 @@ impl AdminApiAddress {
                 })?;
                 stream.set_read_timeout(Some(COMMAND_READ_TIMEOUT))?;
                 stream.set_write_timeout(Some(IO_TIMEOUT))?;
-                http_exchange(stream, name, "localhost", method, path)
+                http_exchange(stream, name, "localhost", method, path, body)
             }
             Self::Port { address, hint } => {
                 let connected = connect(address);
@@ -124,7 +134,7 @@ impl AdminApiAddress {
                 stream.set_read_timeout(Some(COMMAND_READ_TIMEOUT))?;
                 stream.set_write_timeout(Some(IO_TIMEOUT))?;
                 let socket = socket.to_string();
-                http_exchange(stream, &socket, &socket, method, path)
+                http_exchange(stream, &socket, &socket, method, path, body)
             }
         }
     }
@@ -284,7 +294,7 @@ fn request_over_tcp(
     stream.set_read_timeout(Some(IO_TIMEOUT))?;
     stream.set_write_timeout(Some(IO_TIMEOUT))?;
     let socket = socket.to_string();
-    http_exchange(stream, &socket, &socket, method, path)
+    http_exchange(stream, &socket, &socket, method, path, "")
 }
 
 /// Performs one HTTP/1.0 exchange and returns the body of a 200 response. `server` names the peer
@@ -295,25 +305,38 @@ fn http_exchange(
     host: &str,
     method: RouteMethod,
     path: &str,
+    body: &str,
 ) -> anyhow::Result<String> {
-    let length = match method {
-        RouteMethod::Get => "",
-        _ => "Content-Length: 0\r\n",
+    let fields = match (method, body.len()) {
+        (RouteMethod::Get, _) => String::new(),
+        (_, 0) => "Content-Length: 0\r\n".to_owned(),
+        (_, length) => format!("Content-Type: application/json\r\nContent-Length: {length}\r\n"),
     };
     let method = method.as_str();
-    write!(
-        stream,
-        "{method} {path} HTTP/1.0\r\nHost: {host}\r\n{length}Connection: close\r\n\r\n"
-    )?;
+    let request = format!(
+        "{method} {path} HTTP/1.0\r\nHost: {host}\r\n{fields}Connection: close\r\n\r\n{body}"
+    );
+    stream.write_all(request.as_bytes())?;
     let mut answer = Vec::new();
     stream
-        .take(MAX_RESPONSE_SIZE)
+        .take(u64::try_from(MAX_RESPONSE_SIZE)?)
         .read_to_end(&mut answer)
         .with_context(|| format!("no answer from {server}"))?;
+    anyhow::ensure!(
+        answer.len() < MAX_RESPONSE_SIZE,
+        "the response from {server} is too long"
+    );
     let answer = String::from_utf8_lossy(&answer);
     let status = answer.lines().next().unwrap_or_default();
-    let body = answer.split_once("\r\n\r\n").map(|(_, body)| body);
-    let body = body.unwrap_or_default();
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
+    // A zone file that is cut off would still look valid.
+    anyhow::ensure!(
+        content_length(head).is_none_or(|length| body.len() >= length),
+        "the response from {server} is incomplete"
+    );
+    let is_about_records = ["/api/v1/records/", "/api/v1/zones/"]
+        .iter()
+        .any(|prefix| path.starts_with(prefix));
     match status.split(' ').nth(1) {
         Some("200") => Ok(body.to_owned()),
         // The body says what is wrong with the request.
@@ -325,11 +348,21 @@ fn http_exchange(
             detail: error_detail(body.trim_end()),
         }
         .into()),
+        Some("404" | "412" | "413" | "500") if is_about_records && !body.is_empty() => {
+            anyhow::bail!("{}", error_detail(body.trim_end()))
+        }
         Some("503") if path.starts_with("/api/") && !body.is_empty() => {
             anyhow::bail!("{}", error_detail(body.trim_end()))
         }
         _ => anyhow::bail!("unexpected response from {server}: {status:?}"),
     }
+}
+
+/// Returns the value of `Content-Length` in the head of a response.
+fn content_length(head: &str) -> Option<usize> {
+    let mut fields = head.lines().filter_map(|line| line.split_once(':'));
+    let (_, value) = fields.find(|(name, _)| name.eq_ignore_ascii_case("content-length"))?;
+    value.trim().parse().ok()
 }
 
 /// Extracts the human-readable message from a JSON error body. Any other body is returned
@@ -342,7 +375,11 @@ fn error_detail(body: &str) -> String {
         let parameter = problem.get("parameter").and_then(serde_json::Value::as_str);
         Some(match parameter {
             None => detail.to_owned(),
-            Some("name" | "type" | "duration") => format!("invalid value for {detail}"),
+            Some("values" | "add" | "remove") => {
+                let (_, reason) = detail.split_once(": ")?;
+                format!("invalid value {reason}")
+            }
+            Some("name" | "type" | "duration" | "zone") => format!("invalid value for {detail}"),
             Some(_) => format!("invalid value for --{detail}"),
         })
     });

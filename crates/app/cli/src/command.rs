@@ -14,6 +14,7 @@ mod members;
 mod pools;
 mod publish;
 mod queries;
+mod record;
 mod records;
 mod status;
 mod top;
@@ -68,6 +69,8 @@ enum Command {
     Explain(explain::ExplainQueryArgs),
     /// List local records and where they come from (exit code 5 if there are none)
     Records(records::RecordsArgs),
+    /// Change the records of a zone that has `dynupdate`, or export them as a zone file
+    Record(record::RecordArgs),
     /// Search or clear the log of recent queries (exit code 4 if a member is not cleared)
     Queries(queries::QueriesArgs),
     /// List the clients that have sent queries, with their names and addresses
@@ -163,6 +166,7 @@ impl Cli {
             Command::Flush(args) => report(flush::run(options, args)),
             Command::Explain(args) => finish(explain::run(options, args)),
             Command::Records(args) => finish(records::run(options, args)),
+            Command::Record(args) => finish(record::run(options, args)),
             Command::Queries(args) => finish(queries::run(options, args)),
             Command::Clients(args) => report(clients::run(options, args)),
             Command::Block(args) => finish(block::run(options, args)),

@@ -125,8 +125,8 @@ pub struct RecordItem {
 /// The source of a record, such as a container, a line of a file or a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordProvenance {
-    /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone`
-    /// or `config`.
+    /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone`,
+    /// `dynamic` or `config`.
     pub kind: String,
     /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,6 +150,9 @@ pub struct RecordProvenance {
     /// The Traefik router that defines the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub router: Option<String>,
+    /// The author of the last change to a dynamic record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
 }
 
 /// The addition or removal of a name, as listed in the API.

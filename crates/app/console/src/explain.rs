@@ -94,9 +94,17 @@ impl Console {
             steps,
             blocking: None,
         };
-        let explanation = pools::explain(explanation, &collected, &trace);
+        let mut explanation = pools::explain(explanation, &collected, &trace);
+        let (host, is_authorized) = (self.host(), request.identity.author().is_some());
+        crate::dynamic::explain::explain(
+            &mut explanation,
+            &collected,
+            &trace,
+            &host,
+            is_authorized,
+        );
         let reader = ExplanationReader {
-            is_authorized: request.identity.author().is_some(),
+            is_authorized,
             has_chosen_client: asking.is_some(),
         };
         let explanation = blocking::explain(

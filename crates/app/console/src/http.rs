@@ -35,6 +35,7 @@ impl Console {
         routes.extend(self.query_log_routes());
         routes.extend(self.client_routes());
         routes.extend(self.blocking_routes());
+        routes.extend(self.dynamic_record_routes());
         routes
     }
 

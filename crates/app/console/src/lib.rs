@@ -10,6 +10,7 @@
 //! | `api` | The JSON types that several endpoints share |
 //! | `active` | The active configuration, which the daemon replaces on each reload |
 //! | `blocking` | Block lists, rules and pauses: their API and their page |
+//! | `dynamic` | Dynamic records: their API, forms, export and explanations |
 //! | `explain` | How a query is answered and why: facts, diagnosis and steps |
 //! | `clients` | The list of clients |
 //! | `records` | The list of records, their owners, and why some are not served |
@@ -25,6 +26,7 @@ mod active;
 mod api;
 mod blocking;
 mod clients;
+mod dynamic;
 mod explain;
 mod http;
 mod page;
@@ -67,6 +69,7 @@ pub use self::blocking::items::{
 };
 pub use self::blocking::text::show_blocking;
 pub use self::clients::{ClientItem, show_clients};
+pub use self::dynamic::items::{DynamicRrsetItem, RecordChangeReport};
 pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path, flush_route};
 pub use self::http::list::ListPage;

@@ -17,6 +17,7 @@ use self::login::PageRights;
 use self::view::{LegendEntry, PageHeadline, PageLayout, RecordLine, link};
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
 use crate::api::RecordItem;
+use crate::dynamic::page::RecordEditor;
 use crate::http::list::ListPage;
 use crate::status::summary::{NO_NAMES, ServerStatus};
 use crate::text::count;
@@ -100,6 +101,8 @@ struct RecordsPage<'a> {
     rows: Vec<RecordLine>,
     /// The link to the next page; empty on the last page.
     next: String,
+    /// The controls for dynamic records, if the server has a dynamic zone.
+    editor: Option<RecordEditor>,
 }
 
 /// Renders the home page as HTML.
@@ -146,6 +149,7 @@ pub(crate) fn records_page(
     text: &str,
     rtype: &str,
     rights: PageRights,
+    editor: Option<RecordEditor>,
 ) -> String {
     let headline = match (rtype, text) {
         ("", "") => count(list.total, "forward record"),
@@ -160,6 +164,7 @@ pub(crate) fn records_page(
         next: next.map_or_else(String::new, |next| {
             link("records", &[("q", text), ("type", rtype), ("after", next)])
         }),
+        editor,
     })
 }
 
@@ -278,7 +283,7 @@ mod tests {
         for page in [
             home_page(&status, &home, viewer.rights),
             explain_page(evil, &explanation, &viewer),
-            records_page(evil, &list, evil, evil, viewer.rights),
+            records_page(evil, &list, evil, evil, viewer.rights, None),
         ] {
             assert!(page.contains("</html>"), "{page}");
             assert!(

@@ -22,6 +22,7 @@ use self::zones::ZoneRecords;
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::api::{RecordItem, RecordProvenance};
+use crate::dynamic::zones::ListedDynamicZone;
 use crate::http::list::ListPage;
 use crate::http::{json, parameters};
 
@@ -123,6 +124,9 @@ fn build_page(
         });
     });
     ZoneRecords::new(layout).offer(&mut records, filter, host);
+    for zone in ListedDynamicZone::all(layout) {
+        zone.offer(&mut records, filter, host);
+    }
     records.finish()
 }
 

@@ -116,6 +116,7 @@ impl Console {
             ..overview.into_status()
         };
         self.fill_blocking_status(&mut status);
+        status.count_dynamic_records(&layout);
         TrafficHistory::fill_status(&minute, span, layout.has_block_lists(), &mut status);
         (status, name_counts, upstreams)
     }

@@ -120,6 +120,7 @@ impl RecordProvenance {
                 "the zone {} ({file})",
                 self.name.as_deref().unwrap_or_default()
             ),
+            ("dynamic", ..) => format!("dynupdate ({})", self.author.as_deref().unwrap_or(file)),
             ("traefik", _, Some(router)) => format!("router {router} in {}", file_name(file)),
             ("traefik", ..) => file_name(file).to_owned(),
             (_, Some(line), _) => format!("line {line} of {file}"),

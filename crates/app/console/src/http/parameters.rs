@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use portolan_clients::{ClientName, ClientPattern};
 use portolan_proto::{Name, Rtype};
+use portolan_zone::rtype_of;
 
 use super::list::PageRequest;
 use super::url::unescaped;
@@ -208,10 +209,7 @@ pub(crate) fn limit(text: &str) -> Result<usize, String> {
 }
 
 pub(crate) fn rtype(text: &str) -> Result<Rtype, String> {
-    let upper = text.to_ascii_uppercase();
-    upper
-        .parse()
-        .map_err(|_| format!("{text:?} is not a record type, such as A or TYPE65"))
+    rtype_of(text).ok_or_else(|| format!("{text:?} is not a record type, such as A or TYPE65"))
 }
 
 /// Decodes each parameter and passes it to `visit`, which may reject it with a message. Fails on a

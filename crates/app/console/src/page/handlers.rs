@@ -15,6 +15,7 @@ use super::{
 };
 use crate::Console;
 use crate::api::RecordProvenance;
+use crate::dynamic::page::RecordEditor;
 use crate::http::parameters;
 use crate::http::parameters::{ExplainClientParam, UrlParameterError};
 use crate::records::owner::owner;
@@ -116,7 +117,9 @@ impl Console {
         let rtype = filter.rtype.clone().unwrap_or_default();
         let list = self.records(filter).await;
         let rights = PageRights::of(request);
-        AdminResponse::Page(records_page(&self.host(), &list, &text, &rtype, rights))
+        let editor = RecordEditor::new(&self.0.active_config.load(), request);
+        let page = records_page(&self.host(), &list, &text, &rtype, rights, editor);
+        AdminResponse::Page(page)
     }
 
     /// Returns a label and a summary for each source of names: this host first, then other members,

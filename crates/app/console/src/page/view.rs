@@ -3,6 +3,7 @@
 use portolan_text::percent_encoded;
 
 use crate::api::{ExplanationStep, RecordItem};
+use crate::dynamic::page::value_id;
 use crate::status::problems::item::ServerProblemItem;
 use crate::status::summary::ServerStatus;
 
@@ -94,6 +95,12 @@ pub(super) struct RecordLine {
     pub(super) owner: String,
     /// Whether the record is served, and if not, why.
     pub(super) state: String,
+    /// The identifier of the value of a dynamic record; empty for other records.
+    pub(super) id: String,
+    /// The link to the page that edits a dynamic record.
+    pub(super) edit: String,
+    /// The place in which a record that is not dynamic is changed.
+    pub(super) place: &'static str,
 }
 
 impl PageLayout {
@@ -242,7 +249,17 @@ impl ExplanationStepLine {
 impl RecordLine {
     pub(super) fn new(row: &RecordItem) -> Self {
         let name = row.name.trim_end_matches('.');
+        let id = match &*row.owner.kind {
+            "dynamic" => value_id(&row.value),
+            _ => String::new(),
+        };
         Self {
+            edit: link(
+                "record",
+                &[("name", &row.name), ("type", &row.rtype), ("id", &id)],
+            ),
+            id,
+            place: row.place_of_change(),
             href: link("explain", &[("name", name), ("type", &row.rtype)]),
             name: name.to_owned(),
             rtype: row.rtype.clone(),

@@ -64,6 +64,9 @@ impl<'l> ZoneRecords<'l> {
         let mut hasher = DefaultHasher::new();
         for zone in &self.0 {
             (zone.identity(), zone.served.soa().serial).hash(&mut hasher);
+            // The deletion of a hidden dynamic record does not change the served zone.
+            let dynamic = zone.blocks.iter().flat_map(|block| &block.dynamic_zones);
+            dynamic.for_each(|it| it.status().records.hash(&mut hasher));
         }
         hasher.finish()
     }
@@ -116,6 +119,10 @@ impl ListedZone<'_> {
                     .as_ref()
                     .is_some_and(|it| *it != rtype.to_string())
             {
+                continue;
+            }
+            let is_dynamic = |block: &&ActiveServerBlock| block.has_dynamic_apex(&name, rtype);
+            if name == *self.own.apex() && self.blocks.iter().any(is_dynamic) {
                 continue;
             }
             let (set, is_replaced) = self.listed_rrset(&name, set);

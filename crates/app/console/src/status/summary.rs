@@ -65,6 +65,12 @@ pub struct ServerStatus {
     /// The number of pauses that apply only to some clients.
     #[serde(default)]
     pub client_pauses: usize,
+    /// The number of zones that accept dynamic updates.
+    #[serde(default)]
+    pub dynamic_zones: usize,
+    /// The number of dynamic records in all zones.
+    #[serde(default)]
+    pub dynamic_records: usize,
     /// Queries per second over the last minute.
     pub queries_per_s: Option<f64>,
     /// The percentage of queries answered locally.

@@ -1,6 +1,7 @@
 //! Plain-text output for terminals. The caller must escape it before printing.
 
 use super::columns::table;
+use super::count;
 use crate::api::{QueryExplanation, RecordItem};
 use crate::http::list::ListPage;
 use crate::status::summary::ServerStatus;
@@ -113,6 +114,10 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
             .blocking_summary()
             .map(|text| format!("Blocking: {text}")),
     );
+    if status.dynamic_zones > 0 {
+        let (records, zones) = (status.dynamic_records, count(status.dynamic_zones, "zone"));
+        lines.push(format!("Dynamic records: {records} in {zones}."));
+    }
     // Names of zone files are not counted, so a zero would mislead.
     let names = match status.names {
         0 => String::new(),
