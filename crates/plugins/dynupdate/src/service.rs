@@ -21,6 +21,7 @@ use crate::handler::DynamicZones;
 use crate::limits::MAX_WAITING_UPDATES;
 use crate::metrics::DynupdateMetrics;
 use crate::store::embedded::{DatabaseFiles, EmbeddedStore, default_path};
+use crate::store::etcd::EtcdStore;
 use crate::store::{ZoneStore, blocking};
 use crate::writer::ZoneWriter;
 use crate::zone::{BlockSources, DynamicZone, SharedZone, StoreLocation};
@@ -227,7 +228,12 @@ impl DynupdateService {
     /// Creates the store of a zone, without opening it.
     fn store(&self, zone: &Arc<SharedZone>, settings: &StoreSettings) -> Box<dyn ZoneStore> {
         match settings {
-            StoreSettings::Etcd(_) => Box::new(crate::store::MissingStore),
+            StoreSettings::Etcd(etcd) => Box::new(EtcdStore::new(
+                zone.apex.clone(),
+                &etcd.path,
+                &etcd.connection,
+                &self.tasks,
+            )),
             StoreSettings::StateDirectory | StoreSettings::Database(_) => {
                 Box::new(EmbeddedStore::new(
                     Arc::clone(zone),

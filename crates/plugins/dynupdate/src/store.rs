@@ -2,6 +2,7 @@
 
 mod database;
 pub(crate) mod embedded;
+pub(crate) mod etcd;
 pub(crate) mod format;
 
 use std::pin::Pin;
@@ -112,32 +113,4 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T, StoreError> {
     let result = tokio::task::spawn_blocking(work).await;
     result.map_err(|error| StoreError::new(error.to_string(), "Restart the server."))
-}
-
-/// The store of `store etcd`, which this build cannot use.
-pub(crate) struct MissingStore;
-
-impl MissingStore {
-    fn fail<T: Send + 'static>() -> StoreFuture<'static, T> {
-        let error = StoreError::new("this build cannot store records in etcd", "Use 'database'.");
-        Box::pin(std::future::ready(Err(error)))
-    }
-}
-
-impl ZoneStore for MissingStore {
-    fn properties(&self) -> StoreProperties {
-        StoreProperties::LOCAL
-    }
-
-    fn open(&mut self) -> StoreFuture<'_, ZoneChange> {
-        Self::fail()
-    }
-
-    fn catch_up(&mut self, _: Instant) -> StoreFuture<'_, Vec<ZoneChange>> {
-        Self::fail()
-    }
-
-    fn commit(&mut self, _: ZoneCommit) -> StoreFuture<'_, CommitOutcome> {
-        Self::fail()
-    }
 }

@@ -209,6 +209,9 @@ impl ZoneWriter {
         deadline: Instant,
     ) -> Result<Option<Vec<RequestResult>>, StoreError> {
         self.catch_up(deadline).await?;
+        if self.store.properties().is_shared {
+            self.seed().await?;
+        }
         let (zone, properties) = (Arc::clone(&self.zone), self.store.properties());
         let (results, change) = blocking(move || plan(&zone, properties, &changes)).await?;
         let is_done = match change {
@@ -251,6 +254,8 @@ impl ZoneWriter {
         changes: Result<Vec<ZoneChange>, StoreError>,
     ) -> Result<(), StoreError> {
         self.take_over(&changes?).await?;
+        // The zone may have been deleted from a shared store.
+        self.seed().await?;
         self.recover();
         Ok(())
     }

@@ -1,0 +1,199 @@
+//! Writing a change to etcd, and creating a zone there.
+
+use std::time::Duration;
+
+use portolan_etcd_client::{EtcdError, Transaction};
+use portolan_proto::Name;
+use tokio::time::{Instant, sleep};
+
+use super::copy::SeenHead;
+use super::layout::{FORMAT, ZoneHead};
+use super::{ATTEMPT_TIMEOUT, BACKGROUND_TIMEOUT, EtcdStore, WRITE_OVERHEAD};
+use crate::records::{DynamicRrset, ZoneChange};
+use crate::store::format::encode_rrsets;
+use crate::store::{CommitOutcome, StoreError, ZoneCommit};
+
+/// The time after which the lock of a host that died while it created a zone ends. A seed gets
+/// another second for each [`NAMES_PER_LOCK_SECOND`] names.
+const LOCK_SECONDS: u32 = 10;
+const NAMES_PER_LOCK_SECOND: usize = 1000;
+/// The pause after another host was found to be creating the zone.
+const LOCKED_DELAY: Duration = Duration::from_millis(100);
+
+impl EtcdStore {
+    pub(super) async fn write(&mut self, commit: ZoneCommit) -> Result<CommitOutcome, StoreError> {
+        let change = &commit.change;
+        let exists = self.seen.revision != 0;
+        if exists && change.replaces_all {
+            return Ok(CommitOutcome::Conflict);
+        }
+        let format_revision = self.ensure_format().await?;
+        let serial = change.serial.unwrap_or(self.seen.head.serial);
+        let head = self.seen.head.next(serial, commit.totals, rand::random());
+        let mut transaction = Transaction::default();
+        transaction.require_revision(&*self.keys.format, format_revision);
+        transaction.require_revision(&*self.keys.head, self.seen.revision);
+        let result = if exists {
+            for (name, sets) in &change.names {
+                self.write_name(&mut transaction, name, sets);
+            }
+            self.write_head(transaction, &head, commit.deadline).await
+        } else {
+            self.create(transaction, change, &head).await
+        };
+        match result {
+            Ok(Some(revision)) => {
+                self.seen = SeenHead { head, revision };
+                Ok(CommitOutcome::Done)
+            }
+            Ok(None) => {
+                // The format may be the condition that failed.
+                self.format_revision = None;
+                Ok(CommitOutcome::Conflict)
+            }
+            Err(error) => {
+                self.has_failed = matches!(error, EtcdError::Unavailable { .. });
+                Err(self.error("write", &error))
+            }
+        }
+    }
+
+    /// Returns the revision of the format key, after writing the key if it is absent.
+    async fn ensure_format(&mut self) -> Result<i64, StoreError> {
+        if let Some(revision @ 1..) = self.format_revision {
+            return Ok(revision);
+        }
+        let mut transaction = Transaction::default();
+        transaction.require_revision(&*self.keys.format, 0);
+        transaction.put(&*self.keys.format, FORMAT);
+        let deadline = Instant::now() + BACKGROUND_TIMEOUT;
+        let written = self.retry(deadline, |client| {
+            let transaction = transaction.clone();
+            async move { client.commit(transaction).await }
+        });
+        written.await.map_err(|error| self.error("write", &error))?;
+        let revision = self.read_format(deadline).await?;
+        self.format_revision = Some(revision);
+        Ok(revision)
+    }
+
+    /// Adds the head to a transaction that requires the previous head, and runs it. Returns `None`
+    /// after a conflict. Otherwise returns the revision of the commit or, if that is unknown, a
+    /// revision that the copy reaches only after the commit.
+    async fn write_head(
+        &self,
+        mut transaction: Transaction,
+        head: &ZoneHead,
+        deadline: Instant,
+    ) -> Result<Option<i64>, EtcdError> {
+        transaction.put(&*self.keys.head, head.encode());
+        // Giving up early would leave the client in doubt about a change that is then made.
+        let deadline = deadline.max(Instant::now() + ATTEMPT_TIMEOUT);
+        // The condition lets at most one attempt succeed. An attempt that timed out may still be on
+        // its way, so only a failed condition proves that it can no longer be applied.
+        let mut attempts = 0;
+        let outcome = self.retry(deadline, |client| {
+            attempts += 1;
+            let transaction = transaction.clone();
+            async move { client.commit(transaction).await }
+        });
+        let revision = outcome.await?;
+        if revision.is_some() || attempts == 1 {
+            return Ok(revision);
+        }
+        let (key, deadline) = (
+            &self.keys.head,
+            deadline.max(Instant::now() + ATTEMPT_TIMEOUT),
+        );
+        let read = self.retry(deadline, |client| async move { client.get(key).await });
+        let entry = read.await?.entry;
+        let Some(entry) = entry.filter(|it| it.mod_revision != self.seen.revision) else {
+            return Ok(None);
+        };
+        let current = ZoneHead::decode(&entry.value).ok();
+        match current.and_then(|current| current.includes(head)) {
+            // Later commits of other hosts may be missing from the writer's records, so the next
+            // commit must not be based on `entry`.
+            Some(true) => Ok(Some(self.seen.revision + 1)),
+            Some(false) => Ok(None),
+            None => Err(self.timed_out("it is unknown whether the change was made")),
+        }
+    }
+
+    /// Creates the zone under its lock. `conditions` require that it does not exist.
+    async fn create(
+        &self,
+        conditions: Transaction,
+        change: &ZoneChange,
+        head: &ZoneHead,
+    ) -> Result<Option<i64>, EtcdError> {
+        let extra = u32::try_from(change.names.len() / NAMES_PER_LOCK_SECOND).unwrap_or(u32::MAX);
+        let lease = self
+            .client
+            .grant_lease(LOCK_SECONDS.saturating_add(extra))
+            .await?;
+        let result = self
+            .create_with_lease(conditions, change, head, lease)
+            .await;
+        // If this fails, the lease ends by itself.
+        self.client
+            .with_timeout(ATTEMPT_TIMEOUT)
+            .revoke_lease(lease)
+            .await
+            .ok();
+        if result == Ok(None) {
+            sleep(LOCKED_DELAY).await;
+        }
+        result
+    }
+
+    async fn create_with_lease(
+        &self,
+        mut conditions: Transaction,
+        change: &ZoneChange,
+        head: &ZoneHead,
+        lease: i64,
+    ) -> Result<Option<i64>, EtcdError> {
+        let keys = &self.keys;
+        let mut acquire = conditions.clone();
+        acquire.require_revision(&*keys.lock, 0);
+        acquire.put_leased(&*keys.lock, "", lease);
+        acquire.put(&*keys.incomplete, "");
+        // A host that died while it wrote its seed may have left names behind.
+        acquire.delete_prefix(&keys.names);
+        let Some(locked) = self.client.commit(acquire).await? else {
+            return Ok(None);
+        };
+        conditions.require_revision(&*keys.lock, locked);
+        let mut part = conditions.clone();
+        let mut bytes = part.bytes();
+        for (name, sets) in change.names.iter().filter(|(_, sets)| !sets.is_empty()) {
+            let (key, value) = (keys.key_of(name), encode_rrsets(sets));
+            let size = key.len() + value.len() + WRITE_OVERHEAD;
+            if part.writes() == Transaction::MAX_WRITES || bytes + size > Transaction::MAX_BYTES {
+                let full = std::mem::replace(&mut part, conditions.clone());
+                if self.client.commit(full).await?.is_none() {
+                    return Ok(None);
+                }
+                bytes = part.bytes();
+            }
+            part.put(key, value);
+            bytes += size;
+        }
+        if self.client.commit(part).await?.is_none() {
+            return Ok(None);
+        }
+        conditions.delete(&*keys.incomplete);
+        let deadline = Instant::now() + BACKGROUND_TIMEOUT;
+        self.write_head(conditions, head, deadline).await
+    }
+
+    fn write_name(&self, transaction: &mut Transaction, name: &Name, sets: &[DynamicRrset]) {
+        let key = self.keys.key_of(name);
+        if sets.is_empty() {
+            transaction.delete(key);
+        } else {
+            transaction.put(key, encode_rrsets(sets));
+        }
+    }
+}
