@@ -1,4 +1,13 @@
 //! Tests of `dynupdate`, with real RFC 2136 clients.
 
+mod acme;
 pub(crate) mod client;
+mod containers;
+mod dhcp;
 pub(crate) mod fixture;
+mod guide;
+pub(crate) mod kills;
+mod records;
+mod refusals;
+mod secondaries;
+mod storage;

@@ -9,7 +9,8 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -144,10 +145,12 @@ pub(crate) fn corefile(properties: &str, directives: &str) -> String {
 
 /// Returns the content of `keys.conf`, in the format of `tsig-keygen`.
 pub(crate) fn key_file() -> String {
-    KEYS.map(|key| {
-        format!("key \"{key}\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};\n")
-    })
-    .concat()
+    KEYS.map(key_statement).concat()
+}
+
+/// Returns the definition of one key, in the format of `tsig-keygen`.
+pub(crate) fn key_statement(name: &str) -> String {
+    format!("key \"{name}\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};\n")
 }
 
 /// Runs `nsupdate` or `knsupdate`, which sends `commands` to `server` as one update.
@@ -197,6 +200,21 @@ pub(crate) fn await_values(
         ensure!(found == expected, "{name} {rtype} is {found:?}");
         Ok(())
     })
+}
+
+/// Waits for a line that contains all `texts`.
+pub(crate) fn await_line(process: &TestProcess, texts: &[&str]) -> anyhow::Result<()> {
+    eventually(|| {
+        let lines = process.lines();
+        let matches = |line: &String| texts.iter().all(|text| line.contains(text));
+        ensure!(lines.iter().any(matches), "no {texts:?} in {lines:#?}");
+        Ok(())
+    })
+}
+
+/// Returns a container with the name `label` in [`ZONE`]. The label is also its ID.
+pub(crate) fn container(label: &str) -> FakeContainer {
+    FakeContainer::new(label, "joyride.host.name", &format!("{label}.{ZONE}"))
 }
 
 /// Makes a name absolute by appending [`ZONE`], unless it ends with a dot.
