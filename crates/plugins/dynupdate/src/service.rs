@@ -165,10 +165,10 @@ impl DynupdateService {
 
     /// Makes `plan` the active configuration, and stops the zones that it does not use.
     pub fn activate(&mut self, plan: DynupdatePlan) {
-        for planned in &plan.0 {
-            if let Some(path) = seed_path(&planned.settings) {
-                planned.writer.zone.seed.send_replace(Some(path));
-            }
+        for PlannedZone { writer, .. } in &plan.0 {
+            let mut users = plan.0.iter().filter(|it| Arc::ptr_eq(&it.writer, writer));
+            let path = users.find_map(|it| seed_path(&it.settings));
+            writer.zone.seed.send_replace(path);
         }
         self.active = plan;
         for WriterEntry { key, .. } in &self.writers {

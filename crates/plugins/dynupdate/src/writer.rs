@@ -171,6 +171,10 @@ impl ZoneWriter {
                 .commit(Arc::clone(&change), records.totals, deadline)
                 .await?
         {
+            if Instant::now() >= deadline {
+                let cause = "another host has not finished writing the seed";
+                return Err(StoreError::new(cause, "Check the logs of the other hosts."));
+            }
             self.catch_up(deadline).await?;
         }
         Ok(())
@@ -209,14 +213,19 @@ impl ZoneWriter {
         deadline: Instant,
     ) -> Result<Option<Vec<RequestResult>>, StoreError> {
         self.catch_up(deadline).await?;
-        if self.store.properties().is_shared {
-            self.seed().await?;
-        }
+        // An update before the seed would create the zone, and the seed would never be used.
+        self.seed().await?;
         let (zone, properties) = (Arc::clone(&self.zone), self.store.properties());
         let (results, change) = blocking(move || plan(&zone, properties, &changes)).await?;
         let is_done = match change {
             Some((change, totals)) => self.commit(Arc::new(change), totals, deadline).await?,
-            None => true,
+            None => {
+                // A database that can be read may still be on a full disk.
+                if properties.is_shared {
+                    self.recover();
+                }
+                true
+            }
         };
         Ok(is_done.then_some(results))
     }
