@@ -20,8 +20,8 @@ use crate::digest::digest;
 use crate::misplaced::ConfigFormat;
 use crate::parser::parse;
 use crate::validate::{
-    blocklist, docker_cluster, external_dns_docker, listener, pool, publish, sources, tls,
-    transfer, tsig, wan_address,
+    blocklist, docker_cluster, dynupdate, external_dns_docker, listener, pool, publish, sources,
+    tls, transfer, tsig, wan_address,
 };
 use crate::{forward_blocks, lint, misplaced, overlap, proxy, reachability, toml};
 
@@ -148,6 +148,7 @@ fn build_and_validate(
     docker_cluster::check_together(&blocks, &mut sink);
     pool::check_together(&blocks, &mut sink);
     tsig::check_together(&blocks, &mut sink);
+    dynupdate::check_together(&blocks, &mut sink);
     publish::check_together(&blocks, &mut sink);
     sources::check_count(&blocks, &mut sink);
     blocklist::check_client_names(&blocks, &mut sink);

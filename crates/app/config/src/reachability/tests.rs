@@ -42,7 +42,7 @@ fn a_block_answers_if_one_of_its_stages_does() {
             "rewrite" => "type A AAAA",
             "template" => "IN A",
             "dnstap" | "file" | "root" => "/nowhere",
-            "zone" => "example.org",
+            "dynupdate" | "zone" => "example.org",
             "secondary" => "{\n transfer from 192.0.2.1\n }",
             "transfer" => "{\n to *\n }",
             "auto" => "{\n directory /nowhere\n }",

@@ -45,6 +45,26 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     }
 }
 
+/// Checks that no `etcd` directive reads the keys of a `store etcd`.
+pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    for directive in blocks.iter().flat_map(|block| &block.dynupdate) {
+        let StoreSettings::Etcd(store) = &directive.store else {
+            continue;
+        };
+        let prefix = format!("{}/", store.path);
+        let mut readers = blocks.iter().flat_map(|block| &block.etcd);
+        let overlaps = |other: &str| other.starts_with(&prefix) || prefix.starts_with(other);
+        if let Some(reader) = readers.find(|it| overlaps(&it.prefix)) {
+            let message = format!(
+                "the path {} overlaps the path {} of the etcd directive at {}: choose another one \
+                 with 'store etcd PATH'",
+                store.path, reader.prefix, reader.position
+            );
+            sink.error(ConfigError::plugin(PLUGIN, &directive.position, message));
+        }
+    }
+}
+
 fn find_conflict<'a>(
     block: &ServerBlock,
     directive: &'a Located<DynupdateSettings>,

@@ -10,6 +10,7 @@ mod coredns;
 mod directives;
 mod dnssec;
 mod docker;
+mod dynupdate;
 mod edge_cases;
 mod encrypted;
 mod environment;
