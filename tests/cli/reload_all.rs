@@ -32,6 +32,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles) -> String {
         "docker-cluster" => block("docker_socket unix:///nowhere\nhost_ip 192.0.2.9\nfallthrough"),
         "dnssec" => format!("dnssec file.example {{\nkey file {}\n}}", key.stem),
         "dnstap" => "dnstap file://queries.tap".to_owned(),
+        "dynupdate" => "dynupdate dynamic.example {\ndatabase records.redb\n}".to_owned(),
         "erratic" => block("delay 2 1ms"),
         "file" => "file zone file.example".to_owned(),
         "forward" => format!("forward . {upstream}"),

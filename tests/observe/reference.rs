@@ -98,6 +98,7 @@ published.example:@dns {{
         host_ip 192.0.2.5
         fallthrough
     }}
+    dynupdate dynamic.example
     blocklist list.txt
     forward tls.example tls://127.0.0.1%dns.example {{
         tls authority.pem
