@@ -14,6 +14,7 @@ mod dns;
 mod docker;
 mod dynupdate;
 mod encrypted;
+mod etcd;
 mod gossip;
 mod kubernetes;
 mod observe;

@@ -49,7 +49,7 @@ fn the_configuration_has_every_directive() -> anyhow::Result<()> {
 fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Result<()> {
     let servers = ["dockerd", "dnsmasq", "named", "nsd", "knotd"];
     let tools = ["ip", "busybox", "python3", "dig", "kdig", "dnssec-keygen"];
-    if !needs(&servers) || !needs(&tools) || !needs_root() {
+    if !needs(&servers) || !needs(&["etcd"]) || !needs(&tools) || !needs_root() {
         return Ok(());
     }
     let network = NetworkNamespace::new()?;

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadResponse};
+use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
@@ -22,7 +23,7 @@ const ZONE: &str = "@ 60 IN SOA ns hostmaster 1 3600 600 86400 60\n@ 60 IN NS ns
                     ns 60 IN A 192.0.2.2\nwww 60 IN A 192.0.2.3\n";
 
 /// Returns a stanza for the directive `name` with the arguments that this test needs.
-fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles) -> String {
+fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles, etcd: &EtcdCluster) -> String {
     let block = |lines: &str| format!("{name} {{\n{lines}\n}}");
     match name {
         "acl" => block("block net 198.51.100.0/24"),
@@ -34,6 +35,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles) -> String {
         "dnstap" => "dnstap file://queries.tap".to_owned(),
         "dynupdate" => "dynupdate dynamic.example {\ndatabase records.redb\n}".to_owned(),
         "erratic" => block("delay 2 1ms"),
+        "etcd" => format!("etcd etcd.example {{\n{}\n}}", etcd.endpoint_property()),
         "file" => "file zone file.example".to_owned(),
         "forward" => format!("forward . {upstream}"),
         "header" => block("response set ra"),
@@ -70,10 +72,12 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles) -> String {
 
 #[test]
 fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<()> {
-    if !needs(&["dnssec-keygen"]) {
+    if !needs(&["dnssec-keygen", "etcd"]) {
         return Ok(());
     }
     let key = DnssecKeyFiles::new("-a 13 -f KSK file.example")?;
+    let etcd = EtcdCluster::start(1)?;
+    etcd.put("/skydns/example/etcd/www", r#"{"host":"192.0.2.7"}"#)?;
     let runtime = tokio::runtime::Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::start(|query| match query.qtype {
         Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 5], 1).send(),
@@ -88,6 +92,7 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
                 name.trim_start_matches("dns."),
                 &upstream.addr().to_string(),
                 &key,
+                &etcd,
             )
         })
         .collect();
@@ -102,6 +107,9 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     server
         .ports
         .await_address("forwarded.example", [192, 0, 2, 5])?;
+    server
+        .ports
+        .await_address("www.etcd.example", [192, 0, 2, 7])?;
     let names = [
         "hosts",
         "pool",
@@ -109,6 +117,7 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
         "template",
         "www.file",
         "www.auto",
+        "www.etcd",
         "forwarded",
     ];
     let plan = LoadPlan {

@@ -7,6 +7,7 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::free_port;
@@ -207,7 +208,7 @@ fn exposed(text: &str) -> anyhow::Result<MetricCatalog> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::Result<()> {
-    if !needs(&["kdig", "dnssec-keygen"]) {
+    if !needs(&["kdig", "dnssec-keygen", "etcd"]) {
         return Ok(());
     }
     let documented = documented()?;
@@ -223,6 +224,10 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
             &upstream.addr().to_string(),
         ) + &format!("https://.:{encrypted} quic://.:{encrypted} {{\nbind 127.0.0.1\ntls self\n}}");
     let corefile = corefile + &SIGNED.replace("KEY", &key.stem) + KUBERNETES;
+    let etcd = EtcdCluster::start(1)?;
+    let endpoint = etcd.endpoint_property();
+    let corefile =
+        format!("{corefile}\netcd.example:@dns {{\nbind 127.0.0.1\netcd {{\n{endpoint}\n}}\n}}\n");
     let api = FakeKubernetes::start()?;
     api.install("TLSRoute", None);
     let site = TestServer::start_with(&corefile, |launch, _| {

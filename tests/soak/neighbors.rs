@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::Context as _;
+use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use tempfile::NamedTempFile;
@@ -40,6 +41,8 @@ pub(super) struct ExternalServices {
     pub(super) kubernetes: FakeKubernetes,
     /// The kubeconfig for `kubernetes`.
     kubeconfig: NamedTempFile,
+    /// The etcd with the keys of `etcd.example`.
+    etcd: EtcdCluster,
     /// The HTTP service that reports the public address.
     _echo: FakeHttpService,
     /// The DNSSEC key for `example.org`.
@@ -55,6 +58,8 @@ impl ExternalServices {
         let copied = ["copied.example".to_owned()];
         let (kubernetes, kubeconfig) = (FakeKubernetes::start()?, NamedTempFile::new()?);
         std::fs::write(&kubeconfig, kubernetes.kubeconfig())?;
+        let etcd = EtcdCluster::start(1)?;
+        etcd.put("/skydns/example/etcd/www", r#"{"host":"192.0.2.8"}"#)?;
         Ok(Self {
             upstreams: [upstream(5401)?, upstream(5402)?],
             primary: PeerKind::Knot.primary(&copied, &member::zone(1), member::addr(1))?,
@@ -66,6 +71,7 @@ impl ExternalServices {
             ],
             kubernetes,
             kubeconfig,
+            etcd,
             _echo: echo,
             key: DnssecKeyFiles::recommended()?,
         })
@@ -84,6 +90,7 @@ impl ExternalServices {
             ("SECRET", SECRET.to_owned()),
             ("PORTOLAN_RFC2136_SECRET", SECRET.to_owned()),
             ("KUBECONFIG", self.kubeconfig.path().display().to_string()),
+            ("ETCD", self.etcd.urls().join(" ")),
             ("KEY", self.key.stem.clone()),
             ("PRIMARY", self.primary.addr().to_string()),
             ("UPDATED", self.updated.addr().to_string()),

@@ -3,6 +3,7 @@
 mod blocking;
 mod client;
 mod diagnose;
+mod etcd;
 pub(crate) mod facts;
 mod pools;
 pub(crate) mod signing;
@@ -94,7 +95,8 @@ impl Console {
             steps,
             blocking: None,
         };
-        let mut explanation = pools::explain(explanation, &collected, &trace);
+        let explanation = pools::explain(explanation, &collected, &trace);
+        let mut explanation = etcd::explain(explanation, &collected, &trace);
         let (host, is_authorized) = (self.host(), request.identity.author().is_some());
         crate::dynamic::explain::explain(
             &mut explanation,

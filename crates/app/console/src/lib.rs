@@ -78,6 +78,7 @@ pub use self::queries::items::{LoggedQueryList, TopQueryList};
 pub use self::queries::text::{
     missing_member_notes, show_cleared_queries, show_logged_queries, show_top_queries,
 };
+pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};
 pub use self::status::problems::item::ServerProblemItem;
 pub use self::status::summary::ServerStatus;

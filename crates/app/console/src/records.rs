@@ -1,6 +1,7 @@
 //! The paginated list of all records from all sources.
 
 pub(crate) mod changes;
+mod etcd;
 pub(crate) mod filter;
 pub(crate) mod hidden;
 pub(crate) mod owner;
@@ -57,6 +58,7 @@ impl Console {
         let started = millis(Some(self.0.started));
         let layout = self.0.active_config.load();
         let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
+        let zones = zones ^ etcd::digest(&layout);
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
@@ -127,6 +129,7 @@ fn build_page(
     for zone in ListedDynamicZone::all(layout) {
         zone.offer(&mut records, filter, host);
     }
+    etcd::offer(layout, &mut records, filter, host);
     records.finish()
 }
 

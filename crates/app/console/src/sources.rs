@@ -14,6 +14,7 @@ use crate::api::RecordSourceItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
 use crate::http::parameters::UrlParameterError;
+use crate::status::etcd;
 use crate::text::format_timestamp;
 
 /// The kind and name that identify a source.
@@ -65,6 +66,7 @@ impl Console {
             });
         }
         items.extend(kubernetes::sources(&layout, name_counts));
+        items.extend(etcd::sources(&layout));
         // The containers of an engine that is no longer watched are about to be removed.
         names.retain(|(kind, _), _| *kind != DOCKER);
         // Also list files that provide no names.

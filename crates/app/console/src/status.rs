@@ -1,6 +1,7 @@
 //! The server's status: this module collects the summary, and its children report on one
 //! component each.
 
+pub(crate) mod etcd;
 mod failures;
 pub(crate) mod members;
 pub(crate) mod pools;
@@ -57,6 +58,7 @@ impl Console {
         ]);
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
+        let etcd = etcd::items(&layout);
         let overview = ServerStatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
             is_starting: matches!(readiness, Readiness::Unready(_)) && unreachable_since.is_none(),
@@ -83,6 +85,7 @@ impl Console {
                 .count(),
             has_inline_names: name_counts.origins.contains_key(&RecordSourceGroup::Inline),
             zones: layout.blocks.iter().map(|it| it.zones.all().len()).sum(),
+            etcd_keys: etcd.iter().map(|it| it.keys).reduce(usize::saturating_add),
             is_publishing: !handles.publishers.summaries().is_empty(),
             upstreams: upstreams.len(),
             unconfirmed_upstreams: unanswered().count(),
@@ -113,6 +116,7 @@ impl Console {
             cache_bytes: sum(bytes),
             memory_bytes: memory.first().map(|(_, bytes)| *bytes),
             loaded: layout.loaded.map(format_timestamp),
+            etcd,
             ..overview.into_status()
         };
         self.fill_blocking_status(&mut status);

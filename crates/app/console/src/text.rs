@@ -115,6 +115,7 @@ impl RecordProvenance {
                 self.name.as_deref().unwrap_or_default(),
                 self.host
             ),
+            ("etcd", ..) => format!("etcd key {}", self.name.as_deref().unwrap_or_default()),
             ("pool", ..) => format!("the pool {}", self.name.as_deref().unwrap_or_default()),
             ("zone", ..) => format!(
                 "the zone {} ({file})",

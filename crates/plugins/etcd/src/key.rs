@@ -8,10 +8,10 @@ pub(crate) fn name_of_key(relative: &[u8]) -> Result<Name, NameError> {
         return Err(NameError::BadCharacter(char::from(*byte)));
     }
     let relative = String::from_utf8_lossy(relative);
-    let relative = relative.strip_suffix('/').unwrap_or(&relative);
     if relative.is_empty() {
         return Ok(Name::root());
     }
+    let relative = relative.strip_suffix('/').unwrap_or(&relative);
     // A segment may contain dots: some programs name an instance after its address.
     let mut text = String::with_capacity(relative.len() + 1);
     for segment in relative.rsplit('/') {

@@ -109,13 +109,8 @@ impl RecordBuilder<'_> {
         if let (Some(used), Some(ignored)) = (alias.entries.first(), alias.ignored_alias)
             && !ignored.is_conflict_logged.swap(true, Ordering::Relaxed)
         {
-            tracing::warn!(
-                plugin = PLUGIN,
-                "{} has several aliases in etcd: using {}, ignoring {}",
-                self.owner,
-                used.key_text(),
-                ignored.key_text()
-            );
+            let (name, used, key) = (self.owner, used.key_text(), ignored.key_text());
+            tracing::warn!(plugin = PLUGIN, %name, key, used, "ignored a second alias");
         }
     }
 

@@ -36,6 +36,8 @@ pub struct RunningEtcd {
     pub(crate) source: Arc<EtcdSource>,
     /// The zones, if the directive has `exact`.
     zones: Vec<Arc<ExactZone>>,
+    /// Whether the copy was started for this directive.
+    has_new_source: bool,
 }
 
 impl EtcdService {
@@ -70,7 +72,9 @@ impl EtcdService {
     ) -> anyhow::Result<Arc<RunningEtcd>> {
         let location = || ConfigLocation::directive(PLUGIN, directive).to_string();
         directive.connection.check_files().with_context(location)?;
-        let source = self.source(directive);
+        let running = self.sources().into_iter().find(|it| it.serves(directive));
+        let has_new_source = running.is_none();
+        let source = running.unwrap_or_else(|| self.start_source(directive));
         let mut zones = Vec::new();
         for apex in directive.zones.iter().filter(|_| directive.is_exact) {
             let settings = ExactZoneSettings::new(directive, apex);
@@ -80,6 +84,7 @@ impl EtcdService {
             directive: directive.clone(),
             source,
             zones,
+            has_new_source,
         }))
     }
 
@@ -87,16 +92,13 @@ impl EtcdService {
         self.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
-    fn source(&self, directive: &EtcdDirective) -> Arc<EtcdSource> {
-        let running = self.sources().into_iter().find(|it| it.serves(directive));
-        running.unwrap_or_else(|| {
-            let stop = self.stop.child_token();
-            let source = Arc::new(EtcdSource::start(directive, &self.tasks, stop));
-            let mut sources = self.lock();
-            sources.retain(|source| source.strong_count() > 0);
-            sources.push(Arc::downgrade(&source));
-            source
-        })
+    fn start_source(&self, directive: &EtcdDirective) -> Arc<EtcdSource> {
+        let stop = self.stop.child_token();
+        let source = Arc::new(EtcdSource::start(directive, &self.tasks, stop));
+        let mut sources = self.lock();
+        sources.retain(|source| source.strong_count() > 0);
+        sources.push(Arc::downgrade(&source));
+        source
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Weak<EtcdSource>>> {
@@ -108,6 +110,12 @@ impl RunningEtcd {
     /// Returns the directive's settings and position.
     pub fn directive(&self) -> &Located<EtcdDirective> {
         &self.directive
+    }
+
+    /// Returns whether the copy was started for this directive, rather than shared with an earlier
+    /// one or kept from the previous configuration.
+    pub fn has_new_source(&self) -> bool {
+        self.has_new_source
     }
 
     /// Returns a channel that turns true once all keys have been read for the first time.

@@ -14,6 +14,7 @@ mod dynupdate;
 mod edge_cases;
 mod encrypted;
 mod environment;
+mod etcd;
 mod forms;
 mod forward;
 mod ignored;

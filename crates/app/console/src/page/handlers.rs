@@ -151,6 +151,8 @@ impl Console {
                 .map_or_else(|| count(zone.records, "record"), str::to_owned);
             (format!("Zone {}", zone.apex), summary)
         }));
+        let copies = crate::status::etcd::items(&layout).into_iter();
+        others.extend(copies.map(|it| (format!("etcd {}", it.name), it.brief())));
         if others.len() > MAX_SOURCE_LINES {
             let more = others.split_off(MAX_SOURCE_LINES - 1).len();
             others.push((count(more, "more source"), String::new()));

@@ -1,6 +1,7 @@
 //! Determines why a record is not served, using the same routing and stages that serve queries.
 
 use portolan_authority::active_zones::ActiveZone;
+use portolan_etcd::{EtcdRecord, RunningEtcd};
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
 use portolan_table::{HiddenRecordReason, RecordServingStatus, TableSnapshot};
 use portolan_zone::Zone;
@@ -118,6 +119,36 @@ pub(crate) fn of_zone_record(
                 return Some(EARLIER_STAGE);
             }
             (block.zones.served.current().apex_of(qname) != Some(apex)).then_some("zone_data")
+        })
+    }))
+}
+
+/// Returns why none of `blocks` answers with a record of their directive `etcd`.
+pub(crate) fn of_etcd_record(
+    blocks: &[&ActiveServerBlock],
+    etcd: &RunningEtcd,
+    record: &EtcdRecord<'_>,
+) -> Option<&'static str> {
+    let EtcdRecord { name, rtype, .. } = *record;
+    combined(blocks.iter().map(|block| {
+        for_any_query(block, name, rtype, |qname| {
+            let running = block.running()?;
+            if running.intercepts(qname, rtype) {
+                return Some(EARLIER_STAGE);
+            }
+            if !etcd.directive().is_exact {
+                // A zone answers for its own names, and `etcd` passes on those of `hosts`.
+                let zone = block.zones.enclosing(qname).and_then(|it| it.content.ok());
+                let is_in_zone = zone.is_some_and(|zone| zone.rrset(qname, rtype).is_some());
+                let is_served = !is_in_zone && running.answers_from_zone(qname, rtype);
+                return (!is_served).then_some(EARLIER_STAGE);
+            }
+            let Ok(zone) = block.zones.enclosing(name)?.content else {
+                return Some("zone_missing");
+            };
+            let set = zone.rrset(name, rtype);
+            let is_served = set.is_some_and(|set| set.rdata().any(|it| it == record.rdata));
+            (!is_served).then_some("zone_data")
         })
     }))
 }

@@ -52,6 +52,8 @@ pub(crate) fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
 
 /// Returns the facts of the zone that answered the traced query, if any.
 pub(crate) fn answering(block: &ActiveServerBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
+    let has_exact_etcd = block.etcd.iter().any(|it| it.directive().is_exact);
+    let has_zones = |plugin| has_zones(plugin) || has_exact_etcd && plugin == "etcd";
     let note = trace.steps.iter().find(|note| has_zones(note.plugin))?;
     let answers = matches!(
         note.outcome,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::etcd::EtcdSourceItem;
 use super::problems::item::ServerProblemItem;
 use crate::text::age::age;
 use crate::text::{count, join_list};
@@ -71,6 +72,9 @@ pub struct ServerStatus {
     /// The number of dynamic records in all zones.
     #[serde(default)]
     pub dynamic_records: usize,
+    /// The copies of keys that `etcd` directives serve.
+    #[serde(default)]
+    pub etcd: Vec<EtcdSourceItem>,
     /// Queries per second over the last minute.
     pub queries_per_s: Option<f64>,
     /// The percentage of queries answered locally.
@@ -119,6 +123,8 @@ pub(crate) struct ServerStatusOverview {
     pub(crate) has_inline_names: bool,
     /// The number of zones.
     pub(crate) zones: usize,
+    /// The number of keys from etcd, or `None` without an `etcd` directive.
+    pub(crate) etcd_keys: Option<usize>,
     /// Whether names are published to other servers.
     pub(crate) is_publishing: bool,
     /// The number of upstreams.
@@ -255,6 +261,7 @@ impl ServerStatusOverview {
     fn lacks_names(&self) -> bool {
         self.names == 0
             && self.zones == 0
+            && self.etcd_keys.is_none()
             && !self.is_publishing
             && (self.label.is_some() || self.upstreams == 0)
     }
@@ -279,10 +286,15 @@ impl ServerStatusOverview {
         };
         let upstreams = self.upstream_summary();
         let (names, zones) = (count(self.names, "name"), count(self.zones, "zone"));
+        let etcd = self
+            .etcd_keys
+            .map(|keys| format!(" {} in etcd.", count(keys, "key")));
+        let rest = etcd.unwrap_or_default() + &upstreams;
         match (self.names, self.zones) {
-            (_, 0) => format!("{names}{from_sources}.{upstreams}"),
-            (0, _) => format!("{zones}.{upstreams}"),
-            _ => format!("{names}{from_sources}, and {zones}.{upstreams}"),
+            (0, 0) if self.etcd_keys.is_some() => rest.trim_start().to_owned(),
+            (_, 0) => format!("{names}{from_sources}.{rest}"),
+            (0, _) => format!("{zones}.{rest}"),
+            _ => format!("{names}{from_sources}, and {zones}.{rest}"),
         }
     }
 

@@ -118,6 +118,9 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
         let (records, zones) = (status.dynamic_records, count(status.dynamic_zones, "zone"));
         lines.push(format!("Dynamic records: {records} in {zones}."));
     }
+    for etcd in &status.etcd {
+        lines.push(format!("etcd {}: {}", etcd.name, etcd.summary()));
+    }
     // Names of zone files are not counted, so a zero would mislead.
     let names = match status.names {
         0 => String::new(),

@@ -23,9 +23,10 @@ pub(super) async fn start(
     Ok(running)
 }
 
-/// Waits until the keys of all directives have been read, or until `deadline`.
+/// Waits until the copies that `next` has started are loaded, or until `deadline`.
 pub(super) async fn wait_until_loaded(next: &PendingConfigGeneration, deadline: Instant) {
-    for etcd in next.blocks.iter().flat_map(|block| &block.etcd) {
+    let directives = next.blocks.iter().flat_map(|block| &block.etcd);
+    for etcd in directives.filter(|it| it.has_new_source()) {
         let mut loaded = etcd.loaded();
         drop(timeout_at(deadline, loaded.wait_for(|is_loaded| *is_loaded)).await);
     }
