@@ -24,7 +24,7 @@ pub(super) const FORWARDED: &str = "192.0.2.99";
 pub(super) const GONE: &str = "NXDomain";
 
 /// Names whose answers never change. `#` is replaced with a new number in each query.
-const STABLE_ANSWERS: [(&str, &str); 11] = [
+const STABLE_ANSWERS: [(&str, &str); 12] = [
     ("localhost", "127.0.0.1"),
     ("nas.example", "192.0.2.1"),
     ("nas.example.org", "192.0.2.1"),
@@ -33,6 +33,7 @@ const STABLE_ANSWERS: [(&str, &str); 11] = [
     ("n#.template.example", "192.0.2.4"),
     ("wan.example.org", "192.0.2.7"),
     ("tv.example.org", "192.0.2.9"),
+    ("www.etcd.example", "192.0.2.8"),
     ("erratic.example", "192.0.2.53"),
     ("blocked.example", "Refused"),
     ("n#.example.org", GONE),

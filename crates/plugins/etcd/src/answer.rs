@@ -127,6 +127,10 @@ impl<'c> Resolver<'c> {
                     Some(apex) => self.look_up(apex, &target, rtype),
                     None => Lookup::Found(self.builder(&target).of_type(rtype, &entries)),
                 };
+                // RFC 2181 §9: an incomplete RRset is left out.
+                if self.budget == 0 {
+                    return;
+                }
                 let Lookup::Found(addresses) = addresses else {
                     continue;
                 };

@@ -1,21 +1,26 @@
 //! The Prometheus metrics of the copies. They are computed on each scrape, so that no series
 //! outlives its directive.
 
+use std::sync::Arc;
+
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-use crate::service::EtcdService;
+use crate::source::EtcdSource;
+
+/// A function that returns the running sources.
+type SourceList = Box<dyn Fn() -> Vec<Arc<EtcdSource>> + Send + Sync>;
 
 struct EtcdCollector {
-    service: EtcdService,
+    sources: SourceList,
     /// The metric families without any series, which provide the descriptors.
     empty: [IntGaugeVec; 4],
 }
 
-pub(crate) fn register(service: EtcdService, registry: &Registry) -> prometheus::Result<()> {
+pub(crate) fn register(sources: SourceList, registry: &Registry) -> prometheus::Result<()> {
     let empty = families()?;
-    registry.register(Box::new(EtcdCollector { service, empty }))
+    registry.register(Box::new(EtcdCollector { sources, empty }))
 }
 
 impl Collector for EtcdCollector {
@@ -27,7 +32,7 @@ impl Collector for EtcdCollector {
         let Ok(families) = families() else {
             return Vec::new();
         };
-        for source in self.service.sources() {
+        for source in (self.sources)() {
             let status = source.status();
             let values = [
                 status.is_current().into(),

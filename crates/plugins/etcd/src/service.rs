@@ -56,7 +56,8 @@ impl EtcdService {
             tasks: tasks.clone(),
             stop: stop.clone(),
         };
-        metrics::register(service.clone(), registry)?;
+        let listed = service.clone();
+        metrics::register(Box::new(move || listed.sources()), registry)?;
         Ok(service)
     }
 
@@ -88,7 +89,7 @@ impl EtcdService {
         }))
     }
 
-    pub(crate) fn sources(&self) -> Vec<Arc<EtcdSource>> {
+    fn sources(&self) -> Vec<Arc<EtcdSource>> {
         self.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
@@ -131,7 +132,7 @@ impl RunningEtcd {
     /// Returns the stage for a server block that also answers from `layers` of the record table.
     /// With `exact` there is none, because the block's zones answer.
     pub fn stage(
-        self: &Arc<Self>,
+        &self,
         table: &Arc<RecordTable>,
         layers: &[LocalRecordLayer],
     ) -> Option<Arc<dyn QueryStage>> {
@@ -141,7 +142,8 @@ impl RunningEtcd {
         let layers = layers.iter().cloned();
         let (earlier, later) = layers.partition(|it| EARLIER_DIRECTIVES.contains(&it.plugin));
         Some(Arc::new(EtcdStage {
-            etcd: Arc::clone(self),
+            directive: self.directive.value.clone(),
+            source: Arc::clone(&self.source),
             table: Arc::clone(table),
             earlier,
             later,

@@ -11,8 +11,8 @@ use portolan_server::{
 use portolan_table::{LayerLookupResult, RecordTable};
 
 use crate::answer::{Answer, AnswerEnd, Lookup, MAX_EXAMINED_PER_QUERY, Resolver};
-use crate::directive::PLUGIN;
-use crate::service::RunningEtcd;
+use crate::directive::{EtcdDirective, PLUGIN};
+use crate::source::EtcdSource;
 
 /// The maximum number of keys that the fast path examines before it leaves a query to the general
 /// path, which starts again.
@@ -23,7 +23,8 @@ const MAX_EXAMINED_ON_FAST_PATH: usize = 100;
 /// Stages run before the record table is searched, so this one passes on the names that the
 /// table's directives should answer.
 pub(crate) struct EtcdStage {
-    pub(crate) etcd: Arc<RunningEtcd>,
+    pub(crate) directive: EtcdDirective,
+    pub(crate) source: Arc<EtcdSource>,
     pub(crate) table: Arc<RecordTable>,
     /// The layers whose names take precedence, such as that of `hosts`.
     pub(crate) earlier: Vec<LocalRecordLayer>,
@@ -45,14 +46,14 @@ impl QueryStage for EtcdStage {
         let Some(apex) = self.zone_for(qname, qtype) else {
             return SimpleStageResult::Next;
         };
-        let copy = self.etcd.source.current();
+        let copy = self.source.current();
         // Answers of the other types have an additional section.
         let is_simple = !matches!(qtype, Rtype::SRV | Rtype::MX | Rtype::NS);
         let Some(copy) = copy.as_deref().filter(|_| is_simple) else {
             return SimpleStageResult::Fallback;
         };
         let name = qname.to_name();
-        let mut resolver = Resolver::new(copy, &self.etcd.directive, MAX_EXAMINED_ON_FAST_PATH);
+        let mut resolver = Resolver::new(copy, &self.directive, MAX_EXAMINED_ON_FAST_PATH);
         let rcode = match resolver.look_up(apex, &name, qtype) {
             _ if !resolver.is_complete => return SimpleStageResult::Fallback,
             Lookup::Found(set) if set.rtype == Rtype::CNAME => return SimpleStageResult::Fallback,
@@ -83,7 +84,7 @@ impl QueryStage for EtcdStage {
         let Some(apex) = apex.filter(|_| request.query.qclass == Class::IN) else {
             return QueryStageResult::Next;
         };
-        let copy = self.etcd.source.current();
+        let copy = self.source.current();
         let Some(copy) = copy.as_deref() else {
             if self.is_in(&self.later, qname, qtype) {
                 return QueryStageResult::Next;
@@ -91,7 +92,7 @@ impl QueryStage for EtcdStage {
             return not_loaded();
         };
         let name = qname.to_name();
-        let mut resolver = Resolver::new(copy, &self.etcd.directive, MAX_EXAMINED_PER_QUERY);
+        let mut resolver = Resolver::new(copy, &self.directive, MAX_EXAMINED_PER_QUERY);
         let Answer { reply, end, .. } = resolver.answer(apex, &name, qtype);
         match end {
             AnswerEnd::Missing if self.is_in(&self.later, qname, qtype) => QueryStageResult::Next,
@@ -110,14 +111,14 @@ impl QueryStage for EtcdStage {
 impl EtcdStage {
     /// Returns the zone in which this stage looks a query up, or `None` if it passes the query on.
     fn zone_for(&self, qname: &Qname, qtype: Rtype) -> Option<&Name> {
-        let apex = self.etcd.directive.zone_of_query(qname)?;
+        let apex = self.directive.zone_of_query(qname)?;
         let is_zone_data =
             matches!(qtype, Rtype::SOA | Rtype::NS) && qname.as_wire() == apex.as_wire();
         (is_zone_data || !self.is_in(&self.earlier, qname, qtype)).then_some(apex)
     }
 
     fn falls_through(&self, name: &Name) -> bool {
-        let fallthrough = self.etcd.directive.fallthrough.as_ref();
+        let fallthrough = self.directive.fallthrough.as_ref();
         fallthrough.is_some_and(|it| it.covers(name))
     }
 
@@ -154,6 +155,6 @@ fn not_loaded() -> QueryStageResult {
 
 impl fmt::Debug for EtcdStage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("EtcdStage").field(&self.etcd).finish()
+        f.debug_tuple("EtcdStage").field(&self.source).finish()
     }
 }

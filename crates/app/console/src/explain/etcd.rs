@@ -99,7 +99,7 @@ fn describe(
     }
     if !keys.exists {
         let text = format!("etcd has no valid key at or below {own}.");
-        let remedy = format!("Write the key {own}, or add fallthrough to etcd.");
+        let remedy = format!("Write the key {own} to etcd.");
         return ("not_in_etcd", text, Some(remedy));
     }
     let named: Vec<String> = keys.used.iter().map(key_phrase).collect();

@@ -68,6 +68,9 @@ impl TableRecordsOfName<'_> {
         {
             return self.in_zone(block, &zone, row);
         }
+        if !block.etcd.is_empty() && running.answers_from_zone(qname, rtype) {
+            return Some(EARLIER_STAGE);
+        }
         let is_served = match running.local_answer(self.snapshot, qname, rtype) {
             // The snapshot may be a moment older or newer than the rows.
             answer if is_owner => answer.is_none_or(|(layer, _)| layer == row.layer),

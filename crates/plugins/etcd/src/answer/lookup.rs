@@ -24,7 +24,7 @@ pub(crate) struct Resolver<'c> {
     pub(super) copy: &'c KeyCopy,
     pub(super) directive: &'c EtcdDirective,
     /// The number of keys that may still be examined.
-    budget: usize,
+    pub(super) budget: usize,
     /// Whether every selection so far has examined all of its keys.
     pub(crate) is_complete: bool,
 }
@@ -43,7 +43,9 @@ pub(crate) enum Lookup<'c> {
 /// The entries that a name selects for one type.
 enum Selected<'c> {
     Alias(RecordSet<'c>),
+    /// The entries, of which there are none only if the name has no keys.
     Entries(Vec<&'c Entry>),
+    TooBroad,
 }
 
 impl<'c> Resolver<'c> {
@@ -67,14 +69,10 @@ impl<'c> Resolver<'c> {
         }
         let entries = match self.select_for(apex, name, qtype) {
             Selected::Alias(alias) => return Lookup::Found(alias),
+            Selected::Entries(entries) if entries.is_empty() => return Lookup::Missing,
             Selected::Entries(entries) => entries,
+            Selected::TooBroad => return Lookup::TooBroad,
         };
-        if entries.is_empty() && self.is_complete {
-            return Lookup::Missing;
-        }
-        if entries.is_empty() {
-            return Lookup::TooBroad;
-        }
         Lookup::Found(match qtype {
             Rtype::A | Rtype::AAAA => self.addresses(apex, name, qtype, &entries),
             Rtype::ANY => {
@@ -95,7 +93,7 @@ impl<'c> Resolver<'c> {
     }
 
     /// Selects the keys of a name, or else those of the wildcard that covers it, and applies the
-    /// rules for groups and aliases. The result is empty only if no key was found.
+    /// rules for groups and aliases.
     fn select_for(&mut self, apex: &Name, name: &Name, qtype: Rtype) -> Selected<'c> {
         let has_own_keys = name == apex && matches!(qtype, Rtype::A | Rtype::AAAA);
         let own = has_own_keys.then(|| prepend(APEX_LABELS, apex)).flatten();
@@ -128,7 +126,7 @@ impl<'c> Resolver<'c> {
             entries = self.select(&pattern, qtype).entries;
             retain_group(&mut entries, group);
             if entries.is_empty() {
-                entries.extend(first);
+                return first.map_or(Selected::TooBroad, |it| Selected::Entries(vec![it]));
             }
         }
         Selected::Entries(entries)
@@ -200,6 +198,7 @@ impl<'c> Resolver<'c> {
                 let entries = match self.select_for(apex, target, set.rtype) {
                     Selected::Alias(alias) => alias.entries,
                     Selected::Entries(entries) => entries,
+                    Selected::TooBroad => continue,
                 };
                 for entry in entries {
                     if let Some(address) = entry.service.address(set.rtype) {
