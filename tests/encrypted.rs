@@ -10,3 +10,4 @@ mod proxies;
 mod querylog;
 mod quic;
 mod tls;
+mod updates;

@@ -191,6 +191,15 @@ impl PeerKind {
 }
 
 impl TransferPeer {
+    /// Starts BIND as a primary for `example.org` that accepts updates with the TSIG key. Its
+    /// optional checks of host names and mail servers are off.
+    pub(crate) fn dynamic_primary(text: &str) -> anyhow::Result<Self> {
+        let zone = "zone \"example.org\" { type primary; file \"zone.db\"; notify no; \
+                    allow-update { key xfr; }; check-names ignore; check-mx ignore; \
+                    check-integrity no; };\n";
+        PeerKind::Bind.start(free_port(), zone, &[("zone.db", text)])
+    }
+
     pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
