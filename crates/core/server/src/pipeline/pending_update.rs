@@ -7,7 +7,6 @@ use std::sync::Arc;
 use portolan_proto::Query;
 
 use crate::block::tsig::TsigResponseSigner;
-use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer::{self, ResponseParams};
@@ -91,10 +90,10 @@ impl UpdateResponder<'_> {
         outcome: &QueryOutcome,
         signing: Option<TsigResponseSigner>,
         out: &mut Vec<u8>,
-    ) -> MessageDisposition {
+    ) {
         let Some(rcode) = outcome.rcode else {
             outcome.report(self.hooks, None, self.query, self.received, &[]);
-            return MessageDisposition::NoResponse;
+            return;
         };
         let params = ResponseParams {
             // RFC 2136 §2.2: the bit that is RA in a query is reserved.
@@ -120,7 +119,6 @@ impl UpdateResponder<'_> {
         if let Some(mut signing) = signing {
             signing.sign(out);
         }
-        MessageDisposition::Respond
     }
 }
 

@@ -70,7 +70,11 @@ pub(super) fn begin(
                 shared.families.malformed.inc();
             }
             state.log_rejection(received, Some(&query.qname), key, &rejection.reason);
-            return Ok(responder.respond(&rejection.outcome, signing, out));
+            responder.respond(&rejection.outcome, signing, out);
+            return Ok(match rejection.outcome.rcode {
+                Some(_) => MessageDisposition::Respond,
+                None => MessageDisposition::NoResponse,
+            });
         }
     };
     let mut result = handler.update(UpdateRequest {
@@ -83,7 +87,10 @@ pub(super) fn begin(
         .as_mut()
         .poll(&mut Context::from_waker(Waker::noop()))
     {
-        Poll::Ready(response) => Ok(responder.respond(&response.into(), signing, out)),
+        Poll::Ready(response) => {
+            responder.respond(&response.into(), signing, out);
+            Ok(MessageDisposition::Respond)
+        }
         Poll::Pending => {
             let pending = PendingUpdate::new(Arc::clone(block), received, signing, result);
             Ok(MessageDisposition::Update(Box::new(pending)))
