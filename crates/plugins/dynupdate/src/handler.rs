@@ -12,9 +12,9 @@ use tokio::time::Instant;
 use crate::limits::MAX_UNSIGNED_LOG_LINES;
 use crate::records::ChangeOrigin;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::report;
 use crate::rights::{KeyRights, relative};
 use crate::update::{ChangeRequest, prescan};
-use crate::writer::report;
 use crate::zone::DynamicZone;
 
 /// The dynamic zones of a server block.

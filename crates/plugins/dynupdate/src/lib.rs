@@ -15,11 +15,14 @@ mod history;
 mod limits;
 mod metrics;
 mod problems;
+mod queue;
 mod records;
 mod refusal;
+mod report;
 mod rights;
 mod seed;
 mod service;
+mod shared;
 mod store;
 #[cfg(test)]
 mod testing;
@@ -31,11 +34,13 @@ pub use self::edit::{EditAction, EditOutcome, RecordEdit, VersionCondition};
 pub use self::handler::DynamicZones;
 pub use self::history::{DeletedRrset, RefusedUpdate};
 pub use self::limits::ZoneLimits;
+pub use self::queue::BlockSources;
 pub use self::records::{ChangeOrigin, DynamicRrset};
 pub use self::refusal::{Refusal, RefusalKind};
 pub use self::seed::check_seed;
 pub use self::service::{DynupdatePlan, DynupdateService, PlannedZones, StartError};
-pub use self::zone::{BlockSources, DynamicZone, DynamicZoneStatus, StoreLocation};
+pub use self::shared::StoreLocation;
+pub use self::zone::{DynamicZone, DynamicZoneStatus};
 
 /// The name of the directive.
 pub const PLUGIN: &str = "dynupdate";

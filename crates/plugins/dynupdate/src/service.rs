@@ -20,11 +20,13 @@ use crate::directive::{DynupdateSettings, EtcdStoreSettings, StoreSettings};
 use crate::handler::DynamicZones;
 use crate::limits::MAX_WAITING_UPDATES;
 use crate::metrics::DynupdateMetrics;
+use crate::queue::BlockSources;
+use crate::shared::{SharedZone, StoreLocation};
 use crate::store::embedded::{DatabaseFiles, EmbeddedStore, default_path};
 use crate::store::etcd::EtcdStore;
 use crate::store::{ZoneStore, blocking};
 use crate::writer::ZoneWriter;
-use crate::zone::{BlockSources, DynamicZone, SharedZone, StoreLocation};
+use crate::zone::DynamicZone;
 
 /// The writers of all dynamic zones of the process. Creating it opens no file and starts no task.
 ///

@@ -4,27 +4,26 @@
 //! of the disk. Queries see a change only after it is durable, and the client gets its reply only
 //! after that.
 
-pub(crate) mod report;
-
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use portolan_proto::{Name, Rrset};
+use portolan_proto::Rrset;
 use portolan_server::ZoneFeedContent;
-use portolan_zone::{OtherRrsets, RecordTree};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use portolan_zone::RecordTree;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::history::DeletedRrset;
-use crate::limits::{MAX_WAITING_UPDATES, ZoneLimits};
+use crate::limits::MAX_WAITING_UPDATES;
+use crate::queue::{PendingChange, WriterJob, plan};
 use crate::records::{ChangeOrigin, ZoneChange, ZoneRecords, ZoneTotals};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::store::{CommitOutcome, StoreError, StoreProperties, ZoneCommit, ZoneStore, blocking};
-use crate::update::{BatchPlanner, ChangeRequest, RequestContext, RequestResult};
-use crate::zone::{BlockSources, SharedZone};
-use crate::{PLUGIN, problems, seed};
+use crate::shared::SharedZone;
+use crate::store::{CommitOutcome, StoreError, ZoneCommit, ZoneStore, blocking};
+use crate::update::RequestResult;
+use crate::{PLUGIN, problems, report, seed};
 
 /// The only writer of a zone.
 pub(crate) struct ZoneWriter {
@@ -34,23 +33,6 @@ pub(crate) struct ZoneWriter {
     /// The records in the form in which they are published.
     tree: RecordTree,
     problems: ProblemReporter,
-}
-
-/// A request in the queue of a writer.
-pub(crate) struct WriterJob {
-    pub(crate) change: Arc<PendingChange>,
-    /// The time after which the request is not tried again.
-    pub(crate) deadline: Instant,
-    pub(crate) reply: oneshot::Sender<RequestResult>,
-    pub(crate) permit: OwnedSemaphorePermit,
-}
-
-/// A request with the settings of the server block that received it.
-pub(crate) struct PendingChange {
-    pub(crate) request: ChangeRequest,
-    pub(crate) origin: Arc<ChangeOrigin>,
-    pub(crate) limits: ZoneLimits,
-    pub(crate) sources: Arc<BlockSources>,
 }
 
 /// The time between attempts to use a store that cannot be opened or watched.
@@ -216,7 +198,8 @@ impl ZoneWriter {
         // An update before the seed would create the zone, and the seed would never be used.
         self.seed().await?;
         let (zone, properties) = (Arc::clone(&self.zone), self.store.properties());
-        let (results, change) = blocking(move || plan(&zone, properties, &changes)).await?;
+        let planned = blocking(move || plan(&zone.apex, &zone.records(), properties, &changes));
+        let (results, change) = planned.await?;
         let is_done = match change {
             Some((change, totals)) => self.commit(Arc::new(change), totals, deadline).await?,
             None => {
@@ -358,29 +341,4 @@ impl ZoneWriter {
             self.problems.replace(problems::STORE_FAILED, None);
         }
     }
-}
-
-/// Plans as many of the requests as fit into one commit. This takes the locks of the other sources.
-fn plan(
-    zone: &SharedZone,
-    properties: StoreProperties,
-    changes: &[Arc<PendingChange>],
-) -> (Vec<RequestResult>, Option<(ZoneChange, ZoneTotals)>) {
-    let (apex, records) = (&zone.apex, zone.records());
-    let mut planner = BatchPlanner::new(apex, &records, properties);
-    let results = changes.iter().map_while(|change| {
-        let sources = &change.sources;
-        let others = |name: &Name| match &sources.others {
-            Some(others) => others.rrsets(apex, name),
-            None => Some(OtherRrsets::default()),
-        };
-        let context = RequestContext {
-            origin: &change.origin,
-            limits: change.limits,
-            others: &others,
-            served_serial: (sources.served.current().zone(apex)).map(|it| it.soa().serial),
-        };
-        planner.add(&change.request, &context)
-    });
-    (results.collect(), planner.finish())
 }

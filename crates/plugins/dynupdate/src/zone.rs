@@ -1,26 +1,24 @@
 //! The handle through which a server block reads and changes one dynamic zone.
 
 use std::fmt;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::{Name, Rtype};
-use portolan_server::{OtherZoneSources, ServedZones, SourceStartupProgress, ZoneFeed};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use crate::directive::DynupdateSettings;
 use crate::edit::{EditOutcome, RecordEdit};
-use crate::history::{DeletedRrset, RefusedUpdate, ZoneHistory};
+use crate::history::{DeletedRrset, RefusedUpdate};
 use crate::limits::{MAX_WAITING_UPDATES, UPDATE_TIMEOUT, ZoneLimits};
-use crate::metrics::ZoneMetrics;
-use crate::records::{ChangeOrigin, DynamicRrset, ZoneRecords, with_serial};
+use crate::queue::{BlockSources, PendingChange, WriterJob};
+use crate::records::{ChangeOrigin, DynamicRrset, with_serial};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::store::StoreError;
+use crate::report;
+use crate::shared::{SharedZone, StoreLocation};
 use crate::update::{ChangeRequest, RrsetChange, prescan};
-use crate::writer::{PendingChange, WriterJob, report};
 
 /// A dynamic zone as one server block sees it. Clones share the same state.
 #[derive(Clone)]
@@ -28,17 +26,6 @@ pub struct DynamicZone {
     pub(crate) shared: Arc<SharedZone>,
     pub(crate) settings: Arc<Located<DynupdateSettings>>,
     pub(crate) sources: Arc<BlockSources>,
-}
-
-/// The parts of a server block that changes are checked against.
-#[derive(Default)]
-pub struct BlockSources {
-    /// The records of the block's other sources.
-    pub others: Option<Arc<dyn OtherZoneSources>>,
-    /// The zones as they are served, which know the current serials.
-    pub served: ServedZones,
-    /// The loading progress of the other sources.
-    pub startup: SourceStartupProgress,
 }
 
 /// The state of a dynamic zone.
@@ -58,36 +45,6 @@ pub struct DynamicZoneStatus {
     pub bytes: usize,
     /// The limits of the zone.
     pub limits: ZoneLimits,
-}
-
-/// The place in which the records of a zone are stored.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StoreLocation {
-    /// Only memory, so the records are lost when the server stops.
-    Memory,
-    /// The embedded database in this file.
-    Database(PathBuf),
-    /// etcd, below this path.
-    Etcd(String),
-}
-
-/// The state that a zone's writer shares with the handles of all blocks and generations.
-pub(crate) struct SharedZone {
-    pub(crate) apex: Name,
-    pub(crate) feed: Arc<ZoneFeed>,
-    /// The committed records. Only the writer changes them.
-    pub(crate) records: RwLock<ZoneRecords>,
-    pub(crate) history: Mutex<ZoneHistory>,
-    pub(crate) location: Mutex<StoreLocation>,
-    pub(crate) is_loaded: watch::Sender<bool>,
-    /// The last error of the store, unless it has worked since.
-    pub(crate) error: watch::Sender<Option<StoreError>>,
-    /// The seed file of the active configuration.
-    pub(crate) seed: watch::Sender<Option<PathBuf>>,
-    pub(crate) queue: mpsc::Sender<WriterJob>,
-    /// One permit for each change that may wait, in the queue or for the zone to load.
-    pub(crate) permits: Arc<Semaphore>,
-    pub(crate) metrics: ZoneMetrics,
 }
 
 /// The interval at which a waiting change checks whether the other sources have loaded.
@@ -245,43 +202,9 @@ impl DynamicZone {
     }
 }
 
-impl SharedZone {
-    pub(crate) fn records(&self) -> RwLockReadGuard<'_, ZoneRecords> {
-        self.records.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn history(&self) -> MutexGuard<'_, ZoneHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn location(&self) -> StoreLocation {
-        let location = self.location.lock();
-        location.unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    pub(crate) fn set_location(&self, location: StoreLocation) {
-        *self.location.lock().unwrap_or_else(PoisonError::into_inner) = location;
-    }
-
-    pub(crate) async fn wait_until_loaded(&self) {
-        // This owns the sender, so the channel cannot close.
-        drop(self.is_loaded.subscribe().wait_for(|it| *it).await);
-    }
-}
-
 impl fmt::Debug for DynamicZone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("DynamicZone").field(self.apex()).finish()
-    }
-}
-
-impl fmt::Display for StoreLocation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Memory => f.write_str("memory"),
-            Self::Database(path) => write!(f, "{}", path.display()),
-            Self::Etcd(path) => write!(f, "etcd {path}"),
-        }
     }
 }
 

@@ -16,7 +16,7 @@ use super::{
     CommitOutcome, StoreError, StoreFuture, StoreProperties, ZoneCommit, ZoneStore, blocking,
 };
 use crate::records::ZoneChange;
-use crate::zone::{SharedZone, StoreLocation};
+use crate::shared::{SharedZone, StoreLocation};
 use crate::{PLUGIN, problems};
 
 /// The store of a zone in a database file, or in memory if there is no place for a file.

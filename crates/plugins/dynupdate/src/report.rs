@@ -10,12 +10,12 @@ use crate::history::{DeletedRrset, RefusedUpdate};
 use crate::limits::MAX_LOGGED_RRSETS;
 use crate::records::ChangeOrigin;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::shared::SharedZone;
 use crate::update::prescan::describe;
 use crate::update::{ChangeRequest, RrsetChange};
-use crate::zone::SharedZone;
 
 /// Reports a request that has succeeded.
-pub(super) fn accepted(zone: &SharedZone, origin: &Arc<ChangeOrigin>, changes: &[RrsetChange]) {
+pub(crate) fn accepted(zone: &SharedZone, origin: &Arc<ChangeOrigin>, changes: &[RrsetChange]) {
     zone.metrics.count_update(Rcode::NOERROR);
     let (apex, author) = (&zone.apex, origin.author.as_str());
     let client = origin.client.map(tracing::field::display);

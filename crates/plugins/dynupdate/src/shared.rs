@@ -1,0 +1,79 @@
+//! The state of a dynamic zone that outlives reloads.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+
+use portolan_proto::Name;
+use portolan_server::ZoneFeed;
+use tokio::sync::{Semaphore, mpsc, watch};
+
+use crate::history::ZoneHistory;
+use crate::metrics::ZoneMetrics;
+use crate::queue::WriterJob;
+use crate::records::ZoneRecords;
+use crate::store::StoreError;
+
+/// The state that a zone's writer shares with the handles of all blocks and generations.
+pub(crate) struct SharedZone {
+    pub(crate) apex: Name,
+    pub(crate) feed: Arc<ZoneFeed>,
+    /// The committed records. Only the writer changes them.
+    pub(crate) records: RwLock<ZoneRecords>,
+    pub(crate) history: Mutex<ZoneHistory>,
+    pub(crate) location: Mutex<StoreLocation>,
+    pub(crate) is_loaded: watch::Sender<bool>,
+    /// The last error of the store, unless it has worked since.
+    pub(crate) error: watch::Sender<Option<StoreError>>,
+    /// The seed file of the active configuration.
+    pub(crate) seed: watch::Sender<Option<PathBuf>>,
+    pub(crate) queue: mpsc::Sender<WriterJob>,
+    /// One permit for each change that may wait, in the queue or for the zone to load.
+    pub(crate) permits: Arc<Semaphore>,
+    pub(crate) metrics: ZoneMetrics,
+}
+
+/// The place in which the records of a zone are stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StoreLocation {
+    /// Only memory, so the records are lost when the server stops.
+    Memory,
+    /// The embedded database in this file.
+    Database(PathBuf),
+    /// etcd, below this path.
+    Etcd(String),
+}
+
+impl SharedZone {
+    pub(crate) fn records(&self) -> RwLockReadGuard<'_, ZoneRecords> {
+        self.records.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn history(&self) -> MutexGuard<'_, ZoneHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn location(&self) -> StoreLocation {
+        let location = self.location.lock();
+        location.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_location(&self, location: StoreLocation) {
+        *self.location.lock().unwrap_or_else(PoisonError::into_inner) = location;
+    }
+
+    pub(crate) async fn wait_until_loaded(&self) {
+        // This owns the sender, so the channel cannot close.
+        drop(self.is_loaded.subscribe().wait_for(|it| *it).await);
+    }
+}
+
+impl fmt::Display for StoreLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Memory => f.write_str("memory"),
+            Self::Database(path) => write!(f, "{}", path.display()),
+            Self::Etcd(path) => write!(f, "etcd {path}"),
+        }
+    }
+}
