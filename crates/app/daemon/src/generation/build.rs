@@ -14,7 +14,7 @@ use portolan_proto::Name;
 use portolan_server::bind::listeners_among;
 use portolan_server::{
     ForwardPolicy, ListenAddr, ListenerRouting, RuntimeServerBlock, ServerBlockComponents,
-    ServerBlockTelemetry,
+    ServerBlockMetrics, ServerBlockTelemetry,
 };
 use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 use portolan_telemetry::errors::QueryErrorLogger;
@@ -110,7 +110,6 @@ impl<'a> ConfigGenerationBuilder<'a> {
 
     /// Adds one server block to its listeners.
     async fn add_block(&mut self, block: &ServerBlock) -> anyhow::Result<()> {
-        let zones: Vec<Name> = block.zones().cloned().collect();
         let (before, clusters) = (self.before, &mut self.next.retained.clusters);
         let families = &self.services.cluster_families;
         let shared = portolan_cluster::MemberServices {
@@ -164,20 +163,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
             for (listener, bind) in listeners_among(&block.bind, scheme, port, interfaces)? {
                 let location = bind.unwrap_or_else(|| key.clone());
                 self.next.plan.locations.add_listener(listener, location);
-                let zone = longest_zone(&zones);
-                let (label, zone) = (listener.label(), zone.to_string());
-                let view = block.view_name();
-                let families = if block.prometheus.is_some() {
-                    self.exported.insert(listener);
-                    &self.services.server_families
-                } else {
-                    &self.services.unexported_families
-                };
-                let metrics = Some(families.block(&label, &zone, view));
-                for name in block.handlers() {
-                    let labels = [label.clone(), zone.clone(), view.to_owned()];
-                    self.next.enabled.insert((labels, name));
-                }
+                let label = listener.label();
+                let metrics = Some(self.metrics(block, listener));
                 let built = Arc::new(RuntimeServerBlock::new(ServerBlockComponents {
                     view: pipeline.view.clone(),
                     query_filters: pipeline.handlers.query_filters(&label),
@@ -214,6 +201,24 @@ impl<'a> ConfigGenerationBuilder<'a> {
         active.dynamic_zones = updates.map(|it| it.all().to_vec()).unwrap_or_default();
         self.next.blocks.push(active.with_etcd(etcd));
         Ok(())
+    }
+
+    /// Returns the metrics of a block on one listener, and records its directives as enabled there.
+    fn metrics(&mut self, block: &ServerBlock, listener: ListenAddr) -> Arc<ServerBlockMetrics> {
+        let zones: Vec<Name> = block.zones().cloned().collect();
+        let (label, zone) = (listener.label(), longest_zone(&zones).to_string());
+        let view = block.view_name();
+        for name in block.handlers() {
+            let labels = [label.clone(), zone.clone(), view.to_owned()];
+            self.next.enabled.insert((labels, name));
+        }
+        let families = if block.prometheus.is_some() {
+            self.exported.insert(listener);
+            &self.services.server_families
+        } else {
+            &self.services.unexported_families
+        };
+        families.block(&label, &zone, view)
     }
 
     /// Returns the logs of a block. Its metrics are added for each listener.
