@@ -3,6 +3,7 @@
 mod catalog;
 mod cluster;
 mod docker;
+mod dynupdate;
 mod files;
 mod forward;
 mod kubernetes;

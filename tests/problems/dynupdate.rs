@@ -1,0 +1,77 @@
+//! Tests of the problems of dynamic zones, and of when their databases are opened.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+
+use anyhow::ensure;
+use hickory_proto::op::ResponseCode;
+use tempfile::TempDir;
+
+use super::{await_cleared, await_raised};
+use crate::cli::fixture::run;
+use crate::dynupdate::client::Update;
+use crate::dynupdate::fixture::{ALLOW_ADMIN, ZONE, corefile, key_file};
+use crate::server::TestServer;
+use crate::support::{needs_root, portolan};
+
+#[test]
+fn a_zone_in_memory_and_a_full_zone_are_reported() -> anyhow::Result<()> {
+    let corefile = corefile(&format!("{ALLOW_ADMIN}\nmax_records 1"), "");
+    let server = TestServer::launch(portolan().file("keys.conf", &key_file()), &corefile)?;
+    await_raised(&server, "dynupdate_not_stored", "database PATH")?;
+
+    let add = |name| Update::new(ZONE).add(name, 60, "A", "192.0.2.9");
+    add("one").apply(server.udp())?;
+    add("two").expect(server.udp(), ResponseCode::Refused)?;
+    await_raised(&server, "dynupdate_zone_full", "raise max_records")?;
+    Update::new(ZONE)
+        .delete_rrset("one", "A")
+        .apply(server.udp())?;
+    await_cleared(&server, "dynupdate_zone_full")
+}
+
+#[test]
+fn check_reports_a_bad_seed_file_and_creates_no_database() -> anyhow::Result<()> {
+    let directory = TempDir::new()?;
+    let root = directory.path().to_string_lossy();
+    let path = format!("{root}/Corefile");
+    let directive = "dynupdate {\n file seed.db\n database records.redb\n }";
+    fs::write(
+        &path,
+        format!("{ZONE} {{\n root {root}\n {directive}\n}}\n"),
+    )?;
+    fs::write(
+        format!("{root}/seed.db"),
+        "@ 60 SOA a b 1 2 3 4 5\nx 60 A nonsense\n",
+    )?;
+    let output = format!("{:?}", run(&["check", &path], &[])?);
+    ensure!(output.contains("seed.db:2"), "{output}");
+    ensure!(directory.path().read_dir()?.count() == 2);
+    Ok(())
+}
+
+#[test]
+fn a_server_that_starts_as_root_opens_the_database_as_its_final_user() -> anyhow::Result<()> {
+    if !needs_root() {
+        return Ok(());
+    }
+    let directory = TempDir::new()?;
+    fs::set_permissions(&directory, Permissions::from_mode(0o777))?;
+    let path = directory.path().join("records.redb");
+    let corefile = corefile(&format!("{ALLOW_ADMIN}\ndatabase {}", path.display()), "");
+    let command = portolan().file("keys.conf", &key_file());
+    let command = command.args(["--user", "1234:1234"]);
+    let server = TestServer::launch(command.clone(), &corefile)?;
+    let update = Update::new(ZONE).add("one", 60, "A", "192.0.2.9");
+    update.apply(server.udp())?;
+    ensure!(path.metadata()?.uid() == 1234);
+    let ports = server.ports;
+    drop(server);
+
+    fs::write(&path, "damaged")?;
+    let mut server = TestServer::spawn(command, ports, &corefile)?;
+    server.process.wait_for_line("the file is damaged")?;
+    ensure!(!server.process.wait()?.success());
+    ensure!(fs::read(&path)? == b"damaged");
+    Ok(())
+}
