@@ -5,6 +5,7 @@ mod bind;
 pub(crate) mod client;
 mod containers;
 mod dhcp;
+mod etcd;
 pub(crate) mod fixture;
 mod guide;
 pub(crate) mod kills;
