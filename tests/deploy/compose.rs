@@ -8,12 +8,16 @@ use super::files::{deploy, succeed, with_extension};
 use crate::support::needs;
 
 /// The variables that users must set, for all Compose files together.
-const VARIABLES: [(&str, &str); 5] = [
+const VARIABLES: [(&str, &str); 9] = [
     ("HOSTIP", "192.0.2.10"),
     ("DOCKER_GID", "999"),
     ("NODE_NAME", "host-a"),
     ("CLUSTER_SEEDS", "192.0.2.10,192.0.2.11"),
     ("CLUSTER_SECRET", "0123456789abcdef"),
+    ("ZONE", "lan.example.org"),
+    ("HOST_A", "192.0.2.10"),
+    ("HOST_B", "192.0.2.11"),
+    ("HOST_C", "192.0.2.12"),
 ];
 
 /// Builds a `docker-compose config` command whose environment contains only `PATH` and `variables`.

@@ -9,6 +9,7 @@ use tempfile::NamedTempFile;
 
 use super::files::{deploy, files_below};
 use crate::cli::fixture::{BINARY, run_to_completion};
+use crate::dynupdate::fixture::key_file;
 
 /// The environment variables that the deployments set for their servers.
 const ENVIRONMENT: [&str; 5] = [
@@ -30,12 +31,15 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
     files.push(Path::new(env!("CARGO_MANIFEST_DIR")).join("Corefile.example"));
     let mut token = NamedTempFile::new()?;
     token.write_all(&[b'0'; 32])?;
+    let mut keys = NamedTempFile::new()?;
+    keys.write_all(key_file().as_bytes())?;
     for file in files {
         let mut command = Command::new("env");
         command
             .current_dir(file.with_file_name(""))
             .args(ENVIRONMENT)
             .arg(format!("CONSOLE_TOKEN_FILE={}", token.path().display()))
+            .arg(format!("TSIG_KEYS_FILE={}", keys.path().display()))
             .args([BINARY, "check"])
             .arg(&file);
         let ended = run_to_completion(command, "")?;
@@ -44,6 +48,7 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
             // These directories exist only on the target host or pod.
             line.contains("Warning: ")
                 && !line.contains("File does not exist: /etc/hosts.d")
+                && !line.contains("/run/secrets/etcd-")
                 && !line.contains("/var/run/secrets/kubernetes.io/")
         });
         let warnings: Vec<&str> = warnings.collect();
