@@ -94,6 +94,9 @@ fn a_container_hides_a_dynamic_address_only_while_it_runs() -> anyhow::Result<()
 
 #[test]
 fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow::Result<()> {
+    if !needs(&["dig"]) {
+        return Ok(());
+    }
     let (server, _engine) = start()?;
     let foreign = Update::new(ZONE).add("printer", 60, "A", "192.0.2.9");
     foreign.apply(server.udp())?;
@@ -114,14 +117,23 @@ fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow
         portolan().file("admin.key", &key_statement("admin")),
         &publish::block(&engine, &directives),
     )?;
+    // Transfers follow an update within a second. A publisher that lists the zone earlier plans
+    // from the previous version, and corrects that only in its next periodic cycle.
     let await_web = |expected: &[&str]| {
-        await_values(server.addr(), "web", "A", expected)
-            .with_context(|| format!("{}\n{}", publisher.output(), server.output()))
+        eventually(|| {
+            let records = transfer(server.addr(), &[])?;
+            let web = records.iter().filter(|it| it.starts_with("web."));
+            let addresses = web.filter_map(|it| Some(it.split_once(" IN A ")?.1));
+            ensure!(addresses.eq(expected.iter().copied()), "{records:#?}");
+            server.ensure_values("web", "A", expected)
+        })
+        .with_context(|| format!("{}\n{}", publisher.output(), server.output()))
     };
     await_web(&["198.51.100.1"])?;
     run("second", "web", "198.51.100.2");
     await_web(&["198.51.100.1", "198.51.100.2"])?;
     engine.control().destroy("web");
+    await_web(&["198.51.100.2"])?;
     engine.control().destroy("second");
     await_web(&[])?;
     server.ensure_values("printer", "A", &["192.0.2.9"])?;
