@@ -4,3 +4,4 @@ mod api;
 mod explain;
 pub(crate) mod fixture;
 mod pages;
+mod storage;

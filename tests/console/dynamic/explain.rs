@@ -8,6 +8,7 @@ use super::fixture::{DynamicFixture, command, ensure_has};
 use crate::console::lists::api_get;
 use crate::dynupdate::client::Update;
 use crate::dynupdate::fixture::{SEED, UpdateServer, ZONE, await_values};
+use crate::support::portolan;
 
 /// Returns the text of the note with this cause in an explanation.
 fn note<'a>(explanation: &'a Value, cause: &str) -> &'a Value {
@@ -150,5 +151,29 @@ fn the_records_of_a_seed_file_are_listed_once() -> anyhow::Result<()> {
     ]);
     ensure!(rows == expected, "{list:#}");
     ensure!(api_get(&server, "records?q=example&type=SOA")?["total"] == 1);
+    Ok(())
+}
+
+#[test]
+fn each_zone_is_attributed_to_its_own_directive() -> anyhow::Result<()> {
+    let corefile = "example.org:@dns 192.0.2.0/24:@dns {\nbind 127.0.0.1\n\
+                    dynupdate example.org\ndynupdate 192.0.2.0/24\n}\n";
+    let server = UpdateServer::launch(portolan(), corefile)?;
+    let run = |line: &str| command(&server, &Vec::from_iter(line.split(' ')));
+    run("record set 192.0.2.9 PTR printer.example.org")?.ensure_code(0)?;
+    let output = run("explain 192.0.2.9")?.stdout;
+    let deciding = output.lines().find(|line| line.starts_with('*'));
+    ensure!(
+        deciding.is_some_and(|line| line.ends_with("Corefile:4")),
+        "{output}"
+    );
+
+    run("record set a.child.example.org TXT below")?.ensure_code(0)?;
+    run("record set child.example.org NS ns.example.net")?.ensure_code(0)?;
+    let hidden = run("records --hidden")?.stdout;
+    ensure!(
+        hidden.lines().count() == 2 && hidden.contains("the zone delegates it"),
+        "{hidden}"
+    );
     Ok(())
 }

@@ -33,7 +33,7 @@ fn without_scripts_a_user_adds_edits_and_deletes_a_record() -> anyhow::Result<()
         "added": ["192.0.2.8", "192.0.2.9"],
         "edited": ["192.0.2.7", "192.0.2.9"],
         "deleted": ["192.0.2.7"],
-        "places": ["in that file", "in its labels"],
+        "places": ["Edit that file", "Edit its labels"],
         "faults": [],
     });
     let seen = browser.finish()?;

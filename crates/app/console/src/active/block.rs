@@ -263,8 +263,13 @@ fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
     let gateways = block
         .answering_gateways()
         .map(|it| ("k8s_gateway", &it.zones, &it.position));
+    let dynamic = block
+        .dynupdate
+        .iter()
+        .map(|it| ("dynupdate", &it.zones, &it.position));
+    let all = files.chain(secondaries).chain(synthesized).chain(gateways);
     let mut locations = Vec::new();
-    for (plugin, zones, position) in files.chain(secondaries).chain(synthesized).chain(gateways) {
+    for (plugin, zones, position) in all.chain(dynamic) {
         locations.extend(
             zones
                 .iter()

@@ -12,6 +12,7 @@ use crate::active::block::format_location;
 use crate::api::{QueryExplanation, RecordItem, SecondaryAnswerCause};
 use crate::explain::facts::BlockingZoneName;
 use crate::explain::facts::collect::CollectedQueryFacts;
+use crate::records::hidden::EARLIER_STAGE;
 use crate::text::shell::shell_word;
 use crate::text::{count, display_name};
 
@@ -79,7 +80,7 @@ impl DynamicQuery<'_> {
             let reason = self.zone.hidden_reason(owner, set.rtype());
             rows.extend(self.zone.rows(owner, set, reason, host));
             let is_from_zone = matches!(&*explanation.cause, "zone" | "wildcard");
-            if reason.is_some() {
+            if reason == Some(EARLIER_STAGE) {
                 let action = format!("set a dynamic {} record", type_name(set.rtype()));
                 let change = self.describe(set, &action);
                 explanation.near.push(SecondaryAnswerCause {
@@ -87,7 +88,7 @@ impl DynamicQuery<'_> {
                     text: format!("{change}. It is hidden while another source has the name."),
                     remedy: None,
                 });
-            } else if is_from_zone && !explanation.records.is_empty() {
+            } else if reason.is_none() && is_from_zone && !explanation.records.is_empty() {
                 let action = match owner == self.name {
                     true => "set it".to_owned(),
                     false => format!("set the wildcard {}", display_name(owner)),

@@ -105,7 +105,7 @@ impl Console {
             ]
         });
         let change = describe_change(&set.origin, "set it", rights.is_authorized());
-        let title = format!("{rtype} record of {name}");
+        let title = format!("Edit {name} {rtype}");
         Ok(RecordPage {
             frame: PageLayout::new(&self.host(), &title, true).with_rights(rights),
             summary: match set.rrset.len() {
@@ -161,7 +161,7 @@ impl Console {
             _ => "Nothing was changed",
         };
         let edited = form.as_ref().filter(|form| form.is_edit());
-        let summary = edited.map(|form| format!("{} record of {}", form.rtype, form.name));
+        let summary = edited.map(|form| format!("Edit {} {}", form.name, form.rtype));
         let rights = PageRights::of(request);
         let html = render(&RecordPage {
             frame: PageLayout::new(&self.host(), title, true).with_rights(rights),
@@ -279,14 +279,14 @@ impl RecordItem {
     /// Returns the place in which a record that is not dynamic is changed.
     pub(crate) fn place_of_change(&self) -> &'static str {
         match (&*self.owner.kind, &*self.stage) {
-            ("container" | "service", _) => "in its labels",
-            ("kubernetes", _) => "in Kubernetes",
-            ("traefik", _) => "in Traefik's file",
-            ("hosts", _) => "in that file",
-            (_, "etcd") => "in etcd",
-            (_, "file" | "auto") => "in the zone file",
-            (_, "secondary") => "on the primary",
-            _ => "in the configuration",
+            ("container" | "service", _) => "Edit its labels",
+            ("kubernetes", _) => "Edit the object",
+            ("traefik", _) => "Edit Traefik's file",
+            ("hosts", _) => "Edit that file",
+            (_, "etcd") => "Edit its key in etcd",
+            (_, "file" | "auto") => "Edit the zone file",
+            (_, "secondary") => "Edit it on the primary",
+            _ => "Edit the configuration",
         }
     }
 }

@@ -12,8 +12,10 @@ use super::items::value_texts;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::{ActiveServerBlock, format_location};
 use crate::api::{RecordItem, RecordProvenance};
+use crate::explain::facts::ZoneState;
 use crate::records::filter::{RecordFilter, RecordPageBuilder};
 use crate::records::hidden::{EARLIER_STAGE, of_zone_record};
+use crate::sources::zones::state_at;
 use crate::status::summary::ServerStatus;
 use crate::text::display_name;
 
@@ -75,6 +77,7 @@ impl<'l> ListedDynamicZone<'l> {
             let sources = block.zones.other_sources.as_ref();
             let reason = match sources.and_then(|it| it.rrsets(apex, name)) {
                 None => "zone_missing",
+                Some(_) if is_delegated(block, name, rtype) => "delegated",
                 Some(others) if others.hides(rtype) && !always_wins => EARLIER_STAGE,
                 Some(_) => of_zone_record(&[*block], apex, name, rtype)?,
             };
@@ -195,4 +198,11 @@ impl ServerStatus {
         self.dynamic_zones = zones.len();
         self.dynamic_records = zones.iter().map(|it| it.handle.status().records).sum();
     }
+}
+
+/// Returns whether a delegation hides an RRset. Its own records and its glue are sent in referrals.
+fn is_delegated(block: &ActiveServerBlock, name: &Name, rtype: Rtype) -> bool {
+    let is_in_referral = matches!(rtype, Rtype::NS | Rtype::DS | Rtype::A | Rtype::AAAA);
+    let zone = block.zones.enclosing(name).filter(|_| !is_in_referral);
+    zone.is_some_and(|zone| matches!(state_at(&zone, name), ZoneState::Delegated(_)))
 }
