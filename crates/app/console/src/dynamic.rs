@@ -3,9 +3,11 @@
 mod change;
 pub(crate) mod explain;
 mod export;
+mod failure;
+pub(crate) mod form;
 mod input;
 pub(crate) mod items;
-pub(crate) mod page;
+mod page;
 mod requests;
 pub(crate) mod zones;
 
@@ -15,7 +17,7 @@ use portolan_telemetry::admin::{
     AdminResponse, AdminRoute, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 
-use self::change::RecordFailure;
+use self::failure::RecordFailure;
 use crate::Console;
 use crate::http::route;
 

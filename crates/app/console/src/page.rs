@@ -17,7 +17,7 @@ use self::login::PageRights;
 use self::view::{LegendEntry, PageHeadline, PageLayout, RecordLine, link};
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
 use crate::api::RecordItem;
-use crate::dynamic::page::RecordEditor;
+use crate::dynamic::form::RecordEditor;
 use crate::http::list::ListPage;
 use crate::status::summary::{NO_NAMES, ServerStatus};
 use crate::text::count;

@@ -4,13 +4,12 @@ use portolan_dynupdate::{
     EditAction, RecordEdit, Refusal, RefusalKind, StoreLocation, VersionCondition,
 };
 use portolan_proto::{Name, Rtype};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use portolan_telemetry::admin::AdminRequest;
 
-use super::items::{DynamicRrsetItem, RecordChangeReport};
+use super::failure::RecordFailure;
+use super::items::RecordChangeReport;
 use super::zones::ListedDynamicZone;
 use crate::active::ActiveConfigSnapshot;
-use crate::http::parameters::UrlParameterError;
-use crate::text::{display_name, join_abridged};
 
 /// One RRset of a dynamic zone, which need not exist.
 pub(super) struct RrsetTarget<'l> {
@@ -18,18 +17,6 @@ pub(super) struct RrsetTarget<'l> {
     pub(super) name: Name,
     pub(super) rtype: Rtype,
 }
-
-/// The reason why a request about dynamic records failed.
-#[derive(Debug)]
-pub(super) enum RecordFailure {
-    /// The request is invalid.
-    Parameter(UrlParameterError),
-    /// The server cannot carry out the request.
-    Server { status: u16, detail: String },
-}
-
-/// The maximum number of zones that an error message lists.
-const MAX_LISTED_ZONES: usize = 5;
 
 impl<'l> RrsetTarget<'l> {
     /// Finds the dynamic zone of a name.
@@ -70,7 +57,7 @@ impl<'l> RrsetTarget<'l> {
             Err(refusal) if refusal.kind == RefusalKind::NotFound && !needs_rrset => (false, None),
             Err(refusal) => return Err(self.failure(refusal)),
         };
-        let after = after.map(|set| DynamicRrsetItem::new(&self.zone, name, &set, true));
+        let after = after.map(|set| self.zone.item(name, &set, true));
         Ok(RecordChangeReport::new(name, rtype, has_changed, after))
     }
 
@@ -93,57 +80,5 @@ impl<'l> RrsetTarget<'l> {
             None => refusal.reason,
         };
         RecordFailure::Server { status, detail }
-    }
-}
-
-impl ListedDynamicZone<'_> {
-    /// Fails while the records are unknown, so that the zone does not appear to be empty.
-    pub(super) fn ensure_loaded(&self) -> Result<(), RecordFailure> {
-        if self.handle.status().is_loaded {
-            return Ok(());
-        }
-        Err(RecordFailure::not_loaded(self.handle.apex()))
-    }
-}
-
-impl RecordFailure {
-    /// Returns the failure for a name that `relation`, such as "is not in", a dynamic zone.
-    pub(super) fn no_zone(layout: &ActiveConfigSnapshot, name: &Name, relation: &str) -> Self {
-        let zones = ListedDynamicZone::all(layout);
-        let zones = Vec::from_iter(zones.iter().map(|zone| display_name(zone.handle.apex())));
-        let advice = match zones.is_empty() {
-            true => "add dynupdate to the server block of its zone".to_owned(),
-            false => format!(
-                "give the full name; dynupdate is configured for {}",
-                join_abridged(&zones, MAX_LISTED_ZONES)
-            ),
-        };
-        let name = display_name(name);
-        Self::Server {
-            status: 404,
-            detail: format!("{name} {relation} a dynamic zone: {advice}"),
-        }
-    }
-
-    pub(super) fn not_loaded(apex: &Name) -> Self {
-        let apex = display_name(apex);
-        Self::Server {
-            status: 503,
-            detail: format!("the zone {apex} is not loaded: run portolan status to see why"),
-        }
-    }
-
-    /// Converts the failure to a response of the API.
-    pub(super) fn into_response(self) -> AdminResponse {
-        match self {
-            Self::Parameter(error) => error.into_response(),
-            Self::Server { status, detail } => AdminResponse::Problem { status, detail },
-        }
-    }
-}
-
-impl From<UrlParameterError> for RecordFailure {
-    fn from(error: UrlParameterError) -> Self {
-        Self::Parameter(error)
     }
 }

@@ -8,7 +8,7 @@ use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use portolan_zone::{Zone, read_rdata, type_name, value_text};
 
-use super::change::RecordFailure;
+use super::failure::RecordFailure;
 use super::input::domain_name;
 use super::requests::path_segment;
 use super::zones::ListedDynamicZone;

@@ -1,11 +1,13 @@
 //! The JSON types for dynamic records, and sentences about them.
 
-use portolan_dynupdate::{ChangeOrigin, DynamicRrset};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use portolan_dynupdate::ChangeOrigin;
 use portolan_proto::{Name, Rrset, Rtype};
 use portolan_zone::{type_name, value_text};
 use serde::{Deserialize, Serialize};
 
-use super::zones::ListedDynamicZone;
+use crate::api::RecordItem;
 use crate::text::{capitalize, display_name, format_timestamp, join_abridged};
 
 /// The dynamic records of one name and type.
@@ -50,31 +52,6 @@ pub struct RecordChangeReport {
 /// The maximum number of values that one sentence lists.
 const MAX_LISTED_VALUES: usize = 4;
 
-impl DynamicRrsetItem {
-    pub(super) fn new(
-        zone: &ListedDynamicZone<'_>,
-        name: &Name,
-        set: &DynamicRrset,
-        is_authorized: bool,
-    ) -> Self {
-        let reason = zone.hidden_reason(name, set.rtype());
-        let client = set.origin.client.filter(|_| is_authorized);
-        Self {
-            name: name.to_string(),
-            rtype: type_name(set.rtype()),
-            ttl: set.rrset.ttl(),
-            values: value_texts(&set.rrset),
-            version: set.version(),
-            zone: zone.handle.apex().to_string(),
-            state: if reason.is_some() { "hidden" } else { "served" }.to_owned(),
-            reason: reason.map(str::to_owned),
-            author: set.origin.author.clone(),
-            time: format_timestamp(set.origin.time),
-            client: client.map(|address| address.to_string()),
-        }
-    }
-}
-
 impl RecordChangeReport {
     pub(super) fn new(
         name: &Name,
@@ -103,6 +80,29 @@ impl RecordChangeReport {
             rrset,
         }
     }
+}
+
+impl RecordItem {
+    /// Returns the place in which a record that is not dynamic is changed.
+    pub(crate) fn place_of_change(&self) -> &'static str {
+        match (&*self.owner.kind, &*self.stage) {
+            ("container" | "service", _) => "Edit its labels",
+            ("kubernetes", _) => "Edit the object",
+            ("traefik", _) => "Edit Traefik's file",
+            ("hosts", _) => "Edit that file",
+            (_, "etcd") => "Edit its key in etcd",
+            (_, "file" | "auto") => "Edit the zone file",
+            (_, "secondary") => "Edit it on the primary",
+            _ => "Edit the configuration",
+        }
+    }
+}
+
+/// Returns a short identifier of a value, which may be too long for a URL or a form.
+pub(crate) fn value_id(value: &str) -> String {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
 }
 
 /// Returns the values of an RRset in zone file syntax.

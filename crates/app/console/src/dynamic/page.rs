@@ -1,53 +1,25 @@
-//! The controls for dynamic records on `/records`, and the page `/record` that edits one of them.
-
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+//! The page `/record`, which edits one dynamic record and receives all forms for them.
 
 use askama::Template;
 use portolan_dynupdate::{DynamicRrset, EditAction, VersionCondition};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use portolan_zone::{type_name, value_text};
 
-use super::change::{RecordFailure, RrsetTarget};
+use super::change::RrsetTarget;
 use super::export::exact_value;
+use super::failure::RecordFailure;
+use super::form::RecordForm;
 use super::input;
-use super::items::describe_change;
-use super::zones::ListedDynamicZone;
+use super::items::{describe_change, value_id};
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-use crate::api::RecordItem;
 use crate::http::parameters::UrlParameterError;
 use crate::http::url::{form_field, local_page};
 use crate::page::login::PageRights;
 use crate::page::render;
 use crate::page::view::{PageLayout, link};
+use crate::text::display_name;
 use crate::text::shell::shell_word;
-use crate::text::{display_name, is_forward_name};
-
-/// The controls that the list of records has if the server has a dynamic zone.
-pub(crate) struct RecordEditor {
-    pub(crate) rights: PageRights,
-    /// The empty form for a new record.
-    pub(crate) form: RecordForm,
-    /// The URL of the login page.
-    pub(crate) login: String,
-}
-
-/// The fields of the form that adds or edits a record, as text.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RecordForm {
-    pub(crate) name: String,
-    pub(crate) rtype: String,
-    pub(crate) value: String,
-    pub(crate) ttl: String,
-    /// The [`value_id`] of the record to edit or delete; empty for a new record.
-    pub(crate) id: String,
-    /// The version of the RRset when the form was opened.
-    pub(crate) version: String,
-    /// The page to return to.
-    pub(crate) next: String,
-    /// An example of a name in a dynamic zone.
-    pub(crate) example: String,
-}
 
 #[derive(Template)]
 #[template(path = "record.html")]
@@ -176,48 +148,7 @@ impl Console {
     }
 }
 
-impl RecordEditor {
-    /// Returns the controls for the list that `request` asks for, if there is a dynamic zone.
-    pub(crate) fn new(layout: &ActiveConfigSnapshot, request: &AdminRequest) -> Option<Self> {
-        let zones = ListedDynamicZone::all(layout);
-        let apexes = zones.iter().map(|zone| zone.handle.apex());
-        let apex = apexes.min_by_key(|apex| !is_forward_name(apex))?;
-        let next = match &*request.query {
-            "" => "records".to_owned(),
-            query => format!("records?{query}"),
-        };
-        Some(Self {
-            rights: PageRights::of(request),
-            login: link("login", &[("next", &next)]),
-            form: RecordForm {
-                next,
-                example: format!("NAME.{}", display_name(apex)),
-                ..RecordForm::default()
-            },
-        })
-    }
-}
-
 impl RecordForm {
-    fn parse(fields: &str) -> Self {
-        let field = |name| form_field(fields, name).unwrap_or_default();
-        Self {
-            name: field("name"),
-            rtype: field("type"),
-            value: field("value"),
-            ttl: field("ttl"),
-            id: field("id"),
-            version: field("version"),
-            next: field("next"),
-            example: String::new(),
-        }
-    }
-
-    /// Returns whether the form changes an existing record.
-    pub(crate) fn is_edit(&self) -> bool {
-        !self.id.is_empty()
-    }
-
     fn target<'l>(
         &self,
         layout: &'l ActiveConfigSnapshot,
@@ -273,29 +204,6 @@ impl RrsetTarget<'_> {
             detail: "the record was changed or deleted after the page was loaded".to_owned(),
         })
     }
-}
-
-impl RecordItem {
-    /// Returns the place in which a record that is not dynamic is changed.
-    pub(crate) fn place_of_change(&self) -> &'static str {
-        match (&*self.owner.kind, &*self.stage) {
-            ("container" | "service", _) => "Edit its labels",
-            ("kubernetes", _) => "Edit the object",
-            ("traefik", _) => "Edit Traefik's file",
-            ("hosts", _) => "Edit that file",
-            (_, "etcd") => "Edit its key in etcd",
-            (_, "file" | "auto") => "Edit the zone file",
-            (_, "secondary") => "Edit it on the primary",
-            _ => "Edit the configuration",
-        }
-    }
-}
-
-/// Returns a short identifier of a value, which may be too long for a URL or a form.
-pub(crate) fn value_id(value: &str) -> String {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    format!("{:016x}", hasher.finish())
 }
 
 /// Returns a `portolan record` command that is safe to paste into a shell.

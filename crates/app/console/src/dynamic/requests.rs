@@ -7,7 +7,8 @@ use portolan_zone::type_name;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::change::{RecordFailure, RrsetTarget};
+use super::change::RrsetTarget;
+use super::failure::RecordFailure;
 use super::input;
 use super::items::DynamicRrsetItem;
 use crate::Console;
@@ -48,7 +49,7 @@ impl Console {
             return Err(RecordFailure::Server { status, detail });
         };
         let is_authorized = request.identity.author().is_some();
-        let item = DynamicRrsetItem::new(&zone, &name, &set, is_authorized);
+        let item = zone.item(&name, &set, is_authorized);
         Ok(AdminResponse::Tagged {
             text: json(&item),
             tag: item.version,

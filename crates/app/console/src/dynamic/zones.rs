@@ -7,8 +7,8 @@ use portolan_proto::{Name, Rtype};
 use portolan_table::is_reverse;
 use portolan_zone::type_name;
 
-use super::change::RecordFailure;
-use super::items::value_texts;
+use super::failure::RecordFailure;
+use super::items::{DynamicRrsetItem, value_texts};
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::{ActiveServerBlock, format_location};
 use crate::api::{RecordItem, RecordProvenance};
@@ -17,13 +17,16 @@ use crate::records::filter::{RecordFilter, RecordPageBuilder};
 use crate::records::hidden::{EARLIER_STAGE, of_zone_record};
 use crate::sources::zones::state_at;
 use crate::status::summary::ServerStatus;
-use crate::text::display_name;
+use crate::text::{display_name, format_timestamp, join_abridged};
 
 /// A dynamic zone and the server blocks that serve it.
 pub(crate) struct ListedDynamicZone<'l> {
     pub(crate) handle: &'l DynamicZone,
     pub(super) blocks: Vec<&'l ActiveServerBlock>,
 }
+
+/// The maximum number of zones that an error message lists.
+const MAX_LISTED_ZONES: usize = 5;
 
 impl<'l> ListedDynamicZone<'l> {
     /// Returns all dynamic zones. Blocks with the same zone and store share its records.
@@ -65,6 +68,38 @@ impl<'l> ListedDynamicZone<'l> {
             return Err(RecordFailure::Server { status, detail });
         }
         Ok(zones.pop())
+    }
+
+    /// Fails while the records are unknown, so that the zone does not appear to be empty.
+    pub(super) fn ensure_loaded(&self) -> Result<(), RecordFailure> {
+        if self.handle.status().is_loaded {
+            return Ok(());
+        }
+        Err(RecordFailure::not_loaded(self.handle.apex()))
+    }
+
+    /// Converts a dynamic RRset to its form in the API.
+    pub(super) fn item(
+        &self,
+        name: &Name,
+        set: &DynamicRrset,
+        is_authorized: bool,
+    ) -> DynamicRrsetItem {
+        let reason = self.hidden_reason(name, set.rtype());
+        let client = set.origin.client.filter(|_| is_authorized);
+        DynamicRrsetItem {
+            name: name.to_string(),
+            rtype: type_name(set.rtype()),
+            ttl: set.rrset.ttl(),
+            values: value_texts(&set.rrset),
+            version: set.version(),
+            zone: self.handle.apex().to_string(),
+            state: if reason.is_some() { "hidden" } else { "served" }.to_owned(),
+            reason: reason.map(str::to_owned),
+            author: set.origin.author.clone(),
+            time: format_timestamp(set.origin.time),
+            client: client.map(|address| address.to_string()),
+        }
     }
 
     /// Returns why no block answers with a dynamic RRset, or `None` if one does.
@@ -172,6 +207,26 @@ impl<'l> ListedDynamicZone<'l> {
             host: host.to_owned(),
             here: true,
             ..RecordProvenance::default()
+        }
+    }
+}
+
+impl RecordFailure {
+    /// Returns the failure for a name that `relation`, such as "is not in", a dynamic zone.
+    pub(super) fn no_zone(layout: &ActiveConfigSnapshot, name: &Name, relation: &str) -> Self {
+        let zones = ListedDynamicZone::all(layout);
+        let zones = Vec::from_iter(zones.iter().map(|zone| display_name(zone.handle.apex())));
+        let advice = match zones.is_empty() {
+            true => "add dynupdate to the server block of its zone".to_owned(),
+            false => format!(
+                "give the full name; dynupdate is configured for {}",
+                join_abridged(&zones, MAX_LISTED_ZONES)
+            ),
+        };
+        let name = display_name(name);
+        Self::Server {
+            status: 404,
+            detail: format!("{name} {relation} a dynamic zone: {advice}"),
         }
     }
 }

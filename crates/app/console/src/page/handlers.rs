@@ -15,7 +15,7 @@ use super::{
 };
 use crate::Console;
 use crate::api::RecordProvenance;
-use crate::dynamic::page::RecordEditor;
+use crate::dynamic::form::RecordEditor;
 use crate::http::parameters;
 use crate::http::parameters::{ExplainClientParam, UrlParameterError};
 use crate::records::owner::owner;

@@ -3,7 +3,7 @@
 use portolan_text::percent_encoded;
 
 use crate::api::{ExplanationStep, RecordItem};
-use crate::dynamic::page::value_id;
+use crate::dynamic::items::value_id;
 use crate::status::problems::item::ServerProblemItem;
 use crate::status::summary::ServerStatus;
 

@@ -65,8 +65,9 @@ impl<'l> ZoneRecords<'l> {
         for zone in &self.0 {
             (zone.identity(), zone.served.soa().serial).hash(&mut hasher);
             // The deletion of a hidden dynamic record does not change the served zone.
-            let dynamic = zone.blocks.iter().flat_map(|block| &block.dynamic_zones);
-            dynamic.for_each(|it| it.status().records.hash(&mut hasher));
+            for dynamic in zone.blocks.iter().flat_map(|block| &block.dynamic_zones) {
+                dynamic.status().records.hash(&mut hasher);
+            }
         }
         hasher.finish()
     }
