@@ -101,6 +101,20 @@ fn a_restart_raises_the_serial_even_if_the_local_names_are_gone() {
 }
 
 #[test]
+fn hosts_that_share_a_store_serve_its_serial_whatever_their_clocks() {
+    for started in [START, START + 1_000] {
+        let host = SimulatedPrimary {
+            serial_source: SerialSource::Stored,
+            takes_local_names: false,
+            ..SimulatedPrimary::start(started)
+        };
+        assert_eq!(host.next(0, 7, 1), 7);
+        assert_eq!(host.next(1, 8, 2), 8);
+        assert_eq!(host.next(2, START, 3), START);
+    }
+}
+
+#[test]
 fn no_two_contents_are_numbered_within_one_second_or_that_of_the_start() {
     let process = SimulatedPrimary::start(START);
     assert!(process.with((0, 1, 1), ZoneSerialAssigner::must_wait));
