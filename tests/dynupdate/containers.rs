@@ -117,16 +117,8 @@ fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow
         portolan().file("admin.key", &key_statement("admin")),
         &publish::block(&engine, &directives),
     )?;
-    // Transfers follow an update within a second. A publisher that lists the zone earlier plans
-    // from the previous version, and corrects that only in its next periodic cycle.
     let await_web = |expected: &[&str]| {
-        eventually(|| {
-            let records = transfer(server.addr(), &[])?;
-            let web = records.iter().filter(|it| it.starts_with("web."));
-            let addresses = web.filter_map(|it| Some(it.split_once(" IN A ")?.1));
-            ensure!(addresses.eq(expected.iter().copied()), "{records:#?}");
-            server.ensure_values("web", "A", expected)
-        })
+        eventually(|| server.ensure_values("web", "A", expected))
         .with_context(|| format!("{}\n{}", publisher.output(), server.output()))
     };
     await_web(&["198.51.100.1"])?;
@@ -138,4 +130,20 @@ fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow
     await_web(&[])?;
     server.ensure_values("printer", "A", &["192.0.2.9"])?;
     server.ensure_values("app", "A", &[HOST])
+}
+
+#[test]
+fn a_transfer_contains_every_update_that_was_acknowledged_before_it() -> anyhow::Result<()> {
+    if !needs(&["dig"]) {
+        return Ok(());
+    }
+    let (server, _engine) = start()?;
+    eventually(|| transfer(server.addr(), &[]))?;
+    for label in ["one", "two", "three"] {
+        let update = Update::new(ZONE).add(label, 60, "A", "192.0.2.9");
+        update.apply(server.udp())?;
+        let records = transfer(server.addr(), &[])?;
+        ensure!(records.iter().any(|it| it.starts_with(label)), "{records:#?}");
+    }
+    Ok(())
 }

@@ -74,8 +74,6 @@ fn an_update_of_a_signed_zone_validates_on_the_primary_and_on_bind() -> anyhow::
     let corefile = corefile(ALLOW_ADMIN, &directives).replace("to *", &format!("to {at}"));
     let server = UpdateServer::launch(portolan(), &corefile)?;
     server.nsupdate("update add old.example.org 300 A 192.0.2.8")?;
-    // BIND waits for a minute if its first transfer comes before the first signed version.
-    eventually(|| transfer(server.addr(), &[]))?;
     let bind = PeerKind::Bind.secondary(at, server.addr(), false)?;
     await_values(at, "old", "A", &["192.0.2.8"])?;
 

@@ -232,6 +232,11 @@ impl ZoneAssembler {
                 replaced.push(self.served.publish(Arc::new(self.not_ready())));
             }
         }
+        if is_due || !has_changed {
+            self.served.release_transfers();
+        } else if !fed.names.is_empty() {
+            self.served.hold_transfers();
+        }
         ZoneUpdateResult {
             due: self.next_version_at.filter(|_| has_changed && !is_due),
             replaced,

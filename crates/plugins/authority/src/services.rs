@@ -164,8 +164,7 @@ impl ZoneServices {
         tasks: &TaskTracker,
         (activated, stop): (&CancellationToken, &CancellationToken),
     ) -> anyhow::Result<Option<ServerBlockZones>> {
-        let block_keys = block.keys.iter().map(|key| format!("{:?}", key.value));
-        let block_id: String = block_keys.chain([block.view.to_owned()]).collect();
+        let block_id = block.id();
         // If several directives provide the same zone, the first one wins.
         let (secondary_zones, notified) =
             self.secondary_zones
@@ -202,10 +201,9 @@ impl ZoneServices {
             let report = presigned::report_expiry(active.clone());
             tasks.spawn(stop.clone().run_until_cancelled_owned(report));
         }
-        let layers = local.layers.to_vec();
         let names = LocalNameTracker::new(
             Arc::clone(&self.table),
-            layers,
+            local.layers.to_vec(),
             zone::aliases(block.zone),
             &local.gateways,
             &local.feeds,
@@ -272,6 +270,12 @@ impl ZoneServices {
 }
 
 impl ZoneDirectives<'_> {
+    /// Returns a string that identifies the block across reloads: its keys and its view.
+    fn id(&self) -> String {
+        let keys = self.keys.iter().map(|key| format!("{:?}", key.value));
+        keys.chain([self.view.to_owned()]).collect()
+    }
+
     /// Returns the `server` label of the block's metrics: its first listener.
     fn server_label(&self) -> anyhow::Result<String> {
         let first = self.keys.first();

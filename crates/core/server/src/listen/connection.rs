@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use portolan_proto::{Name, OPTION_PADDING, Query, Rtype, pad};
-use portolan_zone::ZoneMap;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use crate::ServedZones;
 use crate::clock::now;
 use crate::listen::connections::{
     BufferReservation, BufferedByteCounters, ConnectionBufferKind, ConnectionQuota,
@@ -32,7 +32,7 @@ use crate::{ClientLimits, ListenAddr, ListenerRouting, ListenerSettings};
 
 /// The maximum time that a zone transfer request waits for its zone to be loaded for the first
 /// time.
-const FIRST_VERSION_TIMEOUT: Duration = Duration::from_secs(2);
+const ZONE_VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state shared by all connections of one listener.
 pub(crate) struct ListenerContext {
@@ -136,20 +136,20 @@ impl ClientConnection {
         result.ok()
     }
 
-    /// Delays a transfer request for a zone that is configured but not loaded yet.
+    /// Delays a transfer request for a zone that has no version yet, or none with its latest
+    /// dynamic update.
     ///
-    /// The zone is usually loaded within a second, whereas a secondary that gets SERVFAIL may not
+    /// The version usually exists within a second, whereas a secondary that gets SERVFAIL may not
     /// try again for minutes.
-    pub(crate) async fn await_first_version(&self, message: &[u8]) {
-        if let Some((mut versions, apex)) = self.requested_zone(message) {
-            let first = versions.wait_for(|zones| zones.zone(&apex).is_some());
-            drop(timeout(FIRST_VERSION_TIMEOUT, first).await);
+    pub(crate) async fn await_zone_version(&self, message: &[u8]) {
+        if let Some((zones, apex)) = self.requested_zone(message) {
+            drop(timeout(ZONE_VERSION_TIMEOUT, zones.wait_for_version(&apex)).await);
         }
     }
 
-    /// Returns a channel with the current zone data, and the apex of the zone that `message` asks
+    /// Returns the zones of the server block, and the apex of the zone that `message` asks
     /// to transfer. Returns `None` unless it is a transfer request for a served zone.
-    fn requested_zone(&self, message: &[u8]) -> Option<(watch::Receiver<Arc<ZoneMap>>, Name)> {
+    fn requested_zone(&self, message: &[u8]) -> Option<(ServedZones, Name)> {
         let query = Query::read(message).ok();
         let query = query.filter(|it| matches!(it.qtype, Rtype::AXFR | Rtype::IXFR))?;
         let routing = self.listener.routing.load();
@@ -160,7 +160,7 @@ impl ClientConnection {
             query.qname.to_name(),
         );
         let is_served = zones.current().zone(&apex).is_some();
-        is_served.then(|| (zones.versions(), apex))
+        is_served.then(|| (zones.clone(), apex))
     }
 
     fn received<'m>(&self, message: &'m [u8], client: SocketAddr) -> ReceivedMessage<'m> {

@@ -3,9 +3,11 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
-use portolan_zone::ZoneMap;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use portolan_proto::Name;
+use portolan_zone::{ZoneMap, is_newer};
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// A shared handle to the zones of a server block. Clones refer to the same zones.
 ///
@@ -17,9 +19,51 @@ pub struct ServedZones {
     current: Arc<ArcSwap<ZoneMap>>,
     /// The version of the zones that was most recently published for transfers and NOTIFY.
     versions: watch::Sender<Arc<ZoneMap>>,
+    /// The versions before they are signed, if `versions` holds signed copies.
+    unsigned: Option<watch::Sender<Arc<ZoneMap>>>,
+    /// Set while an acknowledged change is in no version yet, and cancelled once it is.
+    next_version: Arc<ArcSwapOption<CancellationToken>>,
 }
 
 impl ServedZones {
+    /// Returns a handle to the same zones, through which signed copies of their versions are
+    /// published.
+    #[must_use]
+    pub fn for_signed_versions(&self) -> Self {
+        Self {
+            versions: watch::Sender::default(),
+            unsigned: Some(self.versions.clone()),
+            ..self.clone()
+        }
+    }
+
+    /// Makes transfers wait until [`Self::release_transfers`] is called, because a client that has
+    /// changed a zone expects to find its change in a transfer.
+    pub fn hold_transfers(&self) {
+        if self.next_version.load().is_none() {
+            self.next_version.store(Some(Arc::default()));
+        }
+    }
+
+    /// Lets transfers continue, after a version with all changes has been published.
+    pub fn release_transfers(&self) {
+        if let Some(next_version) = self.next_version.swap(None) {
+            next_version.cancel();
+        }
+    }
+
+    /// Waits until there is a version of the zone `apex` that contains all acknowledged changes.
+    pub(crate) async fn wait_for_version(&self, apex: &Name) {
+        if let Some(next_version) = self.next_version.load_full() {
+            next_version.cancelled().await;
+        }
+        let serial = |zones: &ZoneMap| Some(zones.zone(apex)?.soa().serial);
+        let latest = self.unsigned.as_ref().and_then(|it| serial(&it.borrow()));
+        let is_recent = |own| latest.is_none_or(|latest| !is_newer(latest, own));
+        let mut versions = self.versions();
+        drop(versions.wait_for(|it| serial(it).is_some_and(is_recent)).await);
+    }
+
     /// Returns the zones that queries are currently answered from, without locking.
     pub fn current(&self) -> impl Deref<Target = Arc<ZoneMap>> + use<> {
         self.current.load()

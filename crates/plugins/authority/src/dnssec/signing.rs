@@ -127,7 +127,7 @@ impl SigningServices {
             earliest: self.earliest,
             cache: Arc::clone(&retained.cache),
         };
-        let transferred = ServedZones::default();
+        let transferred = served.for_signed_versions();
         if !block.transfer.is_empty() {
             let within = block
                 .transfer

@@ -66,7 +66,7 @@ async fn answer(
     let read = timeout(connection.limits.read, read_query(connection, receive)).await;
     let message = read.map_err(|_| DoqErrorCode::ProtocolError)??;
     let is_padded = connection.should_pad(&message);
-    connection.await_first_version(&message).await;
+    connection.await_zone_version(&message).await;
     connection.wait_for_buffer_space().await;
     let handled = connection.handle(&message, connection.client);
     drop(message);

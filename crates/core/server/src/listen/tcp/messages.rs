@@ -161,7 +161,7 @@ async fn read_all(
         let Some((permit, message)) = next else {
             return;
         };
-        connection.await_first_version(&message).await;
+        connection.await_zone_version(&message).await;
         connection.wait_for_buffer_space().await;
         answer(connection, &message, &sender, permit);
         if connection.unsent() > YIELD_THRESHOLD {
