@@ -119,7 +119,7 @@ fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow
     )?;
     let await_web = |expected: &[&str]| {
         eventually(|| server.ensure_values("web", "A", expected))
-        .with_context(|| format!("{}\n{}", publisher.output(), server.output()))
+            .with_context(|| format!("{}\n{}", publisher.output(), server.output()))
     };
     await_web(&["198.51.100.1"])?;
     run("second", "web", "198.51.100.2");
@@ -143,7 +143,10 @@ fn a_transfer_contains_every_update_that_was_acknowledged_before_it() -> anyhow:
         let update = Update::new(ZONE).add(label, 60, "A", "192.0.2.9");
         update.apply(server.udp())?;
         let records = transfer(server.addr(), &[])?;
-        ensure!(records.iter().any(|it| it.starts_with(label)), "{records:#?}");
+        ensure!(
+            records.iter().any(|it| it.starts_with(label)),
+            "{records:#?}"
+        );
     }
     Ok(())
 }

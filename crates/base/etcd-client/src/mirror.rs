@@ -25,6 +25,9 @@ const MIN_RETRY_DELAY: Duration = Duration::from_millis(50);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The delay after the byte limit was exceeded. Each attempt reads up to that limit.
 const OVERSIZE_RETRY_DELAY: Duration = Duration::from_secs(30);
+/// The length of an outage after which all keys are read again. A cluster that was restored from a
+/// backup meanwhile may keep its ID, and may already have passed the revision of the copy.
+const MAX_RESUMABLE_OUTAGE: Duration = Duration::from_secs(10);
 /// The interval of the read that shows that the member still responds and has a quorum.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of keys in one page of a full read.
@@ -134,7 +137,10 @@ impl Mirror {
             }
             {
                 let mut status = self.handle.lock();
-                status.failing_since.get_or_insert_with(now);
+                let since = *status.failing_since.get_or_insert_with(now);
+                if now().duration_since(since).unwrap_or_default() > MAX_RESUMABLE_OUTAGE {
+                    self.position = None;
+                }
                 status.last_error = Some(error);
             }
             consumer.status_changed(&self.handle.status());

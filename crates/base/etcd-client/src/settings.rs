@@ -86,6 +86,11 @@ impl ConnectionSettings {
             "endpoint" => {
                 let tokens = words.expect_rest()?.iter();
                 let endpoints = tokens.map(|token| {
+                    // Otherwise, the password after it would be looked up as a host name.
+                    if matches!(&*token.text, "credentials" | "tls") {
+                        let message = format!("put '{}' on a line of its own", token.text);
+                        return Err(words.error_at(token, message));
+                    }
                     parse_endpoint(&token.text).map_err(|message| words.error_at(token, message))
                 });
                 self.endpoints = endpoints.collect::<Result<_, _>>()?;

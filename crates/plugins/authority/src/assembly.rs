@@ -186,7 +186,7 @@ impl ZoneAssembler {
     /// with a new serial is published within `MIN_VERSION_INTERVAL`.
     fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
         let fed = self.names.feeds.take_changes();
-        let replaced_zones = self.sync_zones(&fed.restructured);
+        let replaced_zones = self.sync_zones(&self.names.with_aliases(fed.restructured));
         let mut touched = self.sync_names(&fed.names, &replaced_zones);
         touched.extend(self.sync_stored_serials());
         touched.extend(self.sync_signers(&replaced_zones, now.seconds));
@@ -253,7 +253,7 @@ impl ZoneAssembler {
     /// Marks the zones whose feeds have not loaded as not ready, because a transfer would remove
     /// their records from the secondaries.
     fn without_loading(&self, mut zones: Arc<ZoneMap>) -> Arc<ZoneMap> {
-        for apex in self.names.feeds.loading() {
+        for apex in self.names.loading() {
             Arc::make_mut(&mut zones).insert(apex, Err(ZoneUnavailable::NotReady));
         }
         zones
@@ -442,7 +442,7 @@ impl ZoneAssembler {
 
     /// Assigns new serials to the changed zones, and returns their apexes.
     fn assign_serials(&mut self, now: ClockReading) -> Vec<Name> {
-        let loading = self.names.feeds.loading();
+        let loading = self.names.loading();
         let changed = self.zones.iter_mut().filter(|(_, zone)| zone.has_changed);
         let numbered = changed.map(|(apex, zone)| {
             zone.has_changed = false;

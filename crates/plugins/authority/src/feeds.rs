@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use portolan_proto::{DecodedReply, ExtendedDnsError, Qname, Rcode, Rtype};
+use portolan_proto::{DecodedReply, ExtendedDnsError, Name, Qname, Rcode, Rtype};
 use portolan_server::{
     DnsRequest, QueryStage, QueryStageResult, ServedZones, SimpleStageQuery, SimpleStageResult,
     ZoneFeed,
@@ -46,6 +46,8 @@ pub(crate) struct LoadingFeedsStage {
     zones: Arc<dyn QueryStage>,
     served: ServedZones,
     feeds: Vec<Arc<ZoneFeed>>,
+    /// The alias zones, as pairs of the alias and the zone whose names it mirrors.
+    aliases: Vec<(Name, Name)>,
 }
 
 impl LoadingFeedsStage {
@@ -54,6 +56,7 @@ impl LoadingFeedsStage {
         zones: Arc<dyn QueryStage>,
         served: ServedZones,
         feeds: Vec<Arc<ZoneFeed>>,
+        aliases: Vec<(Name, Name)>,
     ) -> Arc<dyn QueryStage> {
         match feeds.is_empty() {
             true => zones,
@@ -61,6 +64,7 @@ impl LoadingFeedsStage {
                 zones,
                 served,
                 feeds,
+                aliases,
             }),
         }
     }
@@ -68,7 +72,12 @@ impl LoadingFeedsStage {
     /// Returns a feed of the zone of `qname` that has not loaded.
     fn loading_feed(&self, qname: &Qname) -> Option<&Arc<ZoneFeed>> {
         let mut loading = self.feeds.iter().filter(|feed| !feed.is_loaded());
-        loading.find(|feed| self.served.current().apex_of(&qname.to_name()) == Some(feed.apex()))
+        loading.find(|feed| {
+            let zones = self.served.current();
+            zones.apex_of(&qname.to_name()).is_some_and(|apex| {
+                apex == feed.apex() || self.aliases.contains(&(apex.clone(), feed.apex().clone()))
+            })
+        })
     }
 }
 

@@ -263,7 +263,7 @@ impl ZoneServices {
         Ok(Some(ServerBlockZones {
             transfers,
             active,
-            stage: LoadingFeedsStage::wrap(stage, served, local.feeds),
+            stage: LoadingFeedsStage::wrap(stage, served, local.feeds, zone::aliases(block.zone)),
             notified,
         }))
     }

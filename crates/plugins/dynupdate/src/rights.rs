@@ -44,7 +44,11 @@ impl KeyRights<'_> {
             Rtype::ANY => format!("key {key} may not delete all RRsets of {owner}"),
             _ => format!("key {key} may not change {owner} {type_name}"),
         };
-        let hint = format!("Add this line to dynupdate: allow {key} {owner} {type_name}");
+        let scope = match name.is_wildcard() {
+            true => ", where it also covers all names that the wildcard matches",
+            false => "",
+        };
+        let hint = format!("Add this line to dynupdate{scope}: allow {key} {owner} {type_name}");
         let refusal = Refusal::new(RefusalKind::NotPermitted, reason);
         Err(refusal.about(name, rtype).with_hint(hint))
     }

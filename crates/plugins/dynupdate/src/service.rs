@@ -170,7 +170,8 @@ impl DynupdateService {
         for PlannedZone { writer, .. } in &plan.0 {
             let mut users = plan.0.iter().filter(|it| Arc::ptr_eq(&it.writer, writer));
             let path = users.find_map(|it| seed_path(&it.settings));
-            writer.zone.seed.send_replace(path);
+            let replace = |seed: &mut _| std::mem::replace(seed, path.clone()) != path;
+            writer.zone.seed.send_if_modified(replace);
         }
         self.active = plan;
         for WriterEntry { key, .. } in &self.writers {

@@ -84,11 +84,10 @@ impl ZoneWriter {
                         watch_from = Some(Instant::now() + RETRY_INTERVAL);
                     }
                 }
-                _ = seed.changed() => {
-                    if let Err(error) = self.seed().await {
-                        self.fail(&error);
-                    }
-                }
+                _ = seed.changed() => match self.seed().await {
+                    Ok(()) => self.warn_of_unused_seed(),
+                    Err(error) => self.fail(&error),
+                },
                 () = stop.cancelled(), if !self.queue.is_closed() => self.queue.close(),
             }
         }
@@ -115,6 +114,11 @@ impl ZoneWriter {
         let stored = self.store.open().await?;
         self.apply(&stored, false);
         self.seed().await?;
+        self.warn_of_unused_seed();
+        self.publish().await
+    }
+
+    fn warn_of_unused_seed(&self) {
         if let Some(path) = self.zone.seed.borrow().as_ref()
             && !self.zone.records().is_seeded(&self.zone.apex)
         {
@@ -125,7 +129,6 @@ impl ZoneWriter {
                 "the seed file is not used, because the store already contains the zone"
             );
         }
-        self.publish().await
     }
 
     /// Fills the store from the seed file, unless it contains the zone.

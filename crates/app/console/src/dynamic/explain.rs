@@ -214,7 +214,12 @@ impl DynamicQuery<'_> {
             refusal, origin, ..
         } = refused;
         let change = describe_change(origin, "sent an update for it", self.is_authorized);
-        let (rcode, reason) = (refusal.rcode(), &refusal.reason);
+        let rcode = refusal.rcode();
+        // The cause of a failure names the path or the address of the store.
+        let reason = match refusal.kind == RefusalKind::StoreFailed && !self.is_authorized {
+            true => "the store has failed",
+            false => &refusal.reason,
+        };
         SecondaryAnswerCause {
             cause: "update_refused".to_owned(),
             text: format!("{change}, and got {rcode}: {reason}."),

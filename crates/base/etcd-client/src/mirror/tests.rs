@@ -15,7 +15,9 @@ use crate::{ConnectionSettings, Transaction};
 
 /// A consumer that keeps the keys, and counts the full reads.
 #[derive(Clone, Default)]
-struct Copied(Arc<Mutex<(BTreeMap<Vec<u8>, Vec<u8>>, usize)>>);
+struct Copied(Arc<Mutex<(Keys, usize)>>);
+
+type Keys = BTreeMap<Vec<u8>, Vec<u8>>;
 
 struct Running {
     runtime: Runtime,

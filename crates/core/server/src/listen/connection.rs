@@ -14,7 +14,6 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::ServedZones;
 use crate::clock::now;
 use crate::listen::connections::{
     BufferReservation, BufferedByteCounters, ConnectionBufferKind, ConnectionQuota,
@@ -28,10 +27,9 @@ use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::pending_update::PendingUpdate;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
-use crate::{ClientLimits, ListenAddr, ListenerRouting, ListenerSettings};
+use crate::{ClientLimits, ListenAddr, ListenerRouting, ListenerSettings, ServedZones};
 
-/// The maximum time that a zone transfer request waits for its zone to be loaded for the first
-/// time.
+/// The maximum time that a zone transfer request waits for a current version of its zone.
 const ZONE_VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state shared by all connections of one listener.

@@ -61,7 +61,11 @@ impl ServedZones {
         let latest = self.unsigned.as_ref().and_then(|it| serial(&it.borrow()));
         let is_recent = |own| latest.is_none_or(|latest| !is_newer(latest, own));
         let mut versions = self.versions();
-        drop(versions.wait_for(|it| serial(it).is_some_and(is_recent)).await);
+        drop(
+            versions
+                .wait_for(|it| serial(it).is_some_and(is_recent))
+                .await,
+        );
     }
 
     /// Returns the zones that queries are currently answered from, without locking.

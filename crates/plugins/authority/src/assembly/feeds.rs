@@ -86,7 +86,7 @@ impl FeedTracker {
     }
 
     /// Returns the zones with a feed that has no content yet.
-    pub(super) fn loading(&self) -> Vec<Name> {
+    pub(super) fn loading(&self) -> BTreeSet<Name> {
         let loading = self.0.iter().filter(|(_, content)| content.is_none());
         loading.map(|(feed, _)| feed.apex().clone()).collect()
     }

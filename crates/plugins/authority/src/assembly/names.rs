@@ -87,6 +87,21 @@ impl LocalNameTracker {
         names
     }
 
+    /// Returns the zones with a feed that has no content yet, and their aliases.
+    pub(super) fn loading(&self) -> BTreeSet<Name> {
+        self.with_aliases(self.feeds.loading())
+    }
+
+    /// Returns `zones` with their aliases.
+    pub(super) fn with_aliases(&self, mut zones: BTreeSet<Name>) -> BTreeSet<Name> {
+        for (alias, zone) in &self.aliases {
+            if zones.contains(zone) {
+                zones.insert(alias.clone());
+            }
+        }
+        zones
+    }
+
     /// Returns whether any record table layer can have names in the zone `apex`, whether or not it
     /// has any now.
     pub(crate) fn overlap(&self, apex: &Name) -> bool {

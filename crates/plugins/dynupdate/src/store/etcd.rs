@@ -160,6 +160,10 @@ impl EtcdStore {
             return Ok(());
         }
         let error = self.copy.borrow().mirror_error.clone();
+        if error.is_none() && before != 0 && self.copy.borrow().revision == before {
+            // Reads work but the watch is silent, so only a new one can catch up.
+            self.mirror.request_reload();
+        }
         let error = error.unwrap_or_else(|| self.timed_out("the watch is behind"));
         Err(self.error("watch", &error))
     }

@@ -118,7 +118,15 @@ impl<'a> ZoneDraft<'a> {
             EditAction::Modify { ttl, add, remove } if current_ttl.is_some() || !add.is_empty() => {
                 let ttl = ttl.or(current_ttl).unwrap_or(DEFAULT_TTL);
                 draft.sets.entry(rtype).or_default().ttl = ttl;
-                (remove.iter()).try_for_each(|value| self.delete_value(name, rtype, value))?;
+                for value in remove {
+                    match self.delete_value(name, rtype, value) {
+                        // The SOA or the last NS record may be removed if another replaces it.
+                        Err(it) if it.kind == RefusalKind::Conflict && !add.is_empty() => {
+                            self.name(name)?.sets.remove(&rtype);
+                        }
+                        result => result?,
+                    }
+                }
                 (add.iter()).try_for_each(|value| self.add(name, rtype, ttl, value))
             }
             EditAction::Delete if current_ttl.is_some() => self.delete_rrset(name, rtype),

@@ -334,6 +334,30 @@ fn the_updates_of_a_batch_see_each_other_and_respect_the_limits_of_the_store() {
 }
 
 #[test]
+fn an_edit_may_replace_the_only_name_server_but_not_remove_it() {
+    let mut zone = TestZone::seeded();
+    let name_servers = |zone: &TestZone| -> Vec<Vec<u8>> {
+        let sets = zone.records.rrsets(&apex()).iter();
+        let sets = sets.filter(|set| set.rtype() == Rtype::NS);
+        let values = sets.flat_map(|set| set.rrset.borrowed().rdata());
+        values.map(<[u8]>::to_vec).collect()
+    };
+    let old = name_servers(&zone);
+    for (is_replaced, result) in [(false, Err(RefusalKind::Conflict)), (true, Ok(()))] {
+        let modify = |new| EditAction::Modify {
+            ttl: None,
+            add: if is_replaced { new } else { Vec::new() },
+            remove: old.clone(),
+        };
+        assert_eq!(
+            zone.edit("@ 0 IN NS new.", modify, VersionCondition::None),
+            result
+        );
+    }
+    assert_eq!(name_servers(&zone), [b"\x03new\0"]);
+}
+
+#[test]
 fn an_edit_checks_its_condition_and_fails_where_an_update_is_ignored() {
     use VersionCondition::{Absent, None as Always, OneOf};
     let set = |values| EditAction::Set { ttl: 9, values };

@@ -123,7 +123,10 @@ impl<'c> Resolver<'c> {
             return Selected::Alias(alias);
         }
         if !selection.is_complete {
-            entries = self.select(&pattern, qtype).entries;
+            let typed = self.select(&pattern, qtype);
+            // NODATA is certain only if all keys of the type have been examined.
+            let first = first.filter(|_| typed.is_complete);
+            entries = typed.entries;
             retain_group(&mut entries, group);
             if entries.is_empty() {
                 return first.map_or(Selected::TooBroad, |it| Selected::Entries(vec![it]));
