@@ -175,7 +175,7 @@ impl QueryGenerator {
         }
     }
 
-    /// Returns whether `response` has the code that the names call for. The records are checked only
+    /// Returns whether `response` has the expected response code. The records are checked only
     /// on request, because the echo server returns none.
     pub(crate) fn is_expected(&self, response: &[u8]) -> bool {
         let expected = match self.selection {

@@ -79,7 +79,7 @@ impl ResourceScenario {
         }
     }
 
-    /// Describes the things without which the scenario is left out.
+    /// Describes the requirements of the scenario, which is skipped if one is missing.
     pub(crate) fn requirements(self) -> &'static str {
         match self {
             Self::ListMemory | Self::HistorySize | Self::ForwardMemory => "knotd",

@@ -32,7 +32,7 @@ services:
       ETCD_INITIAL_ADVERTISE_PEER_URLS: https://${HOSTIP}:2380
       ETCD_LISTEN_CLIENT_URLS: https://${HOSTIP}:2379
       ETCD_ADVERTISE_CLIENT_URLS: https://${HOSTIP}:2379
-      # Whoever can write to etcd can change the zone, so clients and peers need a certificate.
+      # Write access to etcd allows changing the zone, so clients and peers need a certificate.
       ETCD_CLIENT_CERT_AUTH: "true"
       ETCD_TRUSTED_CA_FILE: /run/secrets/etcd-ca
       ETCD_CERT_FILE: /run/secrets/etcd-cert

@@ -19,7 +19,7 @@ const PEBBLE_CONFIGURATION: &str = r#"{"pebble": {
     "httpPort": 5002, "tlsPort": 5001
 }}"#;
 
-/// Portolan on one host, and on another an authority that validates challenges by querying it.
+/// Two hosts: one runs Portolan, and the other an ACME server that queries it for challenges.
 struct AcmeFixture {
     dns: GuideHost,
     server: TestServer,

@@ -1,4 +1,4 @@
-//! Tests of zones in which containers and dynamic records meet, and of `publish` as a client.
+//! Tests of zones with both containers and dynamic records, and of `publish` as a client.
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;

@@ -81,7 +81,7 @@ fn a_reload_keeps_the_records_of_a_server_without_a_database() -> anyhow::Result
 }
 
 /// Kills and restarts a server again and again while clients send updates. After each restart, the
-/// zone must contain every update that was ever acknowledged, and no half of any other.
+/// zone must contain every update that was ever acknowledged, and no partial update.
 ///
 /// The server needs [`KILL_PROPERTIES`], and may use any store. The test needs `dig`.
 pub(crate) fn ensure_kills_lose_nothing(server: &mut UpdateServer) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! The records that keys provide.
+//! Tests of the records that keys provide.
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;

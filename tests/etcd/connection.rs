@@ -1,4 +1,4 @@
-//! Credentials and TLS.
+//! Tests of credentials and TLS.
 
 use anyhow::ensure;
 use portolan_testkit::etcd::EtcdCluster;

@@ -1,4 +1,4 @@
-//! Keys as a source of a zone.
+//! Tests of `exact`, which makes the keys a source of a zone.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! Skipped keys, limits, and the output of `status`, `explain` and `records`.
+//! Tests of skipped keys, limits, and the output of `status`, `explain` and `records`.
 
 use anyhow::ensure;
 

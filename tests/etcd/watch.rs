@@ -1,4 +1,4 @@
-//! Changes, leases and outages.
+//! Tests of changes, leases and outages.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Generates random updates, valid and invalid.
 //!
-//! There are few names and values, so that updates often meet the records of earlier ones. Updates
-//! stay clear of the differences from BIND that the manual lists: they contain no DNSSEC types and
+//! There are few names and values, so that updates often affect the records of earlier ones. Updates
+//! avoid the differences from BIND that the manual lists: they contain no DNSSEC types and
 //! no name servers within the zone, and an invalid update has only one fault.
 
 use std::collections::BTreeSet;

@@ -125,8 +125,8 @@ pub struct RecordItem {
 /// The source of a record, such as a container, a line of a file or a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordProvenance {
-    /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone`,
-    /// `dynamic` or `config`.
+    /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`,
+    /// `zone`, `etcd`, `dynamic` or `config`.
     pub kind: String,
     /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -155,7 +155,7 @@ impl EtcdClient {
         }
         let mut result = Err(EtcdError::Refused("there is no endpoint".to_owned()));
         for endpoint in current.endpoints.clone() {
-            // Rotating first lets the next caller go on, even if this one stops waiting.
+            // Rotating first makes the next caller try another endpoint if this call is cancelled.
             current.endpoints.rotate_left(1);
             let open =
                 Connection::open(&endpoint, &shared.settings, &shared.tracker, &shared.cancel);

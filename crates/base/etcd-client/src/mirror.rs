@@ -1,4 +1,4 @@
-//! Keeping a copy of all keys below a prefix current.
+//! Keeps a copy of all keys below a prefix up to date.
 
 mod sizes;
 #[cfg(test)]
@@ -223,7 +223,7 @@ impl Mirror {
         connection: &Connection,
         consumer: &mut impl MirrorConsumer,
     ) -> Result<(u64, i64), EtcdError> {
-        // A short request comes first, so that a frozen member does not get the time of a page.
+        // A small request comes first, so a frozen member is noticed before the long page timeout.
         let probe = read_header(connection, self.prefix.clone()).await?;
         note_contact(&self.handle, connection);
         let (cluster_id, revision) = probe;

@@ -144,7 +144,7 @@ impl ConnectionSettings {
         self.endpoints().iter().map(Endpoint::to_string).collect()
     }
 
-    /// Returns the certificate and key files that the settings name.
+    /// Returns the paths of the configured certificate and key files.
     pub fn files(&self) -> Vec<PathBuf> {
         let files = self.tls.clone().unwrap_or_default();
         let identity = files.identity.into_iter().flat_map(<[PathBuf; 2]>::from);

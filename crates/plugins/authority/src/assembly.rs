@@ -396,7 +396,7 @@ impl ZoneAssembler {
         touched
     }
 
-    /// Takes over the serials that are stored with dynamic records, and returns the apexes of the
+    /// Applies the serials that are stored with dynamic records, and returns the apexes of the
     /// zones whose stored serial changed.
     fn sync_stored_serials(&mut self) -> Vec<Name> {
         let mut touched = Vec::new();

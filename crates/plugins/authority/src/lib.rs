@@ -3,9 +3,9 @@
 //!
 //! [`mod@file`], [`auto`], [`zone`] and [`secondary`] each provide the current state of their own
 //! zones, and so does `k8s_gateway`. The `assembly` module merges these zones with the block's
-//! local names and the records of `dynupdate` and `etcd`, and publishes the result as numbered versions. [`dnssec`] signs the versions, and
-//! [`transfer`] offers them to secondaries. [`ZoneServices::serve`] connects all this for one
-//! server block.
+//! local names and the records of `dynupdate` and `etcd`, and publishes the result as numbered
+//! versions. [`dnssec`] signs the versions, and [`transfer`] offers them to secondaries.
+//! [`ZoneServices::serve`] connects all this for one server block.
 
 #![forbid(unsafe_code)]
 

@@ -83,7 +83,7 @@ pub struct EtcdStoreSettings {
 
 const DEFAULT_ETCD_PATH: &str = "/portolan";
 
-/// The most records that a message can hold.
+/// The maximum number of records in one section of a message.
 const MAX_UPDATE_RECORDS: usize = 65_535;
 
 /// Parses the `dynupdate` directives of a server block.

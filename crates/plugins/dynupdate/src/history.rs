@@ -14,7 +14,7 @@ use crate::refusal::Refusal;
 pub struct RefusedUpdate {
     /// The name that the refusal is about, or else the first name of the update.
     pub name: Name,
-    /// The type that goes with `name`.
+    /// The type of the record at `name`.
     pub rtype: Rtype,
     /// The reason.
     pub refusal: Refusal,

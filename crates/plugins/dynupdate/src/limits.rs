@@ -22,7 +22,7 @@ pub(crate) const MAX_REFUSALS: usize = 256;
 /// The number of deleted RRsets that are kept for each zone.
 pub(crate) const MAX_DELETIONS: usize = 256;
 
-/// The maximum number of log lines a second about the unsigned updates of one server block.
+/// The maximum number of log lines per second about the unsigned updates of one server block.
 pub(crate) const MAX_UNSIGNED_LOG_LINES: u32 = 10;
 
 /// The maximum number of RRsets that the log line of one update lists.

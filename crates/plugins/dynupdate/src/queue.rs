@@ -35,7 +35,7 @@ pub(crate) struct PendingChange {
 pub struct BlockSources {
     /// The records of the block's other sources.
     pub others: Option<Arc<dyn OtherZoneSources>>,
-    /// The zones as they are served, which know the current serials.
+    /// The served zones, from which the current serials are read.
     pub served: ServedZones,
     /// The loading progress of the other sources.
     pub startup: SourceStartupProgress,

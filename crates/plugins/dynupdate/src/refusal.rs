@@ -28,7 +28,7 @@ pub enum RefusalKind {
     UnknownZone,
     /// A name is outside the zone. HTTP 404.
     OutsideZone,
-    /// The RRset that an edit deletes from does not exist. HTTP 404.
+    /// The RRset that an edit deletes from does not exist. HTTP 412 if the edit requires it.
     NotFound,
     /// The update is not signed, or its key lacks a permission.
     NotPermitted,
@@ -46,7 +46,7 @@ pub enum RefusalKind {
     ZoneFull,
     /// The zone is loading, or too many changes are waiting. HTTP 503.
     NotReady,
-    /// The store cannot be read or written. HTTP 503.
+    /// The store cannot be read or written. HTTP 503 for etcd, otherwise 507.
     StoreFailed,
 }
 

@@ -36,7 +36,7 @@ pub struct DynupdateService {
     state_directory: StateDirectory,
     files: DatabaseFiles,
     metrics: DynupdateMetrics,
-    /// The writers that run or are ending.
+    /// The writers that are running or stopping.
     writers: Vec<WriterEntry>,
     /// The zones of the active configuration.
     active: DynupdatePlan,
@@ -67,7 +67,7 @@ struct PlannedZone {
     settings: Arc<Located<DynupdateSettings>>,
 }
 
-/// The right to use a writer, which stops when this is dropped.
+/// A handle that keeps a writer running until it is dropped.
 struct WriterLease {
     zone: Arc<SharedZone>,
     stop: CancellationToken,
@@ -130,9 +130,9 @@ impl DynupdateService {
         PlannedZones(zones)
     }
 
-    /// Waits until the zones of `plan` have loaded, but for those in etcd at most `etcd_timeout`.
-    /// No file is opened before the process has its final user, so until then this does not wait
-    /// for databases.
+    /// Waits until the zones of `plan` have loaded. The wait for zones in etcd ends after
+    /// `etcd_timeout`. No file is opened before the process has switched users, so until then this
+    /// does not wait for databases.
     ///
     /// # Errors
     ///

@@ -75,7 +75,7 @@ pub(crate) struct ZoneCommit {
 pub(crate) enum CommitOutcome {
     /// The change is durable.
     Done,
-    /// Another writer was first, and nothing was written. The writer catches up and plans again.
+    /// Another host changed the zone, so nothing was written. The writer catches up and retries.
     Conflict,
 }
 

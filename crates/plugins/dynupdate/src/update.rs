@@ -122,7 +122,7 @@ impl<'a> BatchPlanner<'a> {
         let Some(stored_bytes) = self.checked_size(&outcome.names)? else {
             return Ok(None);
         };
-        // RFC 2136 section 3.6: the serial rises, unless the update has raised it.
+        // RFC 2136 section 3.6: increment the serial, unless the update has set it.
         let serial = (outcome.serial).unwrap_or_else(|| self.next_serial(context.origin));
         self.change.serial = Some(serial);
         self.change.names.extend(outcome.names);

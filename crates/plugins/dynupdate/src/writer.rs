@@ -216,7 +216,7 @@ impl ZoneWriter {
         Ok(is_done.then_some(results))
     }
 
-    /// Stores and publishes a change. Returns `false` if another host was first.
+    /// Stores and publishes a change. Returns `false` if another host changed the zone first.
     async fn commit(
         &mut self,
         change: Arc<ZoneChange>,

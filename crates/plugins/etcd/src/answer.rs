@@ -35,7 +35,7 @@ pub(crate) struct Answer<'c> {
     pub(crate) entries: Vec<&'c Entry>,
 }
 
-/// The way in which the lookup of a query ends.
+/// The outcome of the lookup for a query.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum AnswerEnd {
     /// The reply is complete. It may have no records of the queried type.
@@ -74,7 +74,7 @@ impl<'c> Resolver<'c> {
         for links in 0..=MAX_LINKS {
             let set = match self.look_up(apex, &name, qtype) {
                 Lookup::Found(set) => set,
-                // Another directive may have the target.
+                // Another directive may answer for the target.
                 Lookup::Missing if links > 0 => return AnswerEnd::Alias(name),
                 Lookup::Missing => {
                     if name != *apex {

@@ -23,7 +23,7 @@ pub(crate) struct KeyCopy {
     /// The entries with an invalid key or value.
     pub(crate) skipped: SortedEntries,
     /// The valid entries for each of [`INDEXED_TYPES`]. They let a query find the one mail server
-    /// among 100,000 addresses without reading those.
+    /// among 100,000 addresses without scanning them.
     by_type: [SortedEntries; INDEXED_TYPES.len()],
 }
 

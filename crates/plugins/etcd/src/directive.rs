@@ -119,7 +119,7 @@ fn read(scope: &mut DirectiveParseContext<'_>, directive: &RawDirective) -> Etcd
         }
         Ok(())
     });
-    // A default gives way to the other limit.
+    // If only one limit is set, the default of the other is adjusted so that min <= max.
     let defaults = etcd.lease_ttl;
     etcd.lease_ttl = LeaseTtlLimits {
         min: min.unwrap_or_else(|| defaults.min.min(max.unwrap_or(MAX_TTL))),

@@ -14,7 +14,7 @@ pub(crate) const MAX_EXAMINED_KEYS: usize = 2_000;
 #[derive(Debug)]
 pub(crate) struct KeyPattern {
     pub(crate) path: Vec<u8>,
-    /// The length of the start of `path` in which every label stands for itself.
+    /// The length of the start of `path` in which all labels are literal.
     literal_len: usize,
 }
 
@@ -37,7 +37,7 @@ impl KeyPattern {
         }
     }
 
-    /// Creates a pattern in which every label stands for itself.
+    /// Creates a pattern in which all labels are literal.
     pub(crate) fn literal(name: &Name) -> Self {
         Self::of_query(name, name)
     }
@@ -108,7 +108,7 @@ pub(crate) fn shallowest<'c>(
     entries.filter(move |entry| Some(entry.depth()) == depth)
 }
 
-/// Returns the group on which the shallowest entries agree. Those without a group have no say.
+/// Returns the group on which the shallowest entries agree. Ungrouped entries are ignored.
 pub(crate) fn agreed_group<'c>(entries: &[&'c Entry]) -> Option<&'c str> {
     let top = shallowest(entries.iter().copied());
     let mut groups = top.filter_map(|entry| entry.service.group.as_deref());

@@ -27,10 +27,10 @@ use crate::directive::{EtcdDirective, PLUGIN};
 use crate::exact::{ExactZone, ExactZoneSettings};
 use crate::problems;
 
-/// The maximum number of leases that are looked up before the zones get their TTLs.
+/// The maximum number of leases that are looked up before the TTLs in the zones are updated.
 const MAX_LEASE_BATCH: usize = 1_000;
 
-/// The pause after a batch of lease lookups, in which the next batch collects.
+/// The pause after a batch of lease lookups, during which new leases are queued.
 const LEASE_BATCH_PAUSE: Duration = Duration::from_millis(100);
 
 const LEASE_RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -50,7 +50,7 @@ struct CopyUpdater {
     writer: Arc<CopyWriter>,
     mirror: MirrorHandle,
     loaded: watch::Sender<bool>,
-    /// Wakes the task that looks up leases.
+    /// The signal that wakes the task that looks up leases.
     changed: Arc<Notify>,
 }
 

@@ -238,8 +238,8 @@ impl DynamicQuery<'_> {
 }
 
 impl QueryExplanation {
-    /// Makes `found` the main cause if it `may_lead` and no better reason for a negative answer is
-    /// known, and otherwise adds it as a note.
+    /// Makes `found` the main cause if `may_lead` is set and no better reason for a negative answer
+    /// is known. Otherwise, adds it as a note.
     fn add_cause(&mut self, found: SecondaryAnswerCause, may_lead: bool) {
         let is_vague = matches!(&*self.cause, "zone" | "not_in_zone" | "misspelled");
         if may_lead && is_vague && self.records.is_empty() {

@@ -34,7 +34,7 @@ pub struct DynamicRrsetItem {
     pub author: String,
     /// The time of the last change, in UTC.
     pub time: String,
-    /// The address from which the last change came. Only authorized readers get it.
+    /// The address from which the last change came. Only authorized requests receive it.
     pub client: Option<String>,
 }
 

@@ -126,7 +126,7 @@ pub(crate) fn of_zone_record(
     }))
 }
 
-/// Returns why none of `blocks` answers with a record of their directive `etcd`.
+/// Returns why none of `blocks` answers with a record from the given `etcd` directive.
 pub(crate) fn of_etcd_record(
     blocks: &[&ActiveServerBlock],
     etcd: &RunningEtcd,

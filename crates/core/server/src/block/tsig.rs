@@ -87,7 +87,7 @@ impl TsigPolicy {
 }
 
 impl TsigResponseSigner {
-    /// Creates a signer for a response of at most `limit` octets.
+    /// Creates a signer for a response of at most `limit` bytes.
     pub(crate) fn new(signer: TsigSigner, limit: usize) -> Self {
         Self { signer, limit }
     }

@@ -21,7 +21,7 @@ const LOG_PERIOD: Duration = Duration::from_mins(1);
 /// The maximum number of zones that one log line lists.
 const MAX_LISTED_ZONES: usize = 10;
 
-/// The reason for the log if a message is signed with HMAC-MD5.
+/// The reason that is logged for a message that is signed with HMAC-MD5.
 const MD5_REASON: &str = "BADKEY: HMAC-MD5 is not supported: configure the client to use \
                           hmac-sha256; for certbot, set dns_rfc2136_algorithm = HMAC-SHA256";
 

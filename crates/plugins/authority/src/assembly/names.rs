@@ -1,4 +1,4 @@
-//! Reads a block's local names from the record table and from its feeds, for merging into its zones.
+//! Reads a block's local names from the record table and the feeds, for merging into its zones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

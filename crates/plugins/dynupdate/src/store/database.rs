@@ -100,8 +100,8 @@ impl RecordDatabase {
     pub(super) fn commit(&self, apex: &Name, change: &ZoneChange) -> Result<(), DatabaseError> {
         guarded(|| {
             let mut transaction = self.0.begin_write()?;
-            // Otherwise, recovery would take damage to the last commit for an interrupted write,
-            // and return to the commit before it without an error.
+            // Otherwise, recovery would mistake a damaged last commit for an interrupted write,
+            // and silently roll back to the previous commit.
             transaction.set_two_phase_commit(true);
             let mut names = transaction.open_table(NAMES)?;
             for (name, sets) in &change.names {
@@ -121,8 +121,8 @@ impl RecordDatabase {
         })
     }
 
-    /// Creates an empty database. It gets its name last, so that a crash or a full disk cannot
-    /// leave a file that looks damaged.
+    /// Creates an empty database under a temporary name and then renames it, so that a crash or a
+    /// full disk cannot leave a file that looks damaged.
     fn create(path: &Path) -> Result<Self, DatabaseError> {
         let temporary = path.with_added_extension("new");
         let mut options = OpenOptions::new();

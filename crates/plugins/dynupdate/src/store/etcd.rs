@@ -25,7 +25,7 @@ use self::layout::{FORMAT, ZoneHead, ZoneKeys};
 use super::{CommitOutcome, StoreError, StoreFuture, StoreProperties, ZoneCommit, ZoneStore};
 use crate::records::ZoneChange;
 
-/// The time that one member gets to respond. It leaves an update the time to try another member.
+/// The timeout of a request to one member. It is short enough for an update to try another member.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(900);
 /// The pause before a request is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(25);
@@ -55,7 +55,7 @@ pub(crate) struct EtcdStore {
     /// The revision at which the format key was written, 0 if it is absent, or `None` if it has to
     /// be read again.
     format_revision: Option<i64>,
-    /// Whether there was a failure from which [`ZoneStore::changed`] has not reported the recovery.
+    /// Whether the store has failed and [`ZoneStore::changed`] has not yet reported a recovery.
     has_failed: bool,
     _stop_mirror: DropGuard,
 }
@@ -200,7 +200,7 @@ impl EtcdStore {
                 if !changes.is_empty() || !is_failing {
                     return Ok(changes);
                 }
-                // Reads work, so the watch gets the time to recover too.
+                // Reads work, so wait for the watch to recover before reporting an error.
                 let recovery = copy.wait_for(|copy| copy.mirror_error.is_none());
                 if timeout(BACKGROUND_TIMEOUT, recovery).await.is_ok() {
                     return Ok(changes);
@@ -298,7 +298,7 @@ impl ZoneStore for EtcdStore {
     fn catch_up(&mut self, deadline: Instant) -> StoreFuture<'_, Vec<ZoneChange>> {
         Box::pin(async move {
             let had_failed = self.has_failed;
-            // An update that has spent its time on conflicts is no sign that etcd has failed.
+            // Conflicts may have used up the deadline, which must not count as a failure of etcd.
             let changes = self
                 .synchronize(deadline.max(Instant::now() + ATTEMPT_TIMEOUT))
                 .await;

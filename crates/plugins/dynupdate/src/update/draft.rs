@@ -229,7 +229,7 @@ impl<'a> ZoneDraft<'a> {
             return Err(conflict(name, rtype, KEEPS_APEX_RECORDS));
         }
         let draft = self.name(name)?;
-        // A hidden dynamic RRset can be deleted, or it would reappear when the other source goes.
+        // A hidden dynamic RRset can be deleted, or it would reappear once it is not hidden.
         if draft.has_other(rtype) && !draft.before.iter().any(|it| it.rtype() == rtype) {
             return Err(other_source(name, rtype));
         }

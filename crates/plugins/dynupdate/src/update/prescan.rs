@@ -13,7 +13,7 @@ use crate::rights::{KeyRights, relative};
 /// The highest TTL (RFC 2181 section 8).
 pub(super) const MAX_TTL: u32 = 0x7fff_ffff;
 
-/// Checks the form and size of an update, and the permissions of its key.
+/// Checks the format and size of an update, and the permissions of its key.
 pub(crate) fn check_update(
     message: &UpdateMessage,
     rights: &KeyRights<'_>,

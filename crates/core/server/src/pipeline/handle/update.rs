@@ -16,7 +16,7 @@ use crate::{
     DnsRequest, ListenerRouting, QueryFilterVerdict, RuntimeServerBlock, Transport, UpdateRequest,
 };
 
-/// The reason for the log if a UDP worker has kept only the header of an update.
+/// The reason that is logged if a UDP worker has kept only the header of an update.
 const OVERSIZED_REASON: &str =
     "the message is empty or too large for UDP: send large updates over TCP";
 

@@ -1,4 +1,4 @@
-//! Writing a change to etcd, and creating a zone there.
+//! Writes changes to etcd, and creates zones there.
 
 use std::time::Duration;
 

@@ -65,7 +65,7 @@ impl ZoneCopy {
         !matches!(self.unseen, UnseenChanges::Nothing)
     }
 
-    /// Makes the next change a complete one.
+    /// Makes the next change replace the whole zone.
     pub(super) fn mark_all_unseen(&mut self) {
         self.unseen = UnseenChanges::Everything;
     }
@@ -191,7 +191,7 @@ impl ZoneCopy {
     fn mark_unseen(&mut self, name: Option<Name>) {
         match &mut self.unseen {
             UnseenChanges::Nothing => {
-                self.unseen = UnseenChanges::Names(name.into_iter().collect())
+                self.unseen = UnseenChanges::Names(name.into_iter().collect());
             }
             // This bounds the set while the writer takes nothing.
             UnseenChanges::Names(names) if names.len() > self.names.len() => self.mark_all_unseen(),

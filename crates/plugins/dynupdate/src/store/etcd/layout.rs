@@ -68,7 +68,7 @@ impl ZoneKeys {
         format!("{}{}", self.names, encode_name(name))
     }
 
-    /// Returns the name whose key is `key`, unless it is misspelled or outside the zone.
+    /// Returns the name whose key is `key`, unless it is not canonical or outside the zone.
     pub(super) fn name_of(&self, key: &[u8]) -> Option<Name> {
         let text = str::from_utf8(key.strip_prefix(self.names.as_bytes())?).ok()?;
         decode_name(text).filter(|name| name.is_within(&self.apex) && encode_name(name) == text)
