@@ -19,7 +19,7 @@ const LISTENING_FLAGS: &str = "00010000";
 ///
 /// # Errors
 ///
-/// Fails if there are several servers and none of them is on that port.
+/// Fails if there are several servers and not exactly one of them is on that port.
 pub(super) fn find(port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
     // If the list is unreadable, a server may still exist, and the caller tries TCP.
     let list = fs::read_to_string(PROC_NET_UNIX).unwrap_or_default();
@@ -56,8 +56,10 @@ fn choose(names: &[String], port: impl FnOnce() -> Option<u16>) -> anyhow::Resul
         return Ok(names.first().cloned());
     };
     let wanted = port().map(|port| format!("{SOCKET_PREFIX}{port}"));
-    if let Some(wanted) = wanted.filter(|wanted| names.contains(wanted)) {
-        return Ok(Some(wanted));
+    // Servers that use one port on different addresses are `portolan/53`, `portolan/53.2` and so on.
+    let mut on_port = (names.iter()).filter(|name| name.split('.').next() == wanted.as_deref());
+    if let (Some(only), None) = (on_port.next(), on_port.next()) {
+        return Ok(Some(only.clone()));
     }
     anyhow::bail!(
         "several servers are running on this host; choose one with --at: {}",
@@ -90,5 +92,15 @@ mod tests {
             Ok(Some("portolan/53".to_owned()))
         );
         assert_eq!(chosen(&[], None), Ok(None));
+    }
+
+    #[test]
+    fn a_port_that_two_servers_use_chooses_neither() {
+        let names = ["portolan/53", "portolan/53.2", "portolan/54.2"].map(str::to_owned);
+        assert!(choose(&names, || Some(53)).is_err());
+        assert_eq!(
+            choose(&names, || Some(54)).unwrap().unwrap(),
+            "portolan/54.2"
+        );
     }
 }
