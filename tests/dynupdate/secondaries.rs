@@ -14,7 +14,7 @@ use super::fixture::{
 };
 use super::guide::{GuideNetwork, LOCAL_SERVER, block, shell};
 use crate::dns::dnssec::keys::DnssecKeyFiles;
-use crate::dns::transfers::peer::{PeerKind, free_address, transfer};
+use crate::dns::transfers::peer::{PeerKind, free_address};
 use crate::support::{needs, portolan};
 
 #[test]
