@@ -217,7 +217,8 @@ impl RecordFailure {
         let zones = ListedDynamicZone::all(layout);
         let zones = Vec::from_iter(zones.iter().map(|zone| display_name(zone.handle.apex())));
         let advice = match zones.is_empty() {
-            true => "add dynupdate to its zone, or use the primary if this server is a secondary".to_owned(),
+            true => "add dynupdate to its zone, or use the primary if this server is a secondary"
+                .to_owned(),
             false => format!(
                 "give the full name; dynupdate is configured for {}",
                 join_abridged(&zones, MAX_LISTED_ZONES)
