@@ -112,6 +112,27 @@ fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
 }
 
 #[test]
+fn an_alias_zone_denies_no_name_until_its_zone_has_loaded() -> anyhow::Result<()> {
+    if !needs(&["etcd"]) {
+        return Ok(());
+    }
+    let mut etcd = EtcdCluster::start(1)?;
+    add("printer").apply(start_host(&etcd)?.tcp())?;
+    etcd.kill(0);
+    let corefile = format!(
+        "example.org:@dns example.net:@dns {{\nbind 127.0.0.1\n\
+         zone example.org {{\nalias example.net\n}}\n\
+         dynupdate example.org {{\nstore etcd\n{}\n}}\nhealth 127.0.0.1:@health\n}}\n",
+        etcd.endpoint_property()
+    );
+    let host = TestServer::launch(portolan(), &corefile)?;
+    let response = host.udp().query("printer.example.net", RecordType::A)?;
+    ensure!(response.metadata.response_code == ResponseCode::ServFail);
+    etcd.restart(0)?;
+    await_values(host.addr(), "printer.example.net.", "A", &["192.0.2.9"])
+}
+
+#[test]
 fn an_update_whose_confirmation_is_lost_is_applied_once() -> anyhow::Result<()> {
     if !needs(&["etcd"]) {
         return Ok(());

@@ -16,6 +16,7 @@ fn env(name: &str) -> Option<String> {
         "TTL" => "60",
         "SECRET" | "CF_API_TOKEN" | "GANDI_PAT" => "do-not-tell",
         "CONSOLE_TOKEN_FILE" => "tests/it/console.token",
+        "TSIG_KEYS_FILE" => "tests/it/keys.conf",
         _ => return None,
     };
     Some(value.to_owned())

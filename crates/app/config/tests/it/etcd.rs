@@ -33,6 +33,10 @@ fn contradictions_are_errors_that_name_the_fix() {
             "requires a user and a password",
         ),
         (
+            "etcd {\n endpoint a credentials root hunter2\n}",
+            "put 'credentials' on a line of its own",
+        ),
+        (
             "etcd a.org\n dnssec a.org {\n key file K\n}",
             "add 'exact' to 'etcd'",
         ),
