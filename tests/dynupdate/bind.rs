@@ -3,11 +3,6 @@
 //!
 //! `UPDATE_CASES` sets the number of updates, and `UPDATE_SEED` the seed.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "a failure shows the updates that led to it"
-)]
-
 mod generator;
 
 use std::collections::{BTreeMap, BTreeSet};
