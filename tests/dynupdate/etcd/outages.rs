@@ -106,6 +106,7 @@ fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
     await_raised(&host, STORE_FAILED, "Connection refused")?;
     let response = host.udp().query("printer.example.org", RecordType::A)?;
     ensure!(response.metadata.response_code == ResponseCode::ServFail);
+    host.await_output("explain printer.example.org", &["have not been loaded yet"])?;
     etcd.restart(0)?;
     await_values(host.addr(), "printer", "A", &["192.0.2.9"])?;
     await_cleared(&host, STORE_FAILED)

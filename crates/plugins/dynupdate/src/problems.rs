@@ -5,6 +5,7 @@ use portolan_proto::Name;
 
 use crate::PLUGIN;
 use crate::refusal::Refusal;
+use crate::rights::relative;
 use crate::store::StoreError;
 
 pub(crate) const STORE_FAILED: ProblemKind = ProblemKind::critical("dynupdate_store_failed");
@@ -18,7 +19,10 @@ pub(crate) fn store_failed(apex: &Name, error: &StoreError, is_loaded: bool) -> 
         true => "Updates fail, and the last known records are still served.",
         false => "Updates fail, and the zone's dynamic records are not served.",
     };
-    let title = format!("The store of the zone {apex} has failed: {error}.");
+    let title = format!(
+        "The store of the zone {} has failed: {error}.",
+        relative(apex)
+    );
     problem(STORE_FAILED, apex, title)
         .with_detail(detail)
         .with_remedy(&error.remedy)
@@ -26,14 +30,20 @@ pub(crate) fn store_failed(apex: &Name, error: &StoreError, is_loaded: bool) -> 
 }
 
 pub(crate) fn zone_full(apex: &Name, refusal: &Refusal) -> Problem {
-    let title = format!("A change to {apex} was refused, because {refusal}.");
+    let title = format!(
+        "A change to {} was refused, because {refusal}.",
+        relative(apex)
+    );
     problem(ZONE_FULL, apex, title)
         .with_detail("Deletions are still accepted.")
         .with_remedy(refusal.hint.clone().unwrap_or_default())
 }
 
 pub(crate) fn not_stored(apex: &Name) -> Problem {
-    let title = format!("The dynamic records of {apex} are kept only in memory.");
+    let title = format!(
+        "The dynamic records of {} are kept only in memory.",
+        relative(apex)
+    );
     problem(NOT_STORED, apex, title)
         .with_detail("They are lost when the server stops.")
         .with_remedy(

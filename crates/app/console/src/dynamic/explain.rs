@@ -63,6 +63,11 @@ pub(crate) fn explain(
         query.explain_deeper_name(explanation, deeper);
     }
     query.explain_history(explanation);
+    if explanation.rcode.as_deref() == Some("SERVFAIL") && !query.zone.handle.status().is_loaded {
+        let apex = display_name(served.apex());
+        explanation.text = format!("The dynamic records of {apex} have not been loaded yet.");
+        explanation.remedy = Some("Run portolan status to see the state of the store.".to_owned());
+    }
     Some(())
 }
 
