@@ -125,11 +125,18 @@ fn build_page(
             wanted.collect()
         });
     });
-    ZoneRecords::new(layout).offer(&mut records, filter, host);
-    for zone in ListedDynamicZone::all(layout) {
-        zone.offer(&mut records, filter, host);
+    // The records of zones, dynamic zones and etcd all belong to this host.
+    if filter
+        .host
+        .as_ref()
+        .is_none_or(|it| it.eq_ignore_ascii_case(host))
+    {
+        ZoneRecords::new(layout).offer(&mut records, filter, host);
+        for zone in ListedDynamicZone::all(layout) {
+            zone.offer(&mut records, filter, host);
+        }
+        etcd::offer(layout, &mut records, filter, host);
     }
-    etcd::offer(layout, &mut records, filter, host);
     records.finish()
 }
 

@@ -129,10 +129,6 @@ impl<'l> ListedDynamicZone<'l> {
         filter: &RecordFilter,
         host: &str,
     ) {
-        let is_other = |wanted: &String| !wanted.eq_ignore_ascii_case(host);
-        if filter.host.as_ref().is_some_and(is_other) {
-            return;
-        }
         for (name, sets) in self.handle.all_rrsets() {
             if filter.is_forward_only && is_reverse(name.as_wire()) {
                 continue;

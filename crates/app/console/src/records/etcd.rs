@@ -31,10 +31,6 @@ pub(super) fn offer(
     filter: &RecordFilter,
     host: &str,
 ) {
-    let is_other = |wanted: &String| !wanted.eq_ignore_ascii_case(host);
-    if filter.host.as_ref().is_some_and(is_other) {
-        return;
-    }
     for (etcd, blocks) in distinct_directives(layout) {
         etcd.for_each_record(|record| {
             if !matches(filter, &record) {

@@ -80,10 +80,6 @@ impl<'l> ZoneRecords<'l> {
         filter: &RecordFilter,
         host: &str,
     ) {
-        let is_other = |wanted: &String| !wanted.eq_ignore_ascii_case(host);
-        if filter.host.as_ref().is_some_and(is_other) {
-            return;
-        }
         for zone in &self.0 {
             zone.offer(page, filter, host);
         }
