@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
-use portolan_proto::{Name, Rtype};
+use portolan_proto::Name;
 use portolan_server::{ServedZones, SourceStartupProgress};
 use portolan_zone::{MergedZone, OtherRrsets, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
@@ -290,14 +290,7 @@ impl ZoneAssembler {
                         file_serial: zones.file_serial(apex),
                         takes_local_names: self.names.overlap(apex),
                         feeds: self.names.feeds.count(apex),
-                        is_seeded: (self.names.feeds.dynamic_records(apex)).is_some_and(
-                            |records| {
-                                records
-                                    .rrsets(apex)
-                                    .iter()
-                                    .any(|it| it.rtype() == Rtype::SOA)
-                            },
-                        ),
+                        is_seeded: self.names.feeds.is_seeded(apex),
                         stored_serial: None,
                     });
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_proto::Name;
+use portolan_proto::{Name, Rtype};
 use portolan_server::{ZoneFeed, ZoneFeedContent, ZoneFeedKind};
 use portolan_zone::{OverlayRrsets, RecordTree};
 
@@ -73,6 +73,12 @@ impl FeedTracker {
     pub(super) fn dynamic_records(&self, apex: &Name) -> Option<&RecordTree> {
         let content = self.contents(apex, ZoneFeedKind::Dynamic).next();
         content.map(|content| &content.records)
+    }
+
+    /// Returns whether the dynamic records of the zone `apex` include its SOA.
+    pub(super) fn is_seeded(&self, apex: &Name) -> bool {
+        let records = self.dynamic_records(apex);
+        records.is_some_and(|it| it.rrsets(apex).iter().any(|set| set.rtype() == Rtype::SOA))
     }
 
     /// Returns the serial that is stored with the dynamic records of the zone `apex`.

@@ -70,10 +70,14 @@ impl LocalNameTracker {
             names.extend(aliases.filter_map(|(alias, zone)| rebase(&name, zone, alias)));
             names.insert(name);
         };
-        now.changes_since(before.as_deref(), &mut note);
+        if let Some(before) = &before {
+            now.changes_since(Some(before), &mut note);
+        }
+        if include_all || before.is_none() {
+            now.changes_since(None, &mut note);
+        }
         fed.iter().for_each(|name| note(name.as_wire()));
         if include_all {
-            now.changes_since(None, &mut note);
             self.feeds.names().for_each(|name| note(name.as_wire()));
         }
         for (gateway, taken) in &mut self.gateways {
