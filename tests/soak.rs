@@ -21,12 +21,12 @@ use anyhow::ensure;
 use clients::SoakClients;
 use events::{EVENTS, SoakEnvironment};
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{clock, eventually, pause};
 use usage::ResourceUsage;
 
 use crate::dns::dnssec::keys::run;
 use crate::publish::fixture::soak_time;
-use crate::support::{needs, needs_root};
 
 /// The minimum duration of a round in a long run.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(15);
@@ -49,9 +49,10 @@ fn the_configuration_has_every_directive() -> anyhow::Result<()> {
 fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Result<()> {
     let servers = ["dockerd", "dnsmasq", "named", "nsd", "knotd"];
     let tools = ["ip", "busybox", "python3", "dig", "kdig", "dnssec-keygen"];
-    if !needs(&servers) || !needs(&["etcd"]) || !needs(&tools) || !needs_root() {
-        return Ok(());
-    }
+    require(&servers)?;
+    require(&["etcd"])?;
+    require(&tools)?;
+    require_root()?;
     let network = NetworkNamespace::new()?;
     network.run(&["ip", "link", "set", "lo", "up"], "")?;
     network.enter(|| {

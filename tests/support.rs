@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program;
 
 /// Returns a command that starts the binary under test.
 pub(crate) fn portolan() -> ProcessBuilder {
@@ -15,7 +16,7 @@ pub(crate) fn portolan() -> ProcessBuilder {
 /// Runs `dig` against `server` and returns its stdout.
 pub(crate) fn dig(server: SocketAddr, arguments: &[&str]) -> anyhow::Result<String> {
     let (address, port) = (format!("@{}", server.ip()), server.port().to_string());
-    let output = Command::new("dig")
+    let output = program::command("dig")
         .args(["-p", &port, &address, "+tries=1", "+time=5"])
         .args(arguments)
         .output()?;
@@ -72,14 +73,15 @@ pub(crate) fn skip(reason: &str) {
 
 /// Returns whether `program` is in one of the standard directories.
 fn is_installed(program: &str) -> bool {
-    [
-        "/usr/local/sbin",
-        "/usr/local/bin",
-        "/usr/sbin",
-        "/usr/bin",
-        "/sbin",
-        "/bin",
-    ]
-    .iter()
-    .any(|directory| Path::new(directory).join(program).exists())
+    program::find(program).is_ok()
+        || [
+            "/usr/local/sbin",
+            "/usr/local/bin",
+            "/usr/sbin",
+            "/usr/bin",
+            "/sbin",
+            "/bin",
+        ]
+        .iter()
+        .any(|directory| Path::new(directory).join(program).exists())
 }

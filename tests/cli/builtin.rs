@@ -4,10 +4,10 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{BINARY, CommandOutput, run_to_completion};
-use crate::support::{needs, needs_root};
 
 /// A server in its own network namespace, because its admin ports are fixed and forwarded queries
 /// must not leave the machine.
@@ -55,9 +55,8 @@ impl IsolatedServer {
 
 #[test]
 fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::Result<()> {
-    if !needs(&["unshare", "nsenter", "ip", "dig", "bash"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["unshare", "nsenter", "ip", "dig", "bash"])?;
+    require_root()?;
     let server = IsolatedServer::start("")?;
     ensure!(
         server.0.lines().iter().any(|line| line == ".:54"),
@@ -86,9 +85,8 @@ fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::R
 
 #[test]
 fn the_port_flag_moves_the_built_in_configuration() -> anyhow::Result<()> {
-    if !needs(&["unshare", "nsenter", "ip", "dig"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["unshare", "nsenter", "ip", "dig"])?;
+    require_root()?;
     let server = IsolatedServer::start("-dns.port 5399")?;
     ensure!(
         server.0.lines().iter().any(|line| line == ".:5399"),

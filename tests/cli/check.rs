@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{BINARY, run, run_to_completion};
@@ -105,7 +105,7 @@ fn startup_problems_on_this_host_are_warnings() -> anyhow::Result<()> {
 }
 ";
     fs::write(&corefile, text)?;
-    let mut command = Command::new("env");
+    let mut command = program::command("env");
     command.args(["DOCKER_HOST=192.0.2.4:2375", BINARY, "check"]);
     command.arg(&corefile).current_dir(directory.path());
     let ended = run_to_completion(command, "")?;

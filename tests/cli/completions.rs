@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::program;
 
 use super::fixture::{BINARY, run, run_to_completion};
 
@@ -25,7 +26,7 @@ fn bash_completes_commands_and_flags() -> anyhow::Result<()> {
              echo \"${{COMPREPLY[@]}}\"",
             words.len() - 1
         );
-        let mut command = Command::new("bash");
+        let mut command = program::command("bash");
         command
             .args(["--norc", "-c", &shell_script])
             .current_dir(directory.path());

@@ -1,8 +1,7 @@
 //! Tests of `portolan convert`, which translates between Corefile and TOML.
 
-use std::process::Command;
-
 use anyhow::ensure;
+use portolan_testkit::program;
 
 use super::fixture::{BINARY, run, run_to_completion};
 
@@ -27,7 +26,7 @@ fn a_file_is_converted_without_secrets_and_comments() -> anyhow::Result<()> {
     std::fs::write(directory.path().join("Corefile"), COREFILE)?;
     std::fs::write(directory.path().join("more"), "# More\nwhoami\n")?;
     let convert = |file: &str| {
-        let mut command = Command::new("env");
+        let mut command = program::command("env");
         command
             .args(["SECRET=do-not-tell", BINARY, "convert", file])
             .current_dir(directory.path());

@@ -7,6 +7,7 @@ use std::thread::{self, JoinHandle};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, ResponseCode};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -56,7 +57,7 @@ pub(crate) fn run_to_completion(
 ) -> anyhow::Result<CommandOutput> {
     let mut child = command
         .env_clear()
-        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+        .env("PATH", program::search_path())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
-use std::process::{Child, Command};
+use std::process::Child;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 use nix::unistd::Pid;
 use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
 use portolan_testkit::process::free_port;
+use portolan_testkit::program;
 use portolan_testkit::wait::{eventually, pause};
 use tempfile::TempDir;
 
@@ -40,7 +41,7 @@ impl ActivatedServer {
             |it: &dyn AsFd| -> anyhow::Result<OwnedFd> { Ok(it.as_fd().try_clone_to_owned()?) };
         // The shell moves the descriptors from standard input and output to 3 and 4.
         let script = "LISTEN_PID=$$ LISTEN_FDS=2 exec \"$0\" 3<&0 4<&1 </dev/null >log 2>&1";
-        let child = Command::new("sh")
+        let child = program::command("sh")
             .args(["-c", script, env!("CARGO_BIN_EXE_portolan")])
             .current_dir(directory.path())
             .stdin(duplicate(&first)?)

@@ -8,18 +8,18 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{clock, eventually, time_limit};
 
 use super::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::observe::http::get;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root, skip};
+use crate::support::skip;
 
 #[test]
 fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Result<()> {
-    if !needs(&["setpriv"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["setpriv"])?;
+    require_root()?;
     let limit = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start")?;
     if limit.trim().parse::<u16>()? <= PRIVILEGED_PORT {
         skip(&format!("needs port {PRIVILEGED_PORT} to be privileged"));
@@ -151,9 +151,8 @@ fn an_admin_endpoint_on_the_dns_port_is_an_error() -> anyhow::Result<()> {
 
 #[test]
 fn a_conflict_with_systemd_resolved_suggests_another_address() -> anyhow::Result<()> {
-    if !needs(&["ip"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip"])?;
+    require_root()?;
     let Ok(host) = NetworkNamespace::new() else {
         skip("needs networks");
         return Ok(());

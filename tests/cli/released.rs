@@ -9,6 +9,7 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
@@ -19,7 +20,6 @@ use crate::observe::http::{get, request};
 use crate::observe::reference::documented;
 use crate::releases::with_each_release;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root};
 
 /// The ports used by the configurations of the first release.
 const PORTS: ServerPorts = ServerPorts {
@@ -65,9 +65,8 @@ fn the_metrics_of_the_first_release_keep_their_types_and_labels() -> anyhow::Res
 
 #[test]
 fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> anyhow::Result<()> {
-    if !needs(&["ip"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip"])?;
+    require_root()?;
     // The network has no route out, and a fake server has the upstream's address.
     let network = NetworkNamespace::new()?;
     network.run(

@@ -10,12 +10,12 @@ use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadResponse};
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::Signal;
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
 use super::fixture::BINARY;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::server::TestServer;
-use crate::support::needs;
 
 const RELOAD_COUNT: usize = 100;
 
@@ -72,9 +72,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles, etcd: &EtcdClust
 
 #[test]
 fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<()> {
-    if !needs(&["dnssec-keygen", "etcd"]) {
-        return Ok(());
-    }
+    require(&["dnssec-keygen", "etcd"])?;
     let key = DnssecKeyFiles::new("-a 13 -f KSK file.example")?;
     let etcd = EtcdCluster::start(1)?;
     etcd.put("/skydns/example/etcd/www", r#"{"host":"192.0.2.7"}"#)?;

@@ -5,12 +5,12 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{BINARY, CommandOutput, run_to_completion};
 use crate::observe::http;
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// A Corefile with one local name and an upstream on a closed port.
 const COREFILE: &str = ".:@dns {
@@ -66,13 +66,11 @@ fn an_upstream_that_is_down_is_in_the_list_and_in_the_exit_code() -> anyhow::Res
 
 #[test]
 fn top_shows_the_server_until_q_is_pressed() -> anyhow::Result<()> {
-    if !needs(&["tmux"]) {
-        return Ok(());
-    }
+    require(&["tmux"])?;
     let (server, dead_upstream) = start()?;
     let socket = format!("portolan-test-{}", std::process::id());
     let tmux = |arguments: &[&str]| {
-        let mut command = Command::new("tmux");
+        let mut command = program::command("tmux");
         command
             .args(["-L", &socket, "-f", "/dev/null"])
             .args(arguments);

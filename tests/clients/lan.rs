@@ -113,7 +113,7 @@ impl HomeLan {
     ) -> anyhow::Result<TestProcess> {
         let common = "-k -C /dev/null --no-resolv --no-hosts --log-facility=- --log-queries \
                       --pid-file --user=root --bogus-priv";
-        let command = ProcessBuilder::new("/usr/sbin/dnsmasq")
+        let command = ProcessBuilder::program("dnsmasq")?
             .args(common.split(' '))
             .args(options.iter().copied());
         let dnsmasq = self.on(host, || command.start())?;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::{clock, eventually};
 
 use super::lan::LanHost::{Phone, Server};
@@ -14,7 +14,6 @@ use super::lan::{HomeLan, LOCAL_NAME, exchange};
 use crate::deploy::files::succeed;
 use crate::problems::await_cleared;
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// The most memory that a full directory may add, in KiB.
 const MAX_GROWTH: u64 = 10 * 1024;
@@ -58,13 +57,11 @@ fn ten_thousand_addresses_use_bounded_memory_and_few_ptr_queries() -> anyhow::Re
 
 #[test]
 fn an_unreadable_neighbor_table_is_a_problem_until_it_can_be_read() -> anyhow::Result<()> {
-    if !needs(&["prlimit"]) {
-        return Ok(());
-    }
+    require(&["prlimit"])?;
     let server = TestServer::start(".:@dns {\n health 127.0.0.1:@health\n clients\n whoami\n}")?;
     let pid = server.process.pid().to_string();
     let limit_open_files = |count: u32| {
-        succeed(Command::new("prlimit").args(["--pid", &pid, &format!("--nofile={count}:")]))
+        succeed(program::command("prlimit").args(["--pid", &pid, &format!("--nofile={count}:")]))
     };
     limit_open_files(3)?;
     let line = server.process.wait_for_line("neighbors_unreadable")?;

@@ -2,9 +2,10 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Stdio};
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -34,7 +35,7 @@ impl BrowserSession {
             return Ok(None);
         }
         let home = TempDir::new()?;
-        let mut command = Command::new("python3");
+        let mut command = program::command("python3");
         command
             .arg(root.join("tests/console/browser.py"))
             .args(arguments)

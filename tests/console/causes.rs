@@ -5,6 +5,7 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{EngineFixture, member};
@@ -13,7 +14,6 @@ use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::await_explanation;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root};
 
 const APP_QUERY: &str = "name=app.example.org";
 
@@ -107,9 +107,8 @@ fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() ->
 
 #[test]
 fn a_host_without_an_address_is_explained() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["ip"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["ip"])?;
     let engine = EngineFixture::start()?;
     engine.run("web", "app.example.org");
     // A container that has the name in an unrelated label must not be blamed.

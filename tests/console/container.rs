@@ -2,16 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::{self, require_docker};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use crate::cli::fixture::BINARY;
 use crate::docker::joyride::COREFILE_CLUSTER;
 use crate::observe::http;
-use crate::support::needs_docker;
 
 /// A Corefile without `health`, on an unprivileged port.
 const PLAIN: &str = ".:5354 {
@@ -36,7 +35,7 @@ impl ServerContainer {
     fn start(name: &str, corefile: &str, options: &[&str]) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let root = directory.path().join("root");
-        let linked = Command::new("ldd").arg(BINARY).output()?;
+        let linked = program::command("ldd").arg(BINARY).output()?;
         let linked = String::from_utf8(linked.stdout)?;
         let libraries = linked
             .split_whitespace()
@@ -49,7 +48,7 @@ impl ServerContainer {
         fs::create_dir_all(root.join("bin"))?;
         fs::copy(BINARY, root.join("bin/portolan"))?;
         let archive = directory.path().join("root.tar");
-        let packed = Command::new("tar")
+        let packed = program::command("tar")
             .arg("--create")
             .arg("--file")
             .arg(&archive)
@@ -99,7 +98,7 @@ impl Drop for ServerContainer {
 
 /// Runs the Docker CLI and returns its stdout.
 fn docker(arguments: &[&str]) -> anyhow::Result<String> {
-    let output = Command::new("docker").args(arguments).output()?;
+    let output = program::command("docker").args(arguments).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "docker {arguments:?}: {stderr}");
     Ok(String::from_utf8(output.stdout)?)
@@ -111,9 +110,7 @@ fn text(path: &Path) -> anyhow::Result<&str> {
 
 #[test]
 fn explain_works_in_a_read_only_container() -> anyhow::Result<()> {
-    if !needs_docker() {
-        return Ok(());
-    }
+    require_docker()?;
     let options = ["--read-only", "--user", "1000:1000", "--cap-drop", "ALL"];
     let container = ServerContainer::start("explain", PLAIN, &options)?;
     let explain = [
@@ -132,9 +129,7 @@ fn explain_works_in_a_read_only_container() -> anyhow::Result<()> {
 
 #[test]
 fn the_joyride_corefile_serves_the_console_on_its_health_port() -> anyhow::Result<()> {
-    if !needs_docker() {
-        return Ok(());
-    }
+    require_docker()?;
     let options = ["--env", "HOSTIP=192.0.2.10", "--publish", "127.0.0.1::5454"];
     let container = ServerContainer::start("joyride", COREFILE_CLUSTER, &options)?;
     let port = docker(&["port", &container.name, "5454/tcp"])?;

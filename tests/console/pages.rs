@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{clock, time_limit};
 use serde_json::Value;
 
@@ -10,7 +11,6 @@ use super::browser::BrowserSession;
 use super::fixture::ConsoleFixture;
 use super::for_this_build;
 use super::proxy::HaproxyProcess;
-use crate::support::needs;
 
 #[test]
 fn every_page_is_accessible_when_the_server_is_healthy() -> anyhow::Result<()> {
@@ -24,9 +24,7 @@ fn every_page_is_accessible_when_the_server_is_unhealthy() -> anyhow::Result<()>
 
 /// Checks the pages of each fixture in the browser, and fails if it finds a problem.
 fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow::Result<()> {
-    if !needs(&["chromium"]) {
-        return Ok(());
-    }
+    require(&["chromium"])?;
     let fixtures = fixtures()?;
     let pages = fixtures
         .iter()
@@ -99,9 +97,7 @@ fn timing_a_started_container_soon_appears_on_an_open_page() -> anyhow::Result<(
 
 #[test]
 fn pages_work_below_any_path_and_in_a_frame() -> anyhow::Result<()> {
-    if !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"])?;
     let fixture = ConsoleFixture::healthy()?;
     let proxy = HaproxyProcess::start(fixture.server.ports.health)?;
     let url = format!("http://127.0.0.1:{}/", proxy.port);

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
-use std::process::{Child, Command};
+use std::process::Child;
 
 use anyhow::Context as _;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -42,7 +43,7 @@ impl HaproxyProcess {
             .replace("PORT", &port.to_string())
             .replace("PAGES", &console.to_string());
         fs::write(&rules, text)?;
-        let child = Command::new("haproxy")
+        let child = program::command("haproxy")
             .args(["-db", "-f"])
             .arg(&rules)
             .spawn()?;

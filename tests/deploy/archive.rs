@@ -5,11 +5,12 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::{self, require};
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::files::succeed;
-use crate::support::{needs, skip};
+use crate::support::skip;
 
 #[test]
 fn the_archive_has_a_binary_that_runs_and_a_list_of_crates() -> anyhow::Result<()> {
@@ -19,9 +20,7 @@ fn the_archive_has_a_binary_that_runs_and_a_list_of_crates() -> anyhow::Result<(
         skip("needs dist/portolan: just dist");
         return Ok(());
     }
-    if !needs(&["python3"]) {
-        return Ok(());
-    }
+    require(&["python3"])?;
     let directory = TempDir::new()?;
     let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
     let name = format!("portolan-{}-{target}", env!("CARGO_PKG_VERSION"));
@@ -30,7 +29,7 @@ fn the_archive_has_a_binary_that_runs_and_a_list_of_crates() -> anyhow::Result<(
     archive.arg(binary).arg(target).arg(directory.path());
     let run = |line: &str| {
         succeed(
-            Command::new("sh")
+            program::command("sh")
                 .args(["-ec", line])
                 .current_dir(&directory),
         )

@@ -3,9 +3,9 @@
 use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::program::{self, require};
 
 use super::files::{deploy, succeed, with_extension};
-use crate::support::needs;
 
 /// The variables that users must set, for all Compose files together.
 const VARIABLES: [(&str, &str); 9] = [
@@ -22,20 +22,18 @@ const VARIABLES: [(&str, &str); 9] = [
 
 /// Builds a `docker-compose config` command whose environment contains only `PATH` and `variables`.
 fn compose(file: &str, variables: &[(&str, &str)]) -> Command {
-    let mut command = Command::new("docker-compose");
+    let mut command = program::command("docker-compose");
     command
         .args(["-f", file, "config"])
         .env_clear()
-        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+        .env("PATH", program::search_path())
         .envs(variables.iter().copied());
     command
 }
 
 #[test]
 fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()> {
-    if !needs(&["docker-compose"]) {
-        return Ok(());
-    }
+    require(&["docker-compose"])?;
     for file in with_extension("compose", "yml")? {
         let text = succeed(&mut compose(&file.display().to_string(), &VARIABLES))?;
         for line in [
@@ -60,9 +58,7 @@ fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()
 
 #[test]
 fn each_compose_file_builds_the_image_or_takes_its_name_from_a_variable() -> anyhow::Result<()> {
-    if !needs(&["docker-compose"]) {
-        return Ok(());
-    }
+    require(&["docker-compose"])?;
     let mut files = with_extension("compose", "yml")?;
     files.extend(["pools/compose.yml", "esddns/compose.yml"].map(deploy));
     let image = "registry.example.org/portolan:1";
@@ -83,9 +79,7 @@ fn each_compose_file_builds_the_image_or_takes_its_name_from_a_variable() -> any
 
 #[test]
 fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
-    if !needs(&["docker-compose"]) {
-        return Ok(());
-    }
+    require(&["docker-compose"])?;
     for file in with_extension("compose", "yml")? {
         let needs_variables = !file.ends_with("host.yml");
         let output = compose(&file.display().to_string(), &[]).output()?;

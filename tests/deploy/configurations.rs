@@ -2,9 +2,9 @@
 
 use std::io::Write as _;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::program;
 use tempfile::NamedTempFile;
 
 use super::files::{deploy, files_below};
@@ -34,7 +34,7 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
     let mut keys = NamedTempFile::new()?;
     keys.write_all(key_file().as_bytes())?;
     for file in files {
-        let mut command = Command::new("env");
+        let mut command = program::command("env");
         command
             .current_dir(file.with_file_name(""))
             .args(ENVIRONMENT)

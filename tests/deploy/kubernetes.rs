@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::{self, require};
 use serde_json::{Value, json};
 
 use super::files::{deploy, files_below, succeed};
@@ -15,9 +15,7 @@ use crate::support::needs;
 
 #[test]
 fn kustomize_builds_the_expected_objects() -> anyhow::Result<()> {
-    if !needs(&["kubectl"]) {
-        return Ok(());
-    }
+    require(&["kubectl"])?;
     let text = kustomize(&deploy("kubernetes"))?;
     for (kind, count) in [
         ("Namespace", 1),
@@ -183,7 +181,7 @@ fn has_tools() -> bool {
 
 /// Returns the output of `kubectl kustomize` for a directory.
 fn kustomize(directory: &Path) -> anyhow::Result<String> {
-    succeed(Command::new("kubectl").arg("kustomize").arg(directory))
+    succeed(program::command("kubectl").arg("kustomize").arg(directory))
 }
 
 /// Parses YAML texts into one list of documents, validated against the strict schema.

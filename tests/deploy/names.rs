@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::program;
 
 use super::files::succeed;
 
@@ -36,7 +36,7 @@ const RESERVED: [&str; 8] = [
 #[test]
 fn no_shipped_file_has_a_name_that_someone_else_could_register() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut git = Command::new("git");
+    let mut git = program::command("git");
     git.args(["ls-files", "--", ":!tests", ":!*/tests/*", ":!*/tests.rs"]);
     let files = succeed(git.current_dir(root))?;
     ensure!(files.lines().any(|file| file == "deploy/compose/host.yml"));

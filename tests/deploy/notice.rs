@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::require;
 
 use super::files::{deploy, succeed};
-use crate::support::needs;
 
 fn read(path: &str) -> anyhow::Result<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
@@ -49,9 +49,7 @@ fn the_notice_links_to_the_sources_of_copyleft_crates() -> anyhow::Result<()> {
 
 #[test]
 fn the_notice_has_the_licences_of_the_crates_in_the_binary() -> anyhow::Result<()> {
-    if !needs(&["python3"]) {
-        return Ok(());
-    }
+    require(&["python3"])?;
     let fresh = succeed(&mut Command::new(deploy("../scripts/notice")))?;
     ensure!(fresh.contains("\ntokio: Copyright"), "{fresh}");
     ensure!(read("NOTICE")? == fresh, "renew NOTICE with scripts/notice");

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use portolan_testkit::program;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
@@ -129,7 +130,7 @@ impl DebianContainer {
             &network, "dig", &server, "-p", port, "+short", "+time=1", "+tries=1", name,
         ];
         let resolves = || {
-            let output = Command::new("nsenter").args(arguments).output().ok()?;
+            let output = program::command("nsenter").args(arguments).output().ok()?;
             (output.stdout == format!("{HOST_IP}\n").into_bytes()).then_some(())
         };
         eventually(resolves).with_context(|| format!("{name} has no address\n{}", self.log()))
@@ -256,7 +257,7 @@ fn restart_and_upgrade_without_loss(debian: &DebianContainer) -> anyhow::Result<
     debian.await_name(&debian.address, "53", "mine.example.org")?;
     let queries = tempfile::NamedTempFile::new()?;
     fs::write(&queries, "mine.example.org A\n")?;
-    let load = Command::new("nsenter")
+    let load = program::command("nsenter")
         .args([&debian.network_option()?, "dnsperf", "-s", &debian.address])
         .args(["-Q", "500", "-q", "10000", "-t", "20", "-l", "240", "-d"])
         .arg(queries.path())
@@ -335,7 +336,7 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
              \"$VERSION_CODENAME\" - {} | docker import - {IMAGE}",
             sources.context("no sources of packages")?
         );
-        succeed(Command::new("bash").args(["-o", "pipefail", "-c", &make]))?;
+        succeed(program::command("bash").args(["-o", "pipefail", "-c", &make]))?;
     }
     let directory = TempDir::new()?;
     let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
@@ -359,7 +360,7 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
     let content = directory.path().join("content");
     let next = first.to_string_lossy().replace("-1_", "-2_");
     succeed(
-        Command::new("dpkg-deb")
+        program::command("dpkg-deb")
             .arg("--raw-extract")
             .args([&first, &content]),
     )?;
@@ -368,7 +369,7 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
     ensure!(text.contains("-1\n"), "{text}");
     fs::write(&control, text.replace("-1\n", "-2\n"))?;
     succeed(
-        Command::new("dpkg-deb")
+        program::command("dpkg-deb")
             .args(["-Zgzip", "-z1", "--build"])
             .arg(&content)
             .arg(next),
@@ -378,5 +379,5 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
 
 /// Runs the Docker CLI and returns its stdout.
 fn docker(arguments: &[&str]) -> anyhow::Result<String> {
-    succeed(Command::new("docker").args(arguments))
+    succeed(program::command("docker").args(arguments))
 }

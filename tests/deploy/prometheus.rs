@@ -1,26 +1,23 @@
 //! Tests of the Prometheus alert rules with promtool.
 
 use std::fs;
-use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::program::{self, require};
 
 use super::dashboard::ensure_documented;
 use super::files::{deploy, succeed};
-use crate::support::needs;
 
 #[test]
 fn alerts_are_valid_and_fire_when_they_should() -> anyhow::Result<()> {
-    if !needs(&["promtool"]) {
-        return Ok(());
-    }
+    require(&["promtool"])?;
     for (action, file) in [
         (["check", "rules"], "portolan.rules.yml"),
         (["test", "rules"], "portolan.test.yml"),
         (["check", "config"], "scrape.yml"),
     ] {
         let file = deploy("prometheus").join(file);
-        succeed(Command::new("promtool").args(action).arg(file))?;
+        succeed(program::command("promtool").args(action).arg(file))?;
     }
     Ok(())
 }

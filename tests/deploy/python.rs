@@ -1,8 +1,8 @@
 //! Runs the Python helper scripts that parse formats for these tests.
 
 use std::io::{Seek as _, Write as _};
-use std::process::Command;
 
+use portolan_testkit::program;
 use serde_json::Value;
 
 use super::files::{deploy, succeed};
@@ -27,7 +27,7 @@ pub(crate) fn run(arguments: &[&str], input: &str) -> anyhow::Result<Value> {
     file.write_all(input.as_bytes())?;
     file.rewind()?;
     let text = succeed(
-        Command::new("python3")
+        program::command("python3")
             .current_dir(deploy("../tests/deploy"))
             .env("PYTHONPATH", deploy(MODULES))
             .args(arguments)

@@ -5,11 +5,12 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::{self, require, require_docker, require_root};
 use tempfile::TempDir;
 
 use super::files::{deploy, files_below, succeed};
 use crate::cli::fixture::BINARY;
-use crate::support::{needs, needs_docker, needs_root, skip};
+use crate::support::skip;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const IMAGE: &str = "registry.example.org:5000/team/dns";
@@ -17,7 +18,7 @@ const URL: &str = "https://git.example.org/Team/DNS";
 
 #[test]
 fn a_release_fills_its_names_into_the_deployment_files_and_the_chart() -> anyhow::Result<()> {
-    if Command::new("helm").arg("version").output().is_err() {
+    if program::command("helm").arg("version").output().is_err() {
         skip("needs helm: run scripts/setup test");
         return Ok(());
     }
@@ -25,7 +26,7 @@ fn a_release_fills_its_names_into_the_deployment_files_and_the_chart() -> anyhow
     succeed(&mut deploy_files(IMAGE, URL, directory.path()))?;
     let name = format!("portolan-{VERSION}-deploy");
     let run = |line: &str| {
-        let mut shell = Command::new("sh");
+        let mut shell = program::command("sh");
         succeed(shell.args(["-ec", line]).current_dir(&directory))
     };
     run(&format!("tar xf {name}.tar.gz"))?;
@@ -102,7 +103,7 @@ fn the_workflows_take_their_names_from_where_they_run() -> anyhow::Result<()> {
 #[test]
 fn release_notes_need_a_tag_and_a_changelog_section_for_the_version() -> anyhow::Result<()> {
     let checkout = TempDir::new()?;
-    let mut copy = Command::new("cp");
+    let mut copy = program::command("cp");
     succeed(
         copy.arg("-r")
             .arg(deploy("../scripts"))
@@ -130,9 +131,9 @@ fn release_notes_need_a_tag_and_a_changelog_section_for_the_version() -> anyhow:
 
 #[test]
 fn the_smoke_test_passes_the_server_and_fails_a_command_that_exits() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["dig", "dnsmasq", "busybox", "ip", "unshare"]) || !needs_docker() {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["dig", "dnsmasq", "busybox", "ip", "unshare"])?;
+    require_docker()?;
     let output = succeed(script("scripts/smoke-test").arg(BINARY))?;
     ensure!(output.contains("label becomes a name"), "{output}");
     let error = failure(script("scripts/smoke-test").args([BINARY, "version"]))?;

@@ -1,24 +1,21 @@
 //! Tests of the systemd unit.
 
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::{self, require};
 
 use super::files::{deploy, succeed};
-use crate::support::needs;
 
 /// The highest acceptable score of `systemd-analyze security`, in tenths. Lower is better.
 const MAX_EXPOSURE: u32 = 16;
 
 #[test]
 fn the_unit_stays_hardened() -> anyhow::Result<()> {
-    if !needs(&["systemd-analyze"]) {
-        return Ok(());
-    }
+    require(&["systemd-analyze"])?;
     let threshold = format!("--threshold={MAX_EXPOSURE}");
     let report = succeed(
-        Command::new("systemd-analyze")
+        program::command("systemd-analyze")
             .args(["security", "--no-pager", "--offline=true", &threshold])
             .arg(deploy("systemd/portolan.service")),
     )?;
@@ -29,9 +26,7 @@ fn the_unit_stays_hardened() -> anyhow::Result<()> {
 
 #[test]
 fn systemd_recognizes_every_setting_of_the_unit() -> anyhow::Result<()> {
-    if !needs(&["systemd-analyze"]) {
-        return Ok(());
-    }
+    require(&["systemd-analyze"])?;
     let unit = fs::read_to_string(deploy("systemd/portolan.service"))?;
     // `systemd-analyze verify` requires the binary to exist.
     let installed = "/usr/local/bin/portolan";
@@ -41,7 +36,7 @@ fn systemd_recognizes_every_setting_of_the_unit() -> anyhow::Result<()> {
     let path = directory.path().join("portolan.service");
     let verify = |unit: &str| {
         fs::write(&path, unit)?;
-        Command::new("systemd-analyze")
+        program::command("systemd-analyze")
             .args(["verify", "--man=no", "--recursive-errors=no"])
             .arg(&path)
             .output()

@@ -2,11 +2,12 @@
 
 use anyhow::ensure;
 use portolan_proto::{Name, Rcode, Rtype};
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::{dig, needs};
+use crate::support::dig;
 
 const SECRET: &str = "10.6.6.6";
 
@@ -80,9 +81,7 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
 
 #[test]
 fn a_guest_gets_aliases_without_what_acl_denies() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let upstream = upstream()?;
     let server = start(&upstream)?;
     for (name, rtype, revealed) in [
@@ -119,9 +118,7 @@ fn a_guest_gets_aliases_without_what_acl_denies() -> anyhow::Result<()> {
 #[test]
 fn an_alias_into_a_zone_that_needs_tsig_is_followed_only_for_signed_queries() -> anyhow::Result<()>
 {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let upstream = upstream()?;
     let server = start(&upstream)?;
     let unsigned = dig(server.ports.server(), &["other.example.org"])?;

@@ -26,13 +26,13 @@ use anyhow::Context as _;
 use cases::QueryCase;
 use parsed::{ParsedRecord, ParsedResponse, RecordContent, TRUNCATED};
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::clock;
 
 use super::named::BindResolver;
 use super::router::DnsmasqRouter;
 use super::unbound::Unbound;
 use crate::server::TestServer;
-use crate::support::needs;
 
 const DEFAULT_SEED: u64 = 20_260_101;
 
@@ -115,9 +115,7 @@ struct AnswerMismatch {
 
 #[test]
 fn answers_of_unbound_are_unchanged_by_this_server() -> anyhow::Result<()> {
-    if !needs(&["knotd", "keymgr", "unbound"]) {
-        return Ok(());
-    }
+    require(&["knotd", "keymgr", "unbound"])?;
     let knot = test_zones::knot()?;
     let unbound = Unbound::validating(knot.addr(), &test_zones::keys(&knot)?)?;
     unbound.await_secure("ns.signed.test")?;
@@ -127,9 +125,7 @@ fn answers_of_unbound_are_unchanged_by_this_server() -> anyhow::Result<()> {
 
 #[test]
 fn answers_of_bind_are_unchanged_by_this_server() -> anyhow::Result<()> {
-    if !needs(&["knotd", "keymgr", "named"]) {
-        return Ok(());
-    }
+    require(&["knotd", "keymgr", "named"])?;
     let knot = test_zones::knot()?;
     let named = BindResolver::validating(knot.addr(), &test_zones::keys(&knot)?)?;
     compare(ReferenceResolver::Bind, named.addr())
@@ -137,9 +133,7 @@ fn answers_of_bind_are_unchanged_by_this_server() -> anyhow::Result<()> {
 
 #[test]
 fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
-    if !needs(&["knotd", "keymgr", "unbound", "dnsmasq"]) {
-        return Ok(());
-    }
+    require(&["knotd", "keymgr", "unbound", "dnsmasq"])?;
     let knot = test_zones::knot()?;
     let unbound = Unbound::validating(knot.addr(), &test_zones::keys(&knot)?)?;
     unbound.await_secure("ns.signed.test")?;

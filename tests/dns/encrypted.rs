@@ -6,6 +6,7 @@ use std::time::Duration;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{Record, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::program::require;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::{clock, time_limit};
 use tempfile::TempDir;
@@ -15,7 +16,6 @@ use super::knot::Knot;
 use super::unbound::Unbound;
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// The host name in the upstream's certificate.
 pub(super) const NAME: &str = "dns.example";
@@ -44,9 +44,7 @@ const QUESTIONS: &[(&str, RecordType)] = &[
 
 #[test]
 fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
-    if !needs(&["knotd", "unbound"]) {
-        return Ok(());
-    }
+    require(&["knotd", "unbound"])?;
     let trust = TestCa::new()?;
     let knot = Knot::start()?;
     let unbound = Unbound::start(
@@ -89,9 +87,7 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
 
 #[test]
 fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> {
-    if !needs(&["unbound"]) {
-        return Ok(());
-    }
+    require(&["unbound"])?;
     let trust = TestCa::new()?;
     for identity in [
         trust.identity("other.example", CertificateValidity::Current)?,
@@ -122,9 +118,7 @@ fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> 
 
 #[test]
 fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
-    if !needs(&["unbound"]) {
-        return Ok(());
-    }
+    require(&["unbound"])?;
     let trust = TestCa::new()?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let behind = ScriptedUpstream::answering(0)?;

@@ -10,6 +10,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::Signal;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::wait::{clock, pause, time_limit};
 
@@ -18,7 +19,7 @@ use super::knot::Knot;
 use super::unbound::{Unbound, corefile};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root};
+use crate::support::needs;
 
 /// The query rate, in queries per second.
 const RATE: u32 = 50;
@@ -136,9 +137,8 @@ fn timing_fault_all_upstreams_are_frozen_and_thaw() -> anyhow::Result<()> {
 
 #[test]
 fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["knotd", "iptables-restore"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["knotd", "iptables-restore"])?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     let report = namespace.enter(|| {
@@ -181,9 +181,7 @@ fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
 
 #[test]
 fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
-    if !needs(&["knotd", "unbound"]) {
-        return Ok(());
-    }
+    require(&["knotd", "unbound"])?;
     let (trust, knot) = (TestCa::new()?, Knot::start()?);
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let unbounds = [

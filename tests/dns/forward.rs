@@ -10,13 +10,14 @@ use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{clock, eventually, median_limit, pause, time_limit};
 
 use super::answer::{NO_REACHABLE_AUTHORITY, addresses, ede, ips, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root, portolan};
+use crate::support::portolan;
 
 /// Starts a server that answers `local.test` itself and forwards other names.
 fn server(upstreams: &[SocketAddr]) -> anyhow::Result<TestServer> {
@@ -287,9 +288,8 @@ fn each_zone_has_its_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn an_upstream_may_be_on_an_interface_with_a_dot_in_its_name() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["ip"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["ip"])?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     let link = "ip link add eth0.10 type veth peer name other";

@@ -7,13 +7,13 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
 use super::answer::{addresses, ips, rcode};
 use super::upstream::{ScriptedUpstream, after};
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// The longest time that loop detection may take on an idle machine.
 const DETECTION_TIME: Duration = Duration::from_secs(2);
@@ -49,9 +49,7 @@ fn servers_that_forward_to_each_other_fail_fast() -> anyhow::Result<()> {
 
 #[test]
 fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result<()> {
-    if !needs(&["dnsmasq"]) {
-        return Ok(());
-    }
+    require(&["dnsmasq"])?;
     // The router sends from its listening address in the first case, and from another address in
     // the second.
     for from in ["127.0.0.2", "127.0.0.3"] {
@@ -59,7 +57,7 @@ fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result
         let server = TestServer::start(&format!(
             ".:@dns {{\n errors\n cache\n forward . {router}\n}}\n"
         ))?;
-        let _dnsmasq = ProcessBuilder::new("/usr/sbin/dnsmasq")
+        let _dnsmasq = ProcessBuilder::program("dnsmasq")?
             .args([
                 "-k",
                 "-C",

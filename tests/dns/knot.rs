@@ -2,10 +2,10 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::Context as _;
 use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 
 /// A running Knot DNS server. By default it serves the unsigned zone `ilude.com` and the signed
@@ -123,7 +123,7 @@ impl Knot {
     pub(super) fn serving(zones: &[KnotZone<'_>]) -> anyhow::Result<Self> {
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
         let mut configuration = CONFIGURATION.replace("PORT", &addr.port().to_string());
-        let mut launch = ProcessBuilder::new("/usr/sbin/knotd")
+        let mut launch = ProcessBuilder::program("knotd")?
             .args(["-c", "knot.conf"])
             .file("run/.keep", "")
             .file("db/.keep", "");
@@ -144,7 +144,7 @@ impl Knot {
     /// Returns the key-signing key of a zone as a DNSKEY record.
     pub(super) fn key(&self, apex: &str) -> anyhow::Result<String> {
         let key = || {
-            let keymgr = Command::new("keymgr")
+            let keymgr = program::command("keymgr")
                 .args(["-c", "knot.conf", apex, "dnskey"])
                 .current_dir(self.directory())
                 .output()

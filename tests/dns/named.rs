@@ -48,7 +48,7 @@ impl BindResolver {
         }
         configuration.push_str("};\n");
         // In the foreground, on one core.
-        let process = ProcessBuilder::new("/usr/sbin/named")
+        let process = ProcessBuilder::program("named")?
             .unconfined()
             .args(["-g", "-n", "1", "-c", "named.conf"])
             .file("named.conf", &configuration)

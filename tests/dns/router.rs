@@ -8,6 +8,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{eventually, pause};
 
 use super::answer::{addresses, ips, rcode};
@@ -16,7 +17,6 @@ use super::knot::Knot;
 use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// Extra dnsmasq arguments for common router setups.
 const VARIANTS: [&[&str]; 4] = [
@@ -61,7 +61,7 @@ impl DnsmasqRouter {
             "--bind-interfaces".to_owned(),
             "--user=root".to_owned(),
         ];
-        let process = ProcessBuilder::new("/usr/sbin/dnsmasq")
+        let process = ProcessBuilder::program("dnsmasq")?
             .args(
                 arguments
                     .iter()
@@ -125,9 +125,7 @@ fn logged_queries(server: &TestServer, name: &str, qtype: &str) -> usize {
 
 #[test]
 fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
-    if !needs(&["dnsmasq", "knotd"]) {
-        return Ok(());
-    }
+    require(&["dnsmasq", "knotd"])?;
     let (knot, engine) = (Knot::start()?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, knot.addr())?;
     engine
@@ -178,9 +176,7 @@ fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
 
 #[test]
 fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
-    if !needs(&["dnsmasq"]) {
-        return Ok(());
-    }
+    require(&["dnsmasq"])?;
     let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, upstream.addr())?;
     engine
@@ -224,9 +220,7 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
 
 #[test]
 fn all_queries_succeed_during_container_churn() -> anyhow::Result<()> {
-    if !needs(&["dnsmasq"]) {
-        return Ok(());
-    }
+    require(&["dnsmasq"])?;
     for further in [&[][..], &["--cache-size=0"]] {
         let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
         let server = server(&engine, upstream.addr())?;

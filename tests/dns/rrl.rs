@@ -9,12 +9,13 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::eventually;
 
 use super::upstream::ScriptedUpstream;
 use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
-use crate::support::{dig, needs, needs_root};
+use crate::support::dig;
 
 const REMOTE: &str = "203.0.113.7";
 const NEIGHBOR: &str = "203.0.113.8";
@@ -39,9 +40,8 @@ fn with_server(
     lines: &str,
     test: impl FnOnce(&TestServer) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["ip", "dig"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["ip", "dig"])?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     for address in [REMOTE, NEIGHBOR, OTHER, REMOTE_V6, "192.168.9.9"] {

@@ -19,12 +19,13 @@ use peer::{PeerKind, SECRET, free_address};
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, time_limit};
 
 use super::answer::rcode;
 use crate::observe::http::get;
 use crate::server::TestServer;
-use crate::support::{dig, needs, portolan};
+use crate::support::{dig, portolan};
 
 /// The SOA, NS and glue records that start each zone file.
 const ZONE_HEADER: &str =
@@ -128,9 +129,7 @@ fn secondary_added_by_a_reload_is_notified() -> anyhow::Result<()> {
 
 #[test]
 fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
-    if !needs(&["dig", "kdig", "faketime"]) {
-        return Ok(());
-    }
+    require(&["dig", "kdig", "faketime"])?;
     let hosts: String = (0..2000).fold(String::new(), |mut text, n| {
         writeln!(text, "host{n} TXT {}", "t".repeat(40)).expect("a string takes all");
         text
@@ -186,9 +185,7 @@ fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
 
 #[test]
 fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let (server, metrics) = serve(ZONE, "transfer {\n to 127.0.0.7\n }")?;
     let ask = |arguments: &[&str]| dig(server.addr(), arguments);
     // The first transfer waits until the server has queried the secondary's serial.
@@ -247,9 +244,7 @@ fn count_records(server: &TestServer, most: usize) -> anyhow::Result<usize> {
 
 #[test]
 fn silent_secondary_does_not_block_transfers() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     // This secondary never answers the query for its serial.
     let silent = UdpSocket::bind("127.0.0.1:0")?;
     let (server, _) = serve(

@@ -3,12 +3,12 @@
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{DNSClass, Record, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::program::require;
 
 use super::answer::{rcode, types};
 use super::knot::Knot;
 use super::unbound::Unbound;
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// Existing and nonexistent names and types in Knot's zones.
 const QUESTIONS: &[(&str, RecordType)] = &[
@@ -71,9 +71,7 @@ fn variants(name: &str, qtype: RecordType) -> [Query; 5] {
 
 #[test]
 fn a_response_passes_unchanged() -> anyhow::Result<()> {
-    if !needs(&["knotd"]) {
-        return Ok(());
-    }
+    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
     let direct = [DnsClient::udp(knot.addr()), DnsClient::tcp(knot.addr())];
@@ -101,9 +99,7 @@ fn a_response_passes_unchanged() -> anyhow::Result<()> {
 
 #[test]
 fn a_record_without_data_passes() -> anyhow::Result<()> {
-    if !needs(&["knotd"]) {
-        return Ok(());
-    }
+    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(
         ".:@dns {{\n forward . {}\n cache\n}}\n",
@@ -124,9 +120,7 @@ fn a_record_without_data_passes() -> anyhow::Result<()> {
 
 #[test]
 fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
-    if !needs(&["knotd"]) {
-        return Ok(());
-    }
+    require(&["knotd"])?;
     let knot = Knot::start()?;
     let corefile = format!(
         ".:@dns {{\n forward . {}\n cache {{\n keepttl\n }}\n}}\n",
@@ -164,9 +158,7 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
 
 #[test]
 fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
-    if !needs(&["knotd"]) {
-        return Ok(());
-    }
+    require(&["knotd"])?;
     let knot = Knot::start()?;
     for cache in ["", "cache"] {
         let server = TestServer::start(&format!(
@@ -192,9 +184,7 @@ fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
 
 #[test]
 fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
-    if !needs(&["knotd"]) {
-        return Ok(());
-    }
+    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(
         ".:@dns {{\n forward . {}\n cache\n}}\n",
@@ -219,9 +209,7 @@ fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
 
 #[test]
 fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
-    if !needs(&["knotd"]) {
-        return Ok(());
-    }
+    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
     for client in server.both() {
@@ -242,9 +230,7 @@ fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn ad_bit_of_a_validating_upstream_is_relayed() -> anyhow::Result<()> {
-    if !needs(&["knotd", "unbound", "keymgr"]) {
-        return Ok(());
-    }
+    require(&["knotd", "unbound", "keymgr"])?;
     let knot = Knot::start()?;
     let unbound = Unbound::validating(knot.addr(), &[knot.key("signed.test")?])?;
     unbound.await_secure("www.signed.test")?;

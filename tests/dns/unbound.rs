@@ -171,7 +171,7 @@ impl UnboundPorts {
 
 /// Returns the command that starts Unbound with `configuration`.
 fn launch(configuration: &str) -> ProcessBuilder {
-    ProcessBuilder::new("/usr/sbin/unbound")
+    ProcessBuilder::program("unbound")?
         .unconfined()
         .args(["-d", "-c", "unbound.conf"])
         .file("unbound.conf", configuration)

@@ -7,6 +7,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::{CapturedPacket, NetworkNamespace, PacketCapture};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity};
 use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
@@ -15,7 +16,6 @@ use super::encrypted::{NAME, TestCa};
 use super::unbound::{Unbound, corefile};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root};
 
 /// A unique label to search for in captured packets.
 const SECRET: &str = "betelgeuse";
@@ -49,9 +49,8 @@ fn upstream_packets(
 
 #[test]
 fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unbound", "ip"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["unbound", "ip"])?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     let capture = PacketCapture::start(&namespace)?;

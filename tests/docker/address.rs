@@ -9,6 +9,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::netns;
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program::require_root;
 use portolan_testkit::wait::{clock, eventually, time_limit};
 use tempfile::TempDir;
 
@@ -120,9 +121,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
 
 #[test]
 fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };

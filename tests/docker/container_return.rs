@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{clock, pause, time_limit};
 
@@ -14,7 +15,6 @@ use super::engine::DockerEngine;
 use super::server::{HOST_IP, addresses, start_server};
 use crate::dns::router::DnsmasqRouter;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::support::needs;
 
 const NEGATIVE_TTL: Duration = Duration::from_secs(10);
 
@@ -29,9 +29,7 @@ fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    if !needs(&["dnsmasq"]) {
-        return Ok(());
-    }
+    require(&["dnsmasq"])?;
     // The public zone denies the first name, and has another address for the second.
     let names = ["denied", "public"].map(|it| format!("{it}-{}.ilude.com", std::process::id()));
     let public =

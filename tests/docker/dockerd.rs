@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use tempfile::TempDir;
 
@@ -133,13 +134,13 @@ impl Dockerd {
     /// Returns the `dockerd` command with its socket argument.
     fn command(&self) -> Command {
         if !self.on_simulated_host {
-            let mut command = Command::new("dockerd");
+            let mut command = program::command("dockerd");
             command.arg(format!("--host=unix://{}", self.socket().display()));
             return command;
         }
-        let mut command = Command::new("unshare");
+        let mut command = program::command("unshare");
         command
-            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+            .env("PATH", program::search_path())
             .args(["--mount", "--propagation", "private", "sh", "-c"])
             .arg("mount --bind \"$0\" /run && exec dockerd \"$@\"")
             .arg(self.directory.path().join("run"))
@@ -212,7 +213,7 @@ impl Dockerd {
         let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
         let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
         for point in points.filter(|point| Path::new(point).starts_with(self.directory.path())) {
-            drop(Command::new("umount").arg("-l").arg(point).output());
+            drop(program::command("umount").arg("-l").arg(point).output());
         }
     }
 }
@@ -239,7 +240,7 @@ fn can_run_engines() -> bool {
 }
 
 pub(super) fn signal(pid: u32, signal: &str) -> anyhow::Result<()> {
-    let status = Command::new("busybox")
+    let status = program::command("busybox")
         .args(["kill", &format!("-{signal}"), &pid.to_string()])
         .stderr(Stdio::null())
         .status()?;

@@ -2,11 +2,11 @@
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -87,7 +87,7 @@ impl DockerEngine {
         fill(root.path())?;
         let directory = TempDir::new()?;
         let archive = directory.path().join("image.tar");
-        let packed = Command::new("tar")
+        let packed = program::command("tar")
             .arg("-cf")
             .arg(&archive)
             .arg("-C")
@@ -174,7 +174,7 @@ impl DockerEngine {
 
     /// Runs `docker` with `arguments` and returns its trimmed stdout.
     pub(crate) fn docker(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        let output = Command::new("docker")
+        let output = program::command("docker")
             .env("DOCKER_HOST", &self.host)
             .args(arguments)
             .output()

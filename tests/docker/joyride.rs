@@ -1,6 +1,5 @@
 //! Tests that Joyride's Corefile behaves as it did in Joyride, and as Joyride documents it.
 
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -9,13 +8,14 @@ use hickory_proto::rr::{RData, Record, RecordType};
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::{self, require};
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::machine::ensure_silence;
 use super::server::{HOST_IP, ensure_no_data, launch_server};
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 /// Joyride's default Corefile with other ports and paths.
 const COREFILE: &str = "\
@@ -199,12 +199,10 @@ fn dig_times_out_for_an_unknown_name() -> anyhow::Result<()> {
     let Some(_engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let server = launch_server(joyride(), COREFILE)?;
     let port = server.addr().port().to_string();
-    let output = Command::new("dig")
+    let output = program::command("dig")
         .args(["@127.0.0.1", "-p", &port, "+time=1", "+tries=1"])
         .arg("unknown.example.com")
         .output()?;

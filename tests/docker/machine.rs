@@ -3,13 +3,13 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::netns;
 use portolan_testkit::netns::{NetworkNamespace, VirtualNetwork};
 use portolan_testkit::wait::eventually;
+use portolan_testkit::{netns, program};
 
 use super::dockerd::Dockerd;
 use super::engine::DockerEngine;
@@ -58,7 +58,7 @@ impl SimulatedHost {
         variables: &[(&str, &str)],
         arguments: &[&str],
     ) -> anyhow::Result<()> {
-        let output = Command::new("docker-compose")
+        let output = program::command("docker-compose")
             .env("DOCKER_HOST", self.engine().host())
             .envs(variables.iter().copied())
             .args(arguments)
@@ -180,7 +180,7 @@ fn dig(
     namespace: &NetworkNamespace,
     arguments: &[impl AsRef<OsStr> + Sync],
 ) -> anyhow::Result<Output> {
-    namespace.enter(|| Ok(Command::new("dig").args(arguments).output()?))
+    namespace.enter(|| Ok(program::command("dig").args(arguments).output()?))
 }
 
 /// Checks that dig timed out, instead of receiving REFUSED or NXDOMAIN.

@@ -1,10 +1,9 @@
 //! Tests of names that resolve to a container's own address.
 
-use std::process::Command;
-
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::program::{self, require, require_root};
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
@@ -12,7 +11,6 @@ use super::fake::FakeEngine;
 use super::names::start;
 use super::network::{DockerNetwork, NetworkedContainer};
 use super::server::{HOST_IP, start_server};
-use crate::support::{needs, needs_root};
 
 #[test]
 fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
@@ -89,9 +87,8 @@ fn names_can_point_into_a_macvlan_network() -> anyhow::Result<()> {
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    if !needs(&["ip"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip"])?;
+    require_root()?;
     let link = VethLink::new()?;
     let (range, parent) = (
         format!("--subnet={}.8/29", subnet()),
@@ -145,7 +142,10 @@ impl VethLink {
 
     /// Runs `ip link` with `arguments`.
     fn run(&self, arguments: &[&str]) -> anyhow::Result<()> {
-        let status = Command::new("ip").arg("link").args(arguments).status()?;
+        let status = program::command("ip")
+            .arg("link")
+            .args(arguments)
+            .status()?;
         ensure!(status.success(), "ip link {arguments:?}: {}", self.0);
         Ok(())
     }

@@ -11,12 +11,13 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::{Signal, TestProcess};
+use portolan_testkit::program::require_root;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::server::addresses;
-use crate::support::{needs_root, portolan};
+use crate::support::portolan;
 
 /// The initial listening address: a loopback address that no other test uses, with a privileged
 /// port.
@@ -38,9 +39,7 @@ const BLOCK: &str = "\
 
 #[test]
 fn all_threads_drop_root_and_keep_only_net_bind_service() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let directory = open_directory()?;
     let engine = FakeEngine::start(&directory)?;
     let socket = directory.path().join("docker.sock");
@@ -89,9 +88,7 @@ fn all_threads_drop_root_and_keep_only_net_bind_service() -> anyhow::Result<()> 
 
 #[test]
 fn paths_that_the_new_user_cannot_open_are_logged_at_startup() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let directory = open_directory()?;
     let engine = FakeEngine::start(&directory)?;
     let socket = directory.path().join("docker.sock");
@@ -122,9 +119,7 @@ fn paths_that_the_new_user_cannot_open_are_logged_at_startup() -> anyhow::Result
 
 #[test]
 fn root_is_kept_unless_another_user_is_configured() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     for arguments in [&[][..], &["--user", "root"], &["-user=0:0"]] {
         let process = portolan()
             .args(arguments.iter().copied())
@@ -140,9 +135,7 @@ fn root_is_kept_unless_another_user_is_configured() -> anyhow::Result<()> {
 
 #[test]
 fn a_user_that_does_not_exist_is_an_error_at_the_start() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let mut process = portolan()
         .args(["--user", "nobody-of-that-name"])
         .corefile(".:5488 {\n bind 127.86.1.1\n whoami\n}\n")

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program;
 use tempfile::TempDir;
 
 use super::engine::{DockerEngine, IMAGE, test_label};
@@ -64,7 +65,7 @@ impl ComposeProject {
 
     /// Returns a `docker-compose` command for this project.
     pub(super) fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new("docker-compose");
+        let mut command = program::command("docker-compose");
         let directory = self.directory.path();
         command.current_dir(directory).args(["-p", &self.name]);
         command.env("HTTP_PORT", self.port.to_string());

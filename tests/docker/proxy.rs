@@ -3,17 +3,17 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Child;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
 use super::server::start_server;
-use crate::support::needs;
 
 /// HAProxy rules equivalent to those of the proxy image with `CONTAINERS=1` and `POST=0`.
 const RULES: &str = "\
@@ -69,7 +69,7 @@ impl SocketProxy {
         let rules = directory.path().join("haproxy.cfg");
         fs::write(&rules, RULES.replace("PORT", &port.to_string()))?;
         let log = fs::File::create(directory.path().join("log"))?;
-        let child = Command::new("haproxy")
+        let child = program::command("haproxy")
             .args(["-db", "-f"])
             .arg(&rules)
             .stdout(log.try_clone()?)
@@ -105,9 +105,7 @@ impl Drop for SocketProxy {
 
 #[test]
 fn read_only_socket_proxy_is_sufficient() -> anyhow::Result<()> {
-    if !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"])?;
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 
 use super::engine::{DockerEngine, IMAGE};
@@ -74,7 +74,7 @@ fn run_in_bridge(
 
 /// Waits for an answer over UDP. `dig` ignores responses from any other address.
 fn await_answer(address: &str) -> anyhow::Result<()> {
-    let mut dig = Command::new("dig");
+    let mut dig = program::command("dig");
     dig.arg(format!("@{address}"));
     dig.args([
         "-p",

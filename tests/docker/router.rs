@@ -10,13 +10,14 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::pause;
 
 use super::engine::{DockerEngine, TestContainer};
 use super::server::{HOST_IP, launch_server};
 use crate::dns::router::DnsmasqRouter;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 /// A Corefile that forwards all names other than those of containers.
 const FORWARDS: &str = "\
@@ -106,9 +107,7 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    if !needs(&["dnsmasq"]) {
-        return Ok(());
-    }
+    require(&["dnsmasq"])?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()

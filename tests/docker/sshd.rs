@@ -7,10 +7,10 @@ use std::fs;
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::PathBuf;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::program;
 use tempfile::TempDir;
 
 use crate::support::{needs, needs_root, portolan};
@@ -83,7 +83,7 @@ impl Sshd {
                 .replace("DIR", &directory.path().display().to_string())
         };
         let public_key = |name: &str| {
-            let mut keygen = Command::new("ssh-keygen");
+            let mut keygen = program::command("ssh-keygen");
             keygen.args(["-q", "-t", "ed25519", "-N", "", "-f"]);
             ensure!(keygen.arg(path(name)).status()?.success(), "ssh-keygen");
             Ok(fs::read_to_string(path(name).with_extension("pub"))?)

@@ -10,17 +10,17 @@ use std::fs::{
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use anyhow::{Context as _, bail, ensure};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::machine::{SimulatedHost, SimulatedLan};
 use crate::cli::fixture::BINARY;
-use crate::support::needs;
 
 /// The names and addresses of the hosts in the tutorial.
 const HOSTS: [(&str, &str); 2] = [("host-a", "192.168.1.10"), ("host-b", "192.168.1.11")];
@@ -39,9 +39,7 @@ trap 'pwd > ~/directory' EXIT
 
 #[test]
 fn the_tutorial_works_from_start_to_end() -> anyhow::Result<()> {
-    if !needs(&["bash", "dnsmasq", "hostname"]) {
-        return Ok(());
-    }
+    require(&["bash", "dnsmasq", "hostname"])?;
     let Some(site) = SimulatedLan::start(HOSTS.len())? else {
         return Ok(());
     };
@@ -134,7 +132,7 @@ impl<'a> HostShell<'a> {
         let home = self.home.path();
         // A pipe would stay open as long as a background process runs.
         let output = File::create(home.join("output"))?;
-        let mut shell = Command::new("unshare");
+        let mut shell = program::command("unshare");
         shell
             .args(["--uts", "bash", "-c"])
             .args([&format!("{PROLOGUE}{commands}"), self.name])

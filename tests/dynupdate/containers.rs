@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::client::Update;
@@ -12,7 +13,7 @@ use crate::dns::transfers::peer::transfer;
 use crate::docker::fake::FakeEngine;
 use crate::publish::fixture as publish;
 use crate::server::TestServer;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 const HOST: &str = "192.0.2.5";
 
@@ -53,9 +54,7 @@ fn prerequisites_see_a_container_and_updates_cannot_change_it() -> anyhow::Resul
 
 #[test]
 fn a_txt_record_beside_a_container_is_served_and_transferred() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let (server, _engine) = start()?;
     // external-dns reads the zone with a signed transfer before and after each change.
     let key = format!("hmac-sha256:admin:{SECRET}");
@@ -94,9 +93,7 @@ fn a_container_hides_a_dynamic_address_only_while_it_runs() -> anyhow::Result<()
 
 #[test]
 fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let (server, _engine) = start()?;
     let foreign = Update::new(ZONE).add("printer", 60, "A", "192.0.2.9");
     foreign.apply(server.udp())?;
@@ -134,9 +131,7 @@ fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow
 
 #[test]
 fn a_transfer_contains_every_update_that_was_acknowledged_before_it() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let (server, _engine) = start()?;
     eventually(|| transfer(server.addr(), &[]))?;
     for label in ["one", "two", "three"] {

@@ -81,7 +81,7 @@ fn isc_dhcp_registers_a_device_and_removes_it() -> anyhow::Result<()> {
         return Ok(());
     };
     let configuration = block(GUIDE, "ddns-update-style")?.replace("/etc/dhcp/", "");
-    let command = ProcessBuilder::new("/usr/sbin/dhcpd")
+    let command = ProcessBuilder::program("dhcpd")?
         .unconfined()
         .args(["-d", "-cf", "dhcpd.conf", "-lf", "leases", "--no-pid"])
         .file("dhcpd.conf", &format!("ping-check false;\n{configuration}"))

@@ -8,13 +8,14 @@ use std::thread;
 use anyhow::{Context as _, anyhow, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::client::Update;
 use super::fixture::{ALLOW_ADMIN, UpdateServer, ZONE, corefile, key_file, values};
 use crate::dns::transfers::peer::transfer;
 use crate::server::TestServer;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 /// The number of kills, unless `UPDATE_KILLS` sets another.
 const DEFAULT_KILLS: usize = 5;
@@ -37,9 +38,7 @@ struct RoundOutcome {
 
 #[test]
 fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let mut server = UpdateServer::launch(portolan(), &corefile(KILL_PROPERTIES, ""))?;
     ensure_kills_lose_nothing(&mut server)
 }

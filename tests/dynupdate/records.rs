@@ -4,18 +4,17 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::Query;
+use portolan_testkit::program::require;
 use portolan_tsig::unix_seconds;
 
 use super::client::{Update, sign};
 use super::fixture::{ALLOW_ADMIN, SEED, UpdateServer, ZONE, absolute, corefile, run_updater};
 use crate::dns::answer::rcode;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 #[test]
 fn nsupdate_and_knsupdate_add_and_delete_records() -> anyhow::Result<()> {
-    if !needs(&["nsupdate", "knsupdate"]) {
-        return Ok(());
-    }
+    require(&["nsupdate", "knsupdate"])?;
     let server = UpdateServer::start()?;
     for program in ["nsupdate", "knsupdate"] {
         let run = |commands: &str| {
@@ -41,9 +40,7 @@ fn nsupdate_and_knsupdate_add_and_delete_records() -> anyhow::Result<()> {
 
 #[test]
 fn each_failed_prerequisite_has_its_own_response_code() -> anyhow::Result<()> {
-    if !needs(&["nsupdate"]) {
-        return Ok(());
-    }
+    require(&["nsupdate"])?;
     let server = UpdateServer::seeded(&format!("{SEED}*.wild A 192.0.2.7\na.b A 192.0.2.8\n"))?;
     for (prerequisite, code) in [
         ("yxdomain absent.example.org", "NXDOMAIN"),

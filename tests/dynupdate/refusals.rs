@@ -2,12 +2,13 @@
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::client::{CLASS_ANY, CLASS_IN, Update, UpdateRecord, send_bytes};
 use super::fixture::{SEED, UpdateServer, ZONE, await_line, corefile, run_updater};
 use crate::dns::transfers::peer::transfer;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 #[test]
 fn one_forbidden_record_among_fifty_refuses_all_of_them() -> anyhow::Result<()> {
@@ -57,9 +58,7 @@ fn an_update_for_the_wrong_zone_is_notauth_and_the_log_names_the_right_one() -> 
 
 #[test]
 fn an_unsigned_repetition_of_an_accepted_update_is_refused() -> anyhow::Result<()> {
-    if !needs(&["nsupdate"]) {
-        return Ok(());
-    }
+    require(&["nsupdate"])?;
     let server = UpdateServer::start()?;
     let update = Update::new(ZONE).add("a", 60, "A", "192.0.2.9");
     update.apply(server.udp())?;
@@ -76,9 +75,7 @@ fn an_unsigned_repetition_of_an_accepted_update_is_refused() -> anyhow::Result<(
 
 #[test]
 fn a_malformed_update_is_formerr_and_changes_nothing() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let server = UpdateServer::seeded(SEED)?;
     let before = eventually(|| transfer(server.addr(), &[]))?;
     let valid = Update::new(ZONE).add("good", 60, "A", "192.0.2.9");

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 use tempfile::NamedTempFile;
 
@@ -107,7 +107,7 @@ fn trust_anchor(key: &DnssecKeyFiles) -> anyhow::Result<NamedTempFile> {
 
 /// Runs delv for the address of a name, and returns all its output.
 fn delv(server: SocketAddr, anchor: &NamedTempFile, name: &str) -> anyhow::Result<String> {
-    let output = Command::new("delv")
+    let output = program::command("delv")
         .args(["@127.0.0.1", "-p", &server.port().to_string()])
         .args(["+root=example.org", &absolute(name), "A", "-a"])
         .arg(anchor.path())

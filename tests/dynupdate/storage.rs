@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{clock, median_limit};
 use tempfile::TempDir;
 
@@ -14,7 +15,7 @@ use super::client::Update;
 use super::fixture::{ALLOW_ADMIN, SEED, UpdateServer, ZONE, await_line, corefile};
 use crate::cli::fixture::BINARY;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root, portolan};
+use crate::support::portolan;
 
 fn add(name: &str) -> Update {
     Update::new(ZONE).add(name, 60, "A", "192.0.2.9")
@@ -59,9 +60,8 @@ fn timing_stored_updates_are_acknowledged_within_the_timeout_of_kea() -> anyhow:
 
 #[test]
 fn a_full_disk_fails_the_update_and_changes_nothing() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unshare"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["unshare"])?;
     let script = r#"mkdir disk && mount -t tmpfs -o size=4m tmpfs disk && exec "$0""#;
     let command =
         ProcessBuilder::new("/usr/bin/unshare").args(["--mount", "sh", "-c", script, BINARY]);

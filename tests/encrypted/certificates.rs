@@ -10,6 +10,7 @@ use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_testkit::process::Signal;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::{clock, time_limit};
 use serde_json::json;
@@ -19,7 +20,6 @@ use super::fixture::{
 };
 use crate::cli::fixture::run;
 use crate::observe::http;
-use crate::support::{needs, needs_root};
 
 #[test]
 fn timing_a_certificate_is_renewed_under_load_without_a_failed_query() -> anyhow::Result<()> {
@@ -101,9 +101,7 @@ fn certificate_is_selected_by_sni_or_else_by_address() -> anyhow::Result<()> {
 
 #[test]
 fn root_only_file_is_still_followed_after_dropping_privileges() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let private = tempfile::tempdir()?;
     let path = private.path().join("acme.json");
     fs::write(&path, "")?;
@@ -137,9 +135,7 @@ fn root_only_file_is_still_followed_after_dropping_privileges() -> anyhow::Resul
 
 #[test]
 fn self_signed_certificate_works_for_clients_that_do_not_verify() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let fixture = EncryptedFixture::start_with(
         TestAuthority::new()?,
         "tls self {\n keylog keys\n}",
@@ -155,9 +151,7 @@ fn self_signed_certificate_works_for_clients_that_do_not_verify() -> anyhow::Res
 
 #[test]
 fn client_auth_rejects_clients_without_a_certificate() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let directive = format!("{TLS} {{\n client_ca ca.pem\n client_auth require_and_verify\n}}");
     let fixture = EncryptedFixture::start_with(TestAuthority::new()?, &directive, |launch| launch)?;
     ensure!(ensure_resolves(&mut fixture.connect(NAME)?).is_err());

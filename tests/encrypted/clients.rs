@@ -6,17 +6,16 @@ use std::net::TcpListener;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually_within};
 use serde_json::{Value, json};
 
 use super::fixture::{ADDRESS, EncryptedFixture, NAME, WEB, await_port, ensure_contains, local};
-use crate::support::{dig, needs, needs_root};
+use crate::support::dig;
 
 #[test]
 fn kdig_queries_over_each_transport_and_the_log_names_it() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let fixture = EncryptedFixture::start("log . {proto}-query")?;
     for way in ["+tls", "+https", "+https-get"] {
         ensure_contains(
@@ -41,9 +40,7 @@ fn kdig_queries_over_each_transport_and_the_log_names_it() -> anyhow::Result<()>
 
 #[test]
 fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
-    if !needs(&["dnsperf"]) {
-        return Ok(());
-    }
+    require(&["dnsperf"])?;
     let fixture = EncryptedFixture::start("")?;
     // dnsperf 2.10 loses HTTP/2 responses that share a TLS record.
     for (mode, port, load, count) in [
@@ -62,9 +59,7 @@ fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
 
 #[test]
 fn unbound_forwards_over_tls() -> anyhow::Result<()> {
-    if !needs(&["unbound", "dig"]) {
-        return Ok(());
-    }
+    require(&["unbound", "dig"])?;
     let (fixture, port) = (EncryptedFixture::start("")?, free_port());
     let config = format!(
         "server:\n interface: 127.0.0.1@{port}\n username: \"\"\n chroot: \"\"\n directory: .\n \
@@ -74,7 +69,7 @@ fn unbound_forwards_over_tls() -> anyhow::Result<()> {
         fixture.path("ca.pem").display(),
         fixture.tls,
     );
-    let unbound = ProcessBuilder::new("/usr/sbin/unbound")
+    let unbound = ProcessBuilder::program("unbound")?
         .unconfined()
         .args(["-d", "-c", "conf"])
         .file("conf", &config)
@@ -85,9 +80,8 @@ fn unbound_forwards_over_tls() -> anyhow::Result<()> {
 
 #[test]
 fn curl_finds_a_container() -> anyhow::Result<()> {
-    if !needs(&["curl", "ip"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["curl", "ip"])?;
+    require_root()?;
     ensure_client_connects(|fixture, page| {
         Ok(format!(
             "exec curl -sS --cacert ca.pem --doh-url {} {page}",
@@ -98,9 +92,8 @@ fn curl_finds_a_container() -> anyhow::Result<()> {
 
 #[test]
 fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
-    if !needs(&["chromium", "certutil", "ip"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["chromium", "certutil", "ip"])?;
+    require_root()?;
     let policy: Value = serde_json::from_str(include_str!("../../deploy/clients/chromium.json"))?;
     let shipped = policy["DnsOverHttpsTemplates"]
         .as_str()

@@ -1,21 +1,20 @@
 //! Tests of how plain DNS clients discover the encrypted listeners (DDR, RFC 9462).
 
 use anyhow::ensure;
+use portolan_testkit::program::require;
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::upstream::FakeUpstream;
 use tokio::runtime::Runtime;
 
 use super::fixture::{EncryptedFixture, NAME, TLS, WEB, ensure_contains};
-use crate::support::{dig, needs};
+use crate::support::dig;
 
 /// The section counts that dig prints for NODATA.
 const NODATA: &str = "ANSWER: 0, AUTHORITY: 1";
 
 #[test]
 fn listeners_are_advertised_if_the_certificate_covers_the_address() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let fixture = EncryptedFixture::start("")?;
     let EncryptedFixture { https, tls, .. } = fixture;
     for owner in ["_dns.resolver.arpa", "_dns.dns.example.org"] {
@@ -37,9 +36,7 @@ fn listeners_are_advertised_if_the_certificate_covers_the_address() -> anyhow::R
 
 #[test]
 fn all_else_is_nodata_and_nothing_goes_upstream() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let runtime = Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::answering())?;
     // Without discovery, the fast path would return NXDOMAIN.
@@ -64,9 +61,7 @@ fn all_else_is_nodata_and_nothing_goes_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn designated_controls_what_is_advertised() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     for (words, asked, expected) in [
         ("off", 1, NODATA),
         ("always", 2, "dns.example.org. 300 IN A 127.0.0.2"),

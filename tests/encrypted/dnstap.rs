@@ -2,19 +2,17 @@
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
 
 use super::fixture::{ADDRESS, EncryptedFixture, WEB, ensure_contains, ensure_resolves, tcp};
 use crate::cli::fixture::run;
-use crate::support::needs;
 
 #[test]
 fn a_file_has_the_queries_across_reloads_and_restarts() -> anyhow::Result<()> {
-    if !needs(&["dnstap-read", "kdig"]) {
-        return Ok(());
-    }
+    require(&["dnstap-read", "kdig"])?;
     let runtime = Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::answering())?;
     let file = tempfile::NamedTempFile::new()?;
@@ -44,9 +42,7 @@ fn a_file_has_the_queries_across_reloads_and_restarts() -> anyhow::Result<()> {
 
 #[test]
 fn late_or_restarted_collector_receives_buffered_frames() -> anyhow::Result<()> {
-    if !needs(&["dnstap-read", "fstrm_capture"]) {
-        return Ok(());
-    }
+    require(&["dnstap-read", "fstrm_capture"])?;
     let (directory, port) = (tempfile::tempdir()?, free_port());
     let socket = directory.path().join("socket").display().to_string();
     for (endpoint, listen) in [

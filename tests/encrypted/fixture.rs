@@ -4,7 +4,6 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
@@ -13,6 +12,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::program;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -125,7 +125,7 @@ impl EncryptedFixture {
     /// Runs a shell command in the server's directory and returns its stdout and stderr, even if it
     /// fails.
     pub(super) fn run(&self, line: &str) -> anyhow::Result<String> {
-        let output = Command::new("timeout")
+        let output = program::command("timeout")
             .args(["100", "sh", "-c", line])
             .env_clear()
             .env("PATH", "/usr/bin:/bin")

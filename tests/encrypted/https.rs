@@ -10,6 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hickory_proto::op::Message;
 use portolan_proto::Rcode;
 use portolan_testkit::process::Signal;
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 use portolan_testkit::wait::{clock, eventually, time_limit};
 use tokio::runtime::Runtime;
@@ -18,7 +19,6 @@ use super::fixture::{
     ADDRESS, EncryptedFixture, NAME, TlsClientStream, WEB, encrypt, ensure_contains,
     ensure_resolves, query, tcp,
 };
-use crate::support::needs;
 
 /// The curl arguments that POST the file `query`.
 const POST: &str = "-H content-type:application/dns-message --data-binary @query";
@@ -35,9 +35,7 @@ enum Http2FrameType {
 
 #[test]
 fn both_methods_and_versions_give_the_same_whatever_the_host() -> anyhow::Result<()> {
-    if !needs(&["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"])?;
     let runtime = Runtime::new()?;
     let deny = |query: &_| {
         ReplyBuilder::to(query)
@@ -72,9 +70,7 @@ fn both_methods_and_versions_give_the_same_whatever_the_host() -> anyhow::Result
 
 #[test]
 fn each_bad_request_has_its_status() -> anyhow::Result<()> {
-    if !needs(&["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"])?;
     let fixture = EncryptedFixture::start("")?;
     fs::write(fixture.path("query"), vec![0; 70_000])?;
     for (arguments, status) in [
@@ -98,9 +94,7 @@ fn each_bad_request_has_its_status() -> anyhow::Result<()> {
 
 #[test]
 fn timing_a_dropped_query_has_its_status_at_once() -> anyhow::Result<()> {
-    if !needs(&["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"])?;
     let fixture = EncryptedFixture::start("")?;
     let dropped = get("dropped.example.org")?;
     for version in ["1.1", "2"] {

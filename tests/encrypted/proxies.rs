@@ -6,6 +6,7 @@ use std::io::Write as _;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::wait::eventually;
 use tokio::net::UdpSocket;
@@ -16,7 +17,6 @@ use super::fixture::{
     framed, local, query, receive, tcp,
 };
 use super::{https, quic};
-use crate::support::needs;
 
 /// Directives that trust a local proxy and answer [`WHO`] with the client's address.
 const TRUST_LOCAL_PROXY: &str = "proxyproto {\n allow 127.0.0.1/32\n}\nwhoami";
@@ -29,9 +29,7 @@ const HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x12\0\x0c\xcb\0\x71\x07\x7f\0\0
 
 #[test]
 fn haproxy_passes_client_addresses_with_both_protocol_versions() -> anyhow::Result<()> {
-    if !needs(&["haproxy", "kdig"]) {
-        return Ok(());
-    }
+    require(&["haproxy", "kdig"])?;
     let fixture = EncryptedFixture::start(TRUST_LOCAL_PROXY)?;
     for version in ["send-proxy", "send-proxy-v2"] {
         for (way, behind) in [
@@ -115,9 +113,7 @@ fn header_from_an_untrusted_source_follows_the_default_action() -> anyhow::Resul
 
 #[test]
 fn only_the_last_forwarded_address_from_a_trusted_proxy_is_used() -> anyhow::Result<()> {
-    if !needs(&["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"])?;
     let fixture = EncryptedFixture::start_with(
         TestAuthority::new()?,
         &format!("tls off\n{TRUST_LOCAL_PROXY}"),
@@ -142,9 +138,7 @@ fn only_the_last_forwarded_address_from_a_trusted_proxy_is_used() -> anyhow::Res
 
 #[test]
 fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<()> {
-    if !needs(&["caddy", "curl", "dig"]) {
-        return Ok(());
-    }
+    require(&["caddy", "curl", "dig"])?;
     let data = tempfile::tempdir()?;
     let data = data.path().display().to_string();
     let behind = EncryptedFixture::start_with(

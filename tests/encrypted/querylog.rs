@@ -1,18 +1,16 @@
 //! Tests of the query log with encrypted transports.
 
 use anyhow::ensure;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::{ADDRESS, EncryptedFixture, ensure_contains};
 use crate::querylog::fixture::{column, command, is_stored};
-use crate::support::needs;
 
 #[test]
 fn an_excluded_client_is_not_recorded_over_any_transport() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let mut fixture = EncryptedFixture::start(&format!(
         "querylog example.net {{
             except_clients 127.0.0.77

@@ -1,12 +1,12 @@
 //! Tests of DNS over QUIC.
 
-use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::Signal;
+use portolan_testkit::program::{self, require};
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::wait::eventually;
 use quinn::crypto::rustls::QuicClientConfig;
@@ -17,7 +17,6 @@ use super::fixture::{
     ADDRESS, EncryptedFixture, NAME, TLS, WEB, ensure_contains, framed, local, query, receive,
 };
 use crate::server::TestServer;
-use crate::support::needs;
 
 #[test]
 fn protocol_errors_close_the_connection_with_code_2() -> anyhow::Result<()> {
@@ -64,9 +63,7 @@ fn a_connection_outlives_a_dropped_query_and_a_reload() -> anyhow::Result<()> {
 
 #[test]
 fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let zone = "$TTL 60\n@ SOA ns admin 1 60 60 60 60\n@ NS ns\n$GENERATE 1-20000 h$ A 192.0.2.1\n";
     let directives = format!("{TLS}\nfile zone example.com\ntransfer example.com {{\n to *\n}}");
     let fixture = EncryptedFixture::start_with(TestAuthority::new()?, &directives, |launch| {
@@ -94,15 +91,15 @@ fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Resul
 
 #[test]
 fn wildcard_listener_responds_from_the_queried_address() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let site = TestServer::start("quic://.:@dns {\n tls self\n whoami\n}")?;
     let arguments = format!(
         "@127.0.0.5 -p {} -b 127.0.0.77 +quic +time=10 {WEB}",
         site.ports.dns
     );
-    let output = Command::new("kdig").args(arguments.split(' ')).output()?;
+    let output = program::command("kdig")
+        .args(arguments.split(' '))
+        .output()?;
     ensure_contains(&String::from_utf8_lossy(&output.stdout), "IN A 127.0.0.77")
 }
 

@@ -10,6 +10,7 @@ use std::{fs, thread};
 use anyhow::{Context as _, bail, ensure};
 use portolan_testkit::client::stream_from;
 use portolan_testkit::process::{allow_open_files, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::wait::{clock, eventually, median_limit, pause, time_limit};
 use tokio::runtime::Runtime;
@@ -20,7 +21,6 @@ use super::fixture::{
     ensure_resolves, framed, local, query, receive, tcp,
 };
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// The delay between two bytes of a slow client.
 const DRIP_INTERVAL: Duration = Duration::from_millis(800);
@@ -54,9 +54,7 @@ fn records_of_tls_need_not_end_with_messages() -> anyhow::Result<()> {
 
 #[test]
 fn responses_are_padded_for_encrypted_clients_that_pad() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let fixture = EncryptedFixture::start("")?;
     for way in ["+tls", "+https", "+quic"] {
         ensure_contains(
@@ -92,9 +90,7 @@ fn a_session_is_resumed_without_early_data() -> anyhow::Result<()> {
 
 #[test]
 fn allow_from_applies_to_encrypted_clients() -> anyhow::Result<()> {
-    if !needs(&["kdig"]) {
-        return Ok(());
-    }
+    require(&["kdig"])?;
     let fixture = EncryptedFixture::start("forward . 127.0.0.1:9 {\n allow_from 192.0.2.0/24\n}")?;
     ["+tls", "+https", "+quic"].iter().try_for_each(|way| {
         ensure_contains(

@@ -5,6 +5,7 @@ use std::io::{Read as _, Write as _};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, ResponseCode};
+use portolan_testkit::program::require;
 use portolan_testkit::tls::TestAuthority;
 use portolan_tsig::unix_seconds;
 use tokio::runtime::Runtime;
@@ -13,16 +14,13 @@ use super::fixture::{EncryptedFixture, NAME, TLS};
 use super::quic;
 use crate::dynupdate::client::{Update, sign};
 use crate::dynupdate::fixture::{ALLOW_ADMIN, ZONE, key_file, values};
-use crate::support::needs;
 
 /// A function that sends a message over one transport and returns the response.
 type SendMessage = fn(&EncryptedFixture, &[u8]) -> anyhow::Result<Vec<u8>>;
 
 #[test]
 fn a_large_update_is_applied_and_logged_on_each_transport() -> anyhow::Result<()> {
-    if !needs(&["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"])?;
     let directives = format!(
         "{TLS}\ntsig {{\nsecrets keys.conf\n}}\ndynupdate {ZONE} {{\n{ALLOW_ADMIN}\n}}\n\
          log . {{proto}}-opcode{{>opcode}}-{{rcode}}"

@@ -1,8 +1,7 @@
 //! Tests of `exact`, which makes the keys a source of a zone.
 
-use std::process::Command;
-
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 
 use super::fixture::{Site, has_programs, host, key};
 use crate::dns::dnssec::keys::{DnssecKeyFiles, run};
@@ -98,7 +97,7 @@ fn the_zone_is_signed_and_transferred_with_its_changes() -> anyhow::Result<()> {
     );
     let file = signing.directory.path().join("zone");
     std::fs::write(&file, zone + "\n")?;
-    run(Command::new("dnssec-verify")
+    run(program::command("dnssec-verify")
         .args(["-z", "-o", "example.org"])
         .arg(file))?;
     Ok(())

@@ -6,11 +6,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
 use super::fixture::on_loopback;
 use crate::publish::fixture::soak_time;
-use crate::support::{dig, needs};
+use crate::support::dig;
 
 /// A minimal secondary for `cluster.test` that is updated by IXFR (RFC 1995).
 #[derive(Debug, Default)]
@@ -24,9 +25,7 @@ struct IxfrSecondary {
 
 #[test]
 fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let mut cluster = on_loopback(2)?;
     for node in cluster.nodes_mut() {
         node.settings

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::kubernetes::{FakeKubernetes, kubeconfig};
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::FakeUpstream;
 use serde_json::json;
@@ -16,7 +17,6 @@ use super::fixture::{A1, A2, KubernetesFixture, api, directive, until};
 use super::secure_api::{SecureApi, watch_services};
 use crate::cli::fixture::BINARY;
 use crate::server::ServerPorts;
-use crate::support::{needs, needs_root};
 
 /// The Corefile that the Helm chart of `k8s_gateway` generates.
 const CHART: &str = ".:1053 {
@@ -48,9 +48,8 @@ exec "$@""#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_corefile_of_the_chart_runs_in_a_pod_whose_token_is_renewed() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unshare"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["unshare"])?;
     let (api, authority, front) = secured("127.0.0.1").await?;
     let pod = |corefile: &str, arguments: &str| {
         ProcessBuilder::new("/usr/bin/unshare")
@@ -125,9 +124,7 @@ fn the_server_has_to_prove_its_name_and_the_token_stays_out_of_the_log() -> anyh
 
 #[test]
 fn a_version_1_client_certificate_works_and_can_be_replaced_by_a_token() -> anyhow::Result<()> {
-    if !needs(&["haproxy", "openssl"]) {
-        return Ok(());
-    }
+    require(&["haproxy", "openssl"])?;
     let client = PemIdentity::version_1("first")?;
     let secure = SecureApi::start(&[&client])?;
     let [certificate, key] = [client.certificate, client.key].map(|it| STANDARD.encode(it));
@@ -142,9 +139,7 @@ fn a_version_1_client_certificate_works_and_can_be_replaced_by_a_token() -> anyh
 
 #[test]
 fn the_fields_of_a_user_become_headers() -> anyhow::Result<()> {
-    if !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"])?;
     let impersonating = "token: first, as: dns, as-uid: '7', as-groups: [a, b], \
                          as-user-extra: {example.org/scope: [c]}";
     for (user, prefix, wanted) in [

@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
 use portolan_testkit::kubernetes::objects::ingress;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::PemIdentity;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -16,7 +17,7 @@ use super::secure_api::{SecureApi, watch_services};
 use crate::cli::fixture::run;
 use crate::publish::mock::{MockProviders, TOKEN};
 use crate::server::TestServer;
-use crate::support::{needs, needs_root};
+use crate::support::needs;
 
 /// A credential plugin that records its runs and prints the file `output`.
 struct FakePlugin(TempDir);
@@ -29,9 +30,7 @@ echo s3cret >&2; cat output"#;
 
 #[test]
 fn all_watchers_share_a_token_that_is_renewed_when_it_is_refused() -> anyhow::Result<()> {
-    if !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"])?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     plugin.prints(&json!({"token": "first", "expirationTimestamp": "2200-01-01T00:00:00Z"}))?;
     let server = KubernetesFixture::start(&secure.kubeconfig(&plugin.user("sh")), &directive(ALL))?;
@@ -58,9 +57,7 @@ fn all_watchers_share_a_token_that_is_renewed_when_it_is_refused() -> anyhow::Re
 
 #[test]
 fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
-    if !needs(&["haproxy", "openssl"]) {
-        return Ok(());
-    }
+    require(&["haproxy", "openssl"])?;
     let first = PemIdentity::version_1("first")?;
     let second = PemIdentity::version_1("second")?;
     let (secure, plugin) = (SecureApi::start(&[&first, &second])?, FakePlugin::new()?);
@@ -76,9 +73,7 @@ fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
 
 #[test]
 fn a_failing_plugin_is_a_problem_until_it_works() -> anyhow::Result<()> {
-    if !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"])?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     let server = watch_services(&secure.kubeconfig(&plugin.user("sh")))?;
     server.await_output(
@@ -118,9 +113,8 @@ fn no_plugin_runs_for_check_or_for_plain_http() -> anyhow::Result<()> {
 
 #[test]
 fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["haproxy"])?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     plugin.prints(&json!({"token": "first"}))?;
     let directory = plugin.0.path();

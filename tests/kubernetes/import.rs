@@ -1,10 +1,10 @@
 //! Tests of `portolan import external-dns`.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress, route, service};
+use portolan_testkit::program;
 use serde_json::json;
 
 use super::fixture::{A1, A2, api};
@@ -231,7 +231,7 @@ fn a_filter_that_is_not_translated_leaves_the_publisher_in_a_dry_run() -> anyhow
 #[test]
 fn the_environment_gives_flags_only_without_a_file() -> anyhow::Result<()> {
     for (arguments, is_read) in [(WEBHOOK, true), ("-", false)] {
-        let mut command = Command::new("env");
+        let mut command = program::command("env");
         command
             .args([
                 "EXTERNAL_DNS_NAMESPACE=prod",
@@ -351,7 +351,7 @@ fn check(imported: &CommandOutput) -> anyhow::Result<()> {
 }
 
 fn with_variables(arguments: &str, input: &str) -> anyhow::Result<CommandOutput> {
-    let mut command = Command::new("env");
+    let mut command = program::command("env");
     command
         .args(["CF_API_TOKEN", "PORTOLAN_PUBLIC_SECRET"].map(|name| format!("{name}={SECRET}")))
         .args(["SECRET_DOMAIN=example.org", BINARY])

@@ -3,15 +3,13 @@
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{ingress, route, service};
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::require;
 
 use super::fixture::{A1, api};
-use crate::support::needs;
 
 #[test]
 fn kubectl_lists_and_watches_at_the_fake() -> anyhow::Result<()> {
-    if !needs(&["kubectl"]) {
-        return Ok(());
-    }
+    require(&["kubectl"])?;
     let api = api(&[
         service("one", A1),
         service("dev/two", A1),

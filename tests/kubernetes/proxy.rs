@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
+use portolan_testkit::program::require;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
@@ -11,13 +12,10 @@ use tokio::runtime::Runtime;
 use super::fixture::{A1, directive};
 use super::secure_api::{SecureApi, watch_services};
 use crate::server::TestServer;
-use crate::support::needs;
 
 #[test]
 fn requests_pass_the_proxy_of_the_kubeconfig() -> anyhow::Result<()> {
-    if !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"])?;
     let (secure, runtime) = (SecureApi::start(&[])?, Runtime::new()?);
     let proxy = start_proxy(&runtime, secure.port)?;
     // Only the proxy knows this name.
@@ -40,9 +38,7 @@ fn requests_pass_the_proxy_of_the_kubeconfig() -> anyhow::Result<()> {
 
 #[test]
 fn an_unusable_proxy_in_the_environment_is_ignored() -> anyhow::Result<()> {
-    if !needs(&["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"])?;
     let secure = SecureApi::start(&[])?;
     let corefile = format!("example.org:@dns {{; bind 127.0.0.1; {} }}", directive(""));
     let server = TestServer::start_with(&corefile.replace(';', "\n"), |launch, _| {

@@ -5,11 +5,12 @@ use anyhow::ensure;
 use hickory_proto::rr::RData;
 use portolan_testkit::kubernetes::ApiFault;
 use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, dns_endpoint, ingress, service};
+use portolan_testkit::program::require;
 
 use super::fixture::{
     A1, A2, ALL, BOTH, KubernetesFixture, UPSTREAM, api, directive, start, until,
 };
-use crate::support::{dig, needs};
+use crate::support::dig;
 
 #[test]
 fn zone_apex_can_be_a_host_name() -> anyhow::Result<()> {
@@ -95,9 +96,7 @@ fn other_types_come_and_go_also_in_the_zone_of_another_directive() -> anyhow::Re
 
 #[test]
 fn ns_records_delegate_and_the_zone_is_transferred() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let api = api(&[service("web", A1)])?;
     let server =
         KubernetesFixture::ready(&api, &(directive(ALL) + "transfer {; to 127.0.0.0/8; }"))?;

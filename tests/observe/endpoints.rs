@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::{eventually, pause};
 
 use super::http;
 use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// A Corefile with all endpoints.
 const ALL: &str = ".:@dns {
@@ -231,9 +231,7 @@ fn metrics_are_compressed_on_request() -> anyhow::Result<()> {
         "{} octets",
         packed.body.len()
     );
-    if !needs(&["gzip"]) {
-        return Ok(());
-    }
+    require(&["gzip"])?;
     let text = unpack(&packed.body)?;
     ensure!(text.contains("# TYPE coredns_build_info gauge\n"), "{text}");
     Ok(())
@@ -253,7 +251,7 @@ fn unpack(body: &[u8]) -> anyhow::Result<String> {
     let directory = tempfile::tempdir()?;
     let path = directory.path().join("body.gz");
     std::fs::write(&path, body)?;
-    let output = Command::new("gzip")
+    let output = program::command("gzip")
         .arg("-dc")
         .arg(&path)
         .stderr(Stdio::inherit())

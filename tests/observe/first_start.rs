@@ -9,10 +9,10 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::ensure;
 use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::program::require;
 
 use crate::cli::fixture::BINARY;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::needs;
 
 #[test]
 fn a_listener_is_logged_once_when_it_opens() -> anyhow::Result<()> {
@@ -56,9 +56,7 @@ fn a_console_whose_port_is_in_use_is_logged_when_the_port_is_free() -> anyhow::R
 #[test]
 fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
     // The script would install these.
-    if !needs(&["cc", "make", "curl", "git"]) {
-        return Ok(());
-    }
+    require(&["cc", "make", "curl", "git"])?;
     // This toolchain runs the binary under test instead of building a release.
     let home = tempfile::tempdir()?;
     let toolchain = home.path().join(".cargo/bin");

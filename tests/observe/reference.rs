@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
@@ -11,6 +10,7 @@ use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program::{self, require};
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::wait::eventually;
@@ -18,7 +18,6 @@ use portolan_testkit::wait::eventually;
 use super::exposition::Exposition;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// The type and label names of each metric family, by family name.
 pub(crate) type MetricCatalog = BTreeMap<String, (String, Vec<String>)>;
@@ -208,9 +207,7 @@ fn exposed(text: &str) -> anyhow::Result<MetricCatalog> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::Result<()> {
-    if !needs(&["kdig", "dnssec-keygen", "etcd"]) {
-        return Ok(());
-    }
+    require(&["kdig", "dnssec-keygen", "etcd"])?;
     let documented = documented()?;
     let upstream = FakeUpstream::answering().await?;
     let directory = tempfile::tempdir()?;
@@ -257,7 +254,7 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
         site.ports.client().query(name, RecordType::A)?;
     }
     for way in ["+https", "+quic"] {
-        Command::new("kdig")
+        program::command("kdig")
             .args(["@127.0.0.1", "-p", &encrypted.to_string(), way, "a.example"])
             .output()?;
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -81,7 +82,7 @@ impl UncapturedServer {
     fn end(&mut self) -> anyhow::Result<()> {
         let pid = self.child.id().to_string();
         ensure!(
-            Command::new("kill")
+            program::command("kill")
                 .args(["-TERM", &pid])
                 .status()?
                 .success(),

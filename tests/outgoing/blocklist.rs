@@ -1,19 +1,17 @@
 //! Tests the download of a block list on a host whose resolver is the server itself.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{command, isolated, start};
 use crate::blocklist::fixture::respond;
 use crate::blocklist::nginx::ListServer;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::support::needs;
 
 #[test]
 fn a_list_is_downloaded_even_if_the_only_resolver_blocks_its_host() -> anyhow::Result<()> {
-    if !needs(&["nginx"]) {
-        return Ok(());
-    }
+    require(&["nginx"])?;
     isolated("", || {
         let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);
         lists.put("ads.txt", "example.org\n")?;

@@ -7,21 +7,20 @@ use std::{fs, thread};
 use portolan_proto::Rtype;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
 
 use crate::cli::fixture::BINARY;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root};
 
 /// Runs `test` in a network namespace with loopback, after the `ip` commands in `setup`.
 pub(super) fn isolated(
     setup: &str,
     test: impl FnOnce() -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
-    if !needs(&["ip", "mount", "unshare"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip", "mount", "unshare"])?;
+    require_root()?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(
         &["ip", "-batch", "-"],

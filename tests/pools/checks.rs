@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::wait::eventually;
 
@@ -9,7 +10,6 @@ use super::fixture::{corefile, json};
 use super::service::FakeHttpService;
 use crate::publish::peer::UpdateServerKind;
 use crate::server::TestServer;
-use crate::support::needs;
 
 #[test]
 fn port_that_closes_at_once_is_down() -> anyhow::Result<()> {
@@ -30,9 +30,7 @@ fn port_that_closes_at_once_is_down() -> anyhow::Result<()> {
 
 #[test]
 fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
-    if !needs(&["nginx"]) {
-        return Ok(());
-    }
+    require(&["nginx"])?;
     let (authority, plain, good, expired) =
         (TestAuthority::new()?, free_port(), free_port(), free_port());
     let (mut launch, mut servers) = (ProcessBuilder::new("nginx"), String::new());
@@ -90,9 +88,7 @@ fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
 
 #[test]
 fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
-    if !needs(&["knotd"]) {
-        return Ok(());
-    }
+    require(&["knotd"])?;
     let (knot, silent) = (
         UpdateServerKind::Knot.start()?,
         std::net::UdpSocket::bind("127.0.0.1:0")?,

@@ -4,13 +4,13 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program::{require, require_root};
 
 use super::fixture::{addresses, await_addresses, corefile};
 use super::service::FakeHttpService;
 use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root};
 
 #[test]
 fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {
@@ -83,9 +83,8 @@ fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> a
 
 #[test]
 fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Result<()> {
-    if !needs(&["ip"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip"])?;
+    require_root()?;
     // The address belongs to no interface, but a local route keeps it in this namespace.
     let namespace = NetworkNamespace::new()?;
     namespace.run(

@@ -1,9 +1,8 @@
 //! Tests the example in `deploy/pools` with real containers.
 
-use std::process::Command;
-
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
+use portolan_testkit::program;
 
 use super::fixture::await_addresses;
 use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
@@ -48,7 +47,7 @@ fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<(
 #[test]
 fn the_manifests_have_the_same_corefile() -> anyhow::Result<()> {
     if needs(&["kubectl"]) {
-        let output = Command::new("kubectl")
+        let output = program::command("kubectl")
             .args(["kustomize", DIRECTORY])
             .output()?;
         let text = String::from_utf8_lossy(&output.stdout);
@@ -62,7 +61,7 @@ fn the_manifests_have_the_same_corefile() -> anyhow::Result<()> {
 
 impl ExampleServices {
     fn compose(&self, arguments: &str) -> anyhow::Result<()> {
-        let output = Command::new("docker-compose")
+        let output = program::command("docker-compose")
             .args([
                 "-f",
                 "compose.yml",

@@ -6,13 +6,13 @@ use std::os::unix::fs::FileExt as _;
 use anyhow::ensure;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::program::{require, require_root};
 use serde_json::json;
 
 use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_described, json};
 use super::service::FakeHttpService;
 use crate::cli::fixture::BINARY;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root};
 
 #[test]
 fn a_pool_follows_and_checks_the_addresses_of_a_host_name() -> anyhow::Result<()> {
@@ -98,9 +98,8 @@ pub(crate) fn with_hosts(
     corefile: &str,
     test: impl FnOnce(&TestServer) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
-    if !needs(&["ip", "mount", "unshare"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip", "mount", "unshare"])?;
+    require_root()?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     namespace.enter(|| {

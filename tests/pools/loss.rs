@@ -4,20 +4,19 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::netns::VirtualNetwork;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::fixture::{addresses, await_addresses, corefile};
 use super::service::FakeHttpService;
 use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root};
 
 #[test]
 fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() -> anyhow::Result<()>
 {
-    if !needs(&["ip", "iptables-restore"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip", "iptables-restore"])?;
+    require_root()?;
     let mut network = VirtualNetwork::start(2)?;
     let (far, address) = (network.namespace(1), network.address(1).to_string());
     let [_live, refusing, _silent] = far.enter(|| {

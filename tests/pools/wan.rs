@@ -6,6 +6,7 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{clock, eventually, time_limit};
 use serde_json::json;
 
@@ -15,16 +16,14 @@ use crate::cli::fixture::BINARY;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root};
 
 /// A pool that targets the public addresses. It has no check, so nothing is sent to them.
 const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";
 
 #[test]
 fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
-    if !needs(&["ip", "strace"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip", "strace"])?;
+    require_root()?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     // Without a route, connecting would fail and hide any attempt to send. These routes end inside
@@ -90,9 +89,7 @@ fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
 
 #[test]
 fn stun_detects_both_families_and_they_fail_independently() -> anyhow::Result<()> {
-    if !needs(&["turnserver"]) {
-        return Ok(());
-    }
+    require(&["turnserver"])?;
     let port = free_port();
     let coturn = |address| {
         let line = format!(

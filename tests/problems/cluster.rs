@@ -6,6 +6,7 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::eventually;
 
 use super::{await_cleared, await_raised};
@@ -13,7 +14,6 @@ use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::publish::fixture::container;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root};
 
 /// A cluster member on its own loopback address, with its own engine.
 struct TestMember {
@@ -262,9 +262,8 @@ fn services_of_two_projects_with_one_name_are_a_problem() -> anyhow::Result<()> 
 
 #[test]
 fn a_member_without_a_working_network_reports_each_obstacle() -> anyhow::Result<()> {
-    if !needs(&["ip"]) || !needs_root() {
-        return Ok(());
-    }
+    require(&["ip"])?;
+    require_root()?;
     // No route leads out of the namespace, so neither broadcasts nor lookups leave it.
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;

@@ -14,6 +14,7 @@ use portolan_testkit::netns::{
     NetworkNamespace, {self},
 };
 use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::program::require_root;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use tempfile::TempDir;
 
@@ -58,9 +59,7 @@ fn each_state_of_an_engine_has_its_own_remedy() -> anyhow::Result<()> {
 
 #[test]
 fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let mut engine = EngineFixture::start()?;
     let path = socket(&engine);
     let set_mode = |path: &Path, mode| fs::set_permissions(path, Permissions::from_mode(mode));

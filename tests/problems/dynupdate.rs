@@ -5,6 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
+use portolan_testkit::program::require_root;
 use tempfile::TempDir;
 
 use super::{await_cleared, await_raised};
@@ -12,7 +13,7 @@ use crate::cli::fixture::run;
 use crate::dynupdate::client::Update;
 use crate::dynupdate::fixture::{ALLOW_ADMIN, ZONE, corefile, key_file};
 use crate::server::TestServer;
-use crate::support::{needs_root, portolan};
+use crate::support::portolan;
 
 #[test]
 fn a_zone_in_memory_and_a_full_zone_are_reported() -> anyhow::Result<()> {
@@ -52,9 +53,7 @@ fn check_reports_a_bad_seed_file_and_creates_no_database() -> anyhow::Result<()>
 
 #[test]
 fn a_server_that_starts_as_root_opens_the_database_as_its_final_user() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let directory = TempDir::new()?;
     fs::set_permissions(&directory, Permissions::from_mode(0o777))?;
     let path = directory.path().join("records.redb");

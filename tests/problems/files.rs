@@ -6,10 +6,11 @@ use std::fs::{
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::program::{self, require, require_root};
 use portolan_testkit::wait::{clock, eventually};
 use tempfile::TempDir;
 
@@ -17,7 +18,6 @@ use super::{await_cleared, await_raised};
 use crate::cli::fixture::BINARY;
 use crate::console::lists::api_get;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root};
 
 const HOST: &str = "192.0.2.1 nas.example.org\n";
 
@@ -132,9 +132,7 @@ fn a_file_that_is_too_large_is_a_problem_until_it_is_removed() -> anyhow::Result
 
 #[test]
 fn a_file_that_the_server_may_not_read_is_a_problem() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let directory = TempDir::new()?;
     let file = directory.path().join("lines");
     fs::write(&file, HOST)?;
@@ -147,9 +145,7 @@ fn a_file_that_the_server_may_not_read_is_a_problem() -> anyhow::Result<()> {
 
 #[test]
 fn a_directory_that_cannot_be_watched_is_mentioned() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let directory = TempDir::new()?;
     let file = directory.path().join("lines");
     let replace = || {
@@ -169,9 +165,7 @@ fn a_directory_that_cannot_be_watched_is_mentioned() -> anyhow::Result<()> {
 
 #[test]
 fn a_file_that_takes_long_to_load_is_a_problem_meanwhile() -> anyhow::Result<()> {
-    if !needs(&["perl"]) {
-        return Ok(());
-    }
+    require(&["perl"])?;
     let directory = TempDir::new()?;
     let path = directory.path().join("lines");
     fs::write(&path, HOST)?;
@@ -179,7 +173,7 @@ fn a_file_that_takes_long_to_load_is_a_problem_meanwhile() -> anyhow::Result<()>
     // system does. Perl holds it until its input is closed.
     let script = r#"$SIG{IO} = "IGNORE"; open F, "<", shift; fcntl F, 1024, 1 or die $!;
                     syswrite STDOUT, "."; <STDIN>"#;
-    let mut lease = Command::new("perl")
+    let mut lease = program::command("perl")
         .args(["-e", script])
         .arg(&path)
         .stdin(Stdio::piped())
@@ -314,9 +308,8 @@ fn routers_at_the_top_level_are_a_notice_unless_they_are_anchors() -> anyhow::Re
 
 #[test]
 fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unshare", "nsenter", "mount", "umount"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["unshare", "nsenter", "mount", "umount"])?;
     let ports = ServerPorts::choose();
     let directives = format!(
         "hosts lists {{\nreload 100ms\nfallthrough\n}}\nfile db example.net {{\nreload 100ms\n}}\n{TRAEFIK}"
@@ -364,7 +357,7 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
     }
     let script =
         format!(r#"cd "$0"; for f in {names}; do umount -l $f; mount --bind host/$f $f; done"#);
-    let remounted = Command::new("nsenter")
+    let remounted = program::command("nsenter")
         .args([
             "--mount",
             "--target",

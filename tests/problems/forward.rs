@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,6 +12,7 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::program::{self, require};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::{eventually, pause};
@@ -23,7 +23,6 @@ use crate::cli::fixture::ensure_rcode;
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::needs;
 
 const ANSWER: [u8; 4] = [192, 0, 2, 1];
 
@@ -218,13 +217,11 @@ fn a_loop_is_a_problem_until_the_upstream_is_replaced() -> anyhow::Result<()> {
 
 #[test]
 fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Result<()> {
-    if !needs(&["dnsmasq"]) {
-        return Ok(());
-    }
+    require(&["dnsmasq"])?;
     let router = unused_address();
     let site = start(&format!("forward . {router}"))?;
     // dnsmasq repeats a query after SERVFAIL, so each marker comes back twice.
-    let dnsmasq = ProcessBuilder::new("/usr/sbin/dnsmasq")
+    let dnsmasq = ProcessBuilder::program("dnsmasq")?
         .args([
             "-k",
             "--conf-file=/dev/null",
@@ -281,9 +278,7 @@ fn an_upstream_without_tcp_is_a_problem_until_a_connection_succeeds() -> anyhow:
 
 #[test]
 fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Result<()> {
-    if !needs(&["prlimit"]) {
-        return Ok(());
-    }
+    require(&["prlimit"])?;
     let upstream = ScriptedUpstream::answering(60)?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     let limit = |files: u32| {
@@ -291,7 +286,7 @@ fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Res
             format!("--pid={}", site.process.pid()),
             format!("--nofile={files}:"),
         ];
-        let status = Command::new("prlimit").args(arguments).status()?;
+        let status = program::command("prlimit").args(arguments).status()?;
         ensure!(status.success(), "prlimit: {status}");
         Ok(())
     };

@@ -10,6 +10,7 @@ use portolan_testkit::netns::{
     NetworkNamespace, {self},
 };
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 
 use super::files::await_healthy;
@@ -17,7 +18,7 @@ use super::forward::{corefile, reload};
 use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
 use crate::server::TestServer;
-use crate::support::{needs, skip};
+use crate::support::skip;
 
 const NAME: &str = "dns.example.org";
 
@@ -173,9 +174,7 @@ fn a_certificate_without_its_chain_is_mentioned_but_healthy() -> anyhow::Result<
 
 #[test]
 fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<()> {
-    if !needs(&["fstrm_capture"]) {
-        return Ok(());
-    }
+    require(&["fstrm_capture"])?;
     let port = free_port();
     let site = TestServer::start(&corefile(&format!("dnstap tcp://127.0.0.1:{port}\nwhoami")))?;
     await_raised(&site, "dnstap_fails", "a collector listens")?;

@@ -7,13 +7,13 @@ use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
-use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::program::{self, require, require_root};
 use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::{await_cleared, await_raised};
@@ -158,9 +158,7 @@ fn a_directive_without_effect_is_a_notice_that_quotes_only_its_name() -> anyhow:
 
 #[test]
 fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let directory = tempfile::tempdir()?;
     let extra = directory.path().join("extra");
     fs::write(&extra, "errors\n")?;
@@ -305,7 +303,7 @@ impl IsolatedServer {
     }
 
     fn run(&self, words: &[&str]) -> anyhow::Result<CommandOutput> {
-        let mut command = Command::new("nsenter");
+        let mut command = program::command("nsenter");
         command.args(["--net", "--target", &self.0.pid().to_string()]);
         command.args(words);
         run_to_completion(command, "")
@@ -397,10 +395,9 @@ fn container_that_cannot_change_its_user_reports_it() -> anyhow::Result<()> {
 
 #[test]
 fn status_reports_that_no_server_is_running() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unshare"]) {
-        return Ok(());
-    }
-    let mut command = Command::new("unshare");
+    require_root()?;
+    require(&["unshare"])?;
+    let mut command = program::command("unshare");
     command.args(["--net", BINARY, "status"]);
     let ended = run_to_completion(command, "")?;
     ended.ensure_code(3)?;

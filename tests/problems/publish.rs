@@ -4,12 +4,12 @@ use std::fs;
 
 use anyhow::ensure;
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::program::require;
 
 use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
 use crate::publish::fixture::{PublisherFixture, block, container};
 use crate::publish::mock::MockProviders;
-use crate::support::needs;
 
 const ADDRESS: &str = "198.51.100.7";
 
@@ -159,9 +159,7 @@ fn a_publisher_that_waits_for_a_source_is_a_problem() -> anyhow::Result<()> {
 
 #[test]
 fn a_server_that_refuses_transfers_is_reported_until_that_is_configured() -> anyhow::Result<()> {
-    if !needs(&["/usr/sbin/named"]) {
-        return Ok(());
-    }
+    require(&["/usr/sbin/named"])?;
     let port = free_port();
     let configuration = format!(
         "options {{ directory \".\"; pid-file none; session-keyfile none; recursion no; \
@@ -170,7 +168,7 @@ fn a_server_that_refuses_transfers_is_reported_until_that_is_configured() -> any
          zone \"example.org\" {{ type primary; file \"zone.db\"; }};"
     );
     let zone = "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 127.0.0.1\n";
-    let _named = ProcessBuilder::new("/usr/sbin/named")
+    let _named = ProcessBuilder::program("named")?
         .unconfined()
         .args(["-g", "-n", "1", "-c", "named.conf"])
         .file("named.conf", &configuration)

@@ -8,12 +8,13 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::program::{require, require_root};
 use tempfile::TempDir;
 
 use super::{await_cleared, await_raised};
 use crate::cli::fixture::{BINARY, CommandOutput, run};
 use crate::server::TestServer;
-use crate::support::{needs, needs_root, portolan};
+use crate::support::portolan;
 
 const BLOCKLIST: &str = "blocklist {\n block_response null\n }";
 
@@ -80,9 +81,8 @@ fn a_confirmed_change_survives_sigkill() -> anyhow::Result<()> {
 
 #[test]
 fn a_full_disk_refuses_the_change_and_queries_are_still_answered() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unshare"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["unshare"])?;
     let fixture = StateFixture::new()?;
     let script = r#"mkdir state && mount -t tmpfs -o size=1m tmpfs state && exec "$0""#;
     let command = ProcessBuilder::new("/usr/bin/unshare")
@@ -178,9 +178,7 @@ fn the_directory_is_used_only_while_a_directive_needs_it() -> anyhow::Result<()>
 
 #[test]
 fn a_server_that_starts_as_root_stores_its_state_as_its_final_user() -> anyhow::Result<()> {
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let fixture = StateFixture::new()?;
     let directory: &Path = fixture.directory.path();
     fs::set_permissions(directory, Permissions::from_mode(0o755))?;

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{clock, eventually};
 
 use super::files::{await_healthy, corefile, serve, write};
@@ -20,7 +21,7 @@ use crate::console::lists::api_get;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root, portolan};
+use crate::support::portolan;
 
 const FILE: &str = "file db example.org";
 
@@ -263,9 +264,8 @@ fn a_serial_that_a_restart_would_lower_is_a_problem() -> anyhow::Result<()> {
 
 #[test]
 fn a_full_disk_is_a_problem_and_keeps_no_partial_copy() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unshare"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["unshare"])?;
     let large = format!("{}$GENERATE 1-2000 host$ A 192.0.2.1\n", zone(1, 4));
     let primary = serve(&transfer_to("*"), &[("db", &large)])?;
     let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
@@ -368,9 +368,7 @@ fn a_secondary_that_acknowledges_notify_but_cannot_transfer_is_stale() -> anyhow
 
 #[test]
 fn keys_that_are_inactive_broken_or_exposed_are_problems() -> anyhow::Result<()> {
-    if !needs(&["dnssec-keygen", "dnssec-settime"]) {
-        return Ok(());
-    }
+    require(&["dnssec-keygen", "dnssec-settime"])?;
     let key = DnssecKeyFiles::new("-a 13 -G example.org")?;
     let directives = format!("{FILE}\ndnssec example.org {{\nkey file {}\n}}", key.stem);
     let site = serve(&directives, &[("db", &zone(1, 60))])?;
@@ -442,9 +440,7 @@ fn signatures_that_expire_are_a_problem_for_a_file_and_its_copy() -> anyhow::Res
 
 #[test]
 fn the_remedy_for_a_key_that_does_not_sign_makes_it_sign() -> anyhow::Result<()> {
-    if !needs(&["dnssec-keygen", "dnssec-settime"]) {
-        return Ok(());
-    }
+    require(&["dnssec-keygen", "dnssec-settime"])?;
     let key = DnssecKeyFiles::new("-a 13 -f KSK -P now-9d -A now-9d example.org")?;
     let name = key.stem.rsplit('/').next().context("no name")?;
     let directives = format!("{FILE}\ndnssec example.org {{\nkey file {}\n}}", key.stem);

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::program;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::wait::eventually;
 
@@ -164,7 +164,7 @@ impl UpdateServer {
         let text = format!("server {address} {port}\nzone example.org\n{lines}\nsend\n");
         let file = self.process.directory().join("update");
         std::fs::write(&file, text)?;
-        let output = Command::new("nsupdate")
+        let output = program::command("nsupdate")
             .args(["-y", &format!("hmac-sha256:portolan:{SECRET}")])
             .arg(&file)
             .output()?;
@@ -188,7 +188,7 @@ fn bind(port: u16, statements: &str, options: &str) -> ProcessBuilder {
          allow-transfer {{ key portolan; key reader; }}; \
          update-policy {{ grant portolan zonesub ANY; }}; }};\n"
     );
-    ProcessBuilder::new("/usr/sbin/named")
+    ProcessBuilder::program("named")?
         .unconfined()
         .args(["-g", "-n", "1", "-c", "peer.conf"])
         .file("peer.conf", &configuration)
@@ -206,7 +206,7 @@ fn knot(port: u16) -> ProcessBuilder {
          zone:\n - domain: example.org\n   storage: .\n   file: zone.db\n   acl: [all, read]\n   \
          zonefile-sync: -1\n   zonefile-load: difference\n   journal-content: changes\n"
     );
-    ProcessBuilder::new("/usr/sbin/knotd")
+    ProcessBuilder::program("knotd")?
         .args(["-c", "peer.conf"])
         .file("peer.conf", &configuration)
         .file("run/.keep", "")

@@ -1,11 +1,11 @@
 //! Tests of publishing to Cloudflare, Gandi and webhooks.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::program;
 use portolan_testkit::wait::{eventually, pause};
 
 use super::fixture::{PublisherFixture, app, container};
@@ -406,7 +406,7 @@ fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()>
         publisher.await_line(&[account, "preflight check passed"])?;
         mock.control(account, "set page 2")?;
     }
-    let output = Command::new("python3")
+    let output = program::command("python3")
         .arg(root.join("tests/publish/clients.py"))
         .args([&format!("http://127.0.0.1:{}", mock.port), TOKEN])
         .env("PYTHONPATH", modules)

@@ -2,11 +2,11 @@
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::require;
 use serde_json::Value;
 
 use super::fixture::{BEARER, QueryLogFixture, TABLET};
 use crate::observe::http;
-use crate::support::needs;
 
 #[test]
 fn without_the_token_the_page_the_api_and_the_stream_answer_401() -> anyhow::Result<()> {
@@ -42,9 +42,7 @@ fn without_the_token_the_page_the_api_and_the_stream_answer_401() -> anyhow::Res
 
 #[test]
 fn the_event_stream_sends_each_new_entry_once_and_only_on_request() -> anyhow::Result<()> {
-    if !needs(&["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"])?;
     let fixture = QueryLogFixture::start("querylog")?;
     fixture.ask(TABLET, "earlier.flood.test")?;
     fixture.await_entries("", 1)?;

@@ -120,7 +120,7 @@ fn upstream(port: u16) -> anyhow::Result<TestProcess> {
         "--keep-in-foreground --log-facility=- --pid-file= --conf-file=/dev/null --no-resolv --no-hosts \
          --bind-interfaces --listen-address=127.0.0.1 --port={port} --local-ttl=30 --local=/#/ --address=/#/{FORWARDED}"
     );
-    let process = ProcessBuilder::new("/usr/sbin/dnsmasq")
+    let process = ProcessBuilder::program("dnsmasq")?
         .args(arguments.split(' '))
         .start()?;
     process.wait_for_line("started")?;

@@ -2,10 +2,10 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
+use portolan_testkit::program;
 use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 
 use super::clients::SoakClients;
@@ -19,7 +19,7 @@ pub(super) fn query_encrypted(member: u16) -> anyhow::Result<()> {
         let arguments = format!(
             "@127.0.0.1 -p {port}{member} +{transport} +retry=0 +time=10 +short nas.example.org"
         );
-        let answer = run(Command::new("kdig").args(arguments.split(' ')))?;
+        let answer = run(program::command("kdig").args(arguments.split(' ')))?;
         ensure!(answer.trim() == "192.0.2.1", "{arguments}: {answer}");
     }
     Ok(())

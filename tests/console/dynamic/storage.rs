@@ -6,6 +6,7 @@ use std::net::TcpListener;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::{require, require_root};
 use serde_json::json;
 
 use super::fixture::{BEARER, TOKEN, WITH_TOKEN};
@@ -13,13 +14,12 @@ use crate::cli::fixture::BINARY;
 use crate::dynupdate::fixture::{UpdateServer, corefile, key_file};
 use crate::observe::http;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root, portolan};
+use crate::support::portolan;
 
 #[test]
 fn a_change_that_does_not_fit_on_the_disk_gets_status_507() -> anyhow::Result<()> {
-    if !needs_root() || !needs(&["unshare"]) {
-        return Ok(());
-    }
+    require_root()?;
+    require(&["unshare"])?;
     let script = r#"mkdir disk && mount -t tmpfs -o size=4m tmpfs disk && exec "$0""#;
     let command = ProcessBuilder::new("/usr/bin/unshare")
         .args(["--mount", "sh", "-c", script, BINARY])

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::kubernetes::kubeconfig;
+use portolan_testkit::program;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -31,7 +32,7 @@ pub(super) const TEMPLATE: [&str; 4] = [
 /// Returns whether Helm and the schemas are installed, and marks the test as skipped if not.
 pub(super) fn has_tools() -> bool {
     // `scripts/setup` installs Helm outside the directories that `needs` searches.
-    let has_helm = Command::new("helm").arg("version").output().is_ok();
+    let has_helm = program::command("helm").arg("version").output().is_ok();
     if !has_helm {
         skip("needs helm: run scripts/setup test");
     }
@@ -45,7 +46,7 @@ pub(super) fn helm<T>(
     execute: impl FnOnce(&mut Command) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let directory = TempDir::new()?;
-    let mut command = Command::new("helm");
+    let mut command = program::command("helm");
     command
         .current_dir(&directory)
         .env("KUBECONFIG", "none")

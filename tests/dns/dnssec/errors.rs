@@ -5,11 +5,12 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::ensure;
 use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::program::require_root;
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;
 use super::validators::{Validators, validators_installed};
-use crate::support::{needs_root, portolan};
+use crate::support::portolan;
 
 /// Runs a command and checks that it prints `text` and exits with the expected success.
 fn assert_exits(
@@ -110,9 +111,7 @@ fn a_reload_keeps_the_keys_that_only_root_may_read() -> anyhow::Result<()> {
     if !validators_installed() {
         return Ok(());
     }
-    if !needs_root() {
-        return Ok(());
-    }
+    require_root()?;
     let key = DnssecKeyFiles::recommended()?;
     let launch = |launch: ProcessBuilder| launch.args(["--user", "65534:65534"]);
     let fixture = SignedZoneFixture::start(

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use tempfile::TempDir;
 
 /// The files of a DNSSEC key in a temporary directory.
@@ -40,13 +41,13 @@ impl DnssecKeyFiles {
 
     /// Returns the key's DS record as computed by BIND.
     pub(crate) fn ds(&self) -> anyhow::Result<String> {
-        let line = run(Command::new("dnssec-dsfromkey").args(["-2", &self.stem]))?;
+        let line = run(program::command("dnssec-dsfromkey").args(["-2", &self.stem]))?;
         Ok(line.trim().to_owned())
     }
 
     /// Changes the key's timing metadata with `dnssec-settime`.
     pub(crate) fn set_times(&self, arguments: &str) -> anyhow::Result<()> {
-        run(Command::new("dnssec-settime")
+        run(program::command("dnssec-settime")
             .args(arguments.split(' '))
             .arg(&self.stem))
         .map(drop)

@@ -1,11 +1,11 @@
 //! Keys in PEM files, as `portolan import a-healthy-dns` keeps them.
 
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -84,9 +84,7 @@ fn a_pem_key_keeps_signing_alongside_its_successor() -> anyhow::Result<()> {
 
 #[test]
 fn an_unusable_pem_key_is_refused_without_being_quoted() -> anyhow::Result<()> {
-    if !needs(&["openssl"]) {
-        return Ok(());
-    }
+    require(&["openssl"])?;
     for (generate, algorithm, message) in [
         (
             "genrsa -out key.pem 1024",
@@ -128,7 +126,7 @@ fn an_unusable_pem_key_is_refused_without_being_quoted() -> anyhow::Result<()> {
 fn openssl(arguments: &str) -> anyhow::Result<TempDir> {
     let directory = TempDir::with_prefix("keys #")?;
     keys::run(
-        Command::new("openssl")
+        program::command("openssl")
             .args(arguments.split(' '))
             .current_dir(&directory),
     )?;
@@ -137,7 +135,7 @@ fn openssl(arguments: &str) -> anyhow::Result<TempDir> {
 
 /// Writes the DNSKEY record that a-healthy-dns serves for `key.pem`, using only OpenSSL's output.
 fn public_key(directory: TempDir, algorithm: u8) -> anyhow::Result<DnssecKeyFiles> {
-    let der = Command::new("openssl")
+    let der = program::command("openssl")
         .args(["pkey", "-in", "key.pem", "-pubout", "-outform", "DER"])
         .current_dir(&directory)
         .output()?

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program;
 use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, ZONE, check_contains};
@@ -215,7 +215,7 @@ fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow
             // A secondary's zone expires after a week.
             for day in [days, days + 7] {
                 let time = format!("+{}", day * 86_400);
-                run(Command::new("ldns-verify-zone")
+                run(program::command("ldns-verify-zone")
                     .args(["-t", &time])
                     .arg(file.path()))?;
             }

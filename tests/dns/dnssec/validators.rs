@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use tempfile::NamedTempFile;
 
 use super::keys::{DnssecKeyFiles, run};
@@ -58,7 +58,7 @@ impl Validators {
 
     /// Runs delv for `NAME TYPE` and returns its stdout and stderr.
     pub(super) fn delv(&self, question: &str) -> anyhow::Result<String> {
-        let output = Command::new("delv")
+        let output = program::command("delv")
             .args([
                 "@127.0.0.1",
                 "-p",
@@ -106,8 +106,8 @@ pub(super) fn dig_in_zone(server: SocketAddr, question: &str) -> anyhow::Result<
 /// Transfers the zone from `server`, verifies it with ldns and BIND, and returns its text.
 pub(super) fn transfer_and_verify(server: SocketAddr) -> anyhow::Result<String> {
     let (text, file) = transfer_zone(server)?;
-    run(Command::new("ldns-verify-zone").arg(file.path())).context(text.clone())?;
-    run(Command::new("dnssec-verify")
+    run(program::command("ldns-verify-zone").arg(file.path())).context(text.clone())?;
+    run(program::command("dnssec-verify")
         .args(["-z", "-o", "example.org"])
         .arg(file.path()))
     .context(text.clone())?;

@@ -8,6 +8,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::{Signal, TestProcess, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{clock, eventually, eventually_within, pause, time_limit};
 
 use super::metric_sum;
@@ -16,7 +17,7 @@ use crate::dns::answer::{addresses, ips, rcode};
 use crate::observe::http::get;
 use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 /// Returns a zone file with the given serial and EXPIRE, in which `www` is 192.0.2.`last`.
 fn zone(serial: u32, expire: u32, last: u8) -> String {
@@ -172,9 +173,7 @@ fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
 
 #[test]
 fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let hosts: String = (0..40_000)
         .map(|n| format!("host{n} A 192.0.2.1\n"))
         .collect();
@@ -229,9 +228,7 @@ fn timing_server_is_ready_once_each_first_transfer_succeeds_or_fails() -> anyhow
 
 #[test]
 fn timing_secondary_zone_can_be_transferred_as_soon_as_it_is_served() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let at = free_address();
     let primary = primary(at, &zone(1, 86400, 1))?;
     // Delay the first transfer until after startup.

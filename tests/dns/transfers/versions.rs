@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, OpCode};
 use hickory_proto::rr::RData;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::peer::{PeerKind, free_address};
@@ -14,13 +15,11 @@ use super::serve;
 use crate::dns::clock::find_libfaketime;
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
-use crate::support::{dig, needs, portolan};
+use crate::support::{dig, portolan};
 
 #[test]
 fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> anyhow::Result<()> {
-    if !needs(&["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"])?;
     let engine = FakeEngine::in_temp_dir()?;
     let sockets = [
         UdpSocket::bind("127.0.0.1:0")?,

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
@@ -11,6 +10,7 @@ use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::{TestProcess, free_port};
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::eventually;
 
 use crate::dns::answer::rcode;
@@ -20,7 +20,7 @@ use crate::dns::unbound::Unbound;
 use crate::observe::http::get;
 use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 const ZONE: &str = "$TTL 300
 @        SOA   ns host 1 3600 600 86400 300
@@ -69,9 +69,7 @@ fn unbound_validates_what_it_validates_from_bind_with_opt_out() -> anyhow::Resul
 
 /// Serves a zone as `file` and as `secondary`, through an incremental change and a new salt.
 fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
-    if !needs(&["named", "unbound", "dnssec-signzone"]) {
-        return Ok(());
-    }
+    require(&["named", "unbound", "dnssec-signzone"])?;
     let (key, at, metrics) = (DnssecKeyFiles::recommended()?, free_address(), free_port());
     let mut text = sign(&key, ZONE, options, "-")?;
     let bind = PeerKind::Bind.primary(&["example.org".to_owned()], &text, at)?;
@@ -126,14 +124,12 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
 
 #[test]
 fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Result<()> {
-    if !needs(&["unbound", "dnssec-keygen", "ldns-signzone"]) {
-        return Ok(());
-    }
+    require(&["unbound", "dnssec-keygen", "ldns-signzone"])?;
     let key = DnssecKeyFiles::recommended()?;
     let sign = |iterations| {
         let (zone, _) = ZONE.split_once("$GENERATE").context("no $GENERATE")?;
         fs::write(key.directory.path().join("db"), zone)?;
-        run(Command::new("ldns-signzone")
+        run(program::command("ldns-signzone")
             .current_dir(&key.directory)
             .args([
                 "-n",
@@ -179,7 +175,7 @@ fn replace_zone(server: &TestProcess, text: &str) -> anyhow::Result<()> {
 /// Signs a zone and raises its serial. Signatures that are still valid are kept.
 fn sign(key: &DnssecKeyFiles, text: &str, options: &[&str], salt: &str) -> anyhow::Result<String> {
     fs::write(key.directory.path().join("db"), text)?;
-    run(Command::new("dnssec-signzone")
+    run(program::command("dnssec-signzone")
         .current_dir(&key.directory)
         .args(options)
         .args(["-3", salt, "-H", "0", "-u", "-S", "-z", "-N", "increment"])

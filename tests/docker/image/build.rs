@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use tempfile::TempDir;
 
 use super::super::engine::DockerEngine;
@@ -35,7 +35,7 @@ impl BuiltImage {
         for file in ["Dockerfile", "NOTICE"] {
             fs::copy(source.join(file), context.path().join(file))?;
         }
-        let copied = Command::new("cp")
+        let copied = program::command("cp")
             .arg("-r")
             .arg(source.join("deploy/image"))
             .arg(context.path().join("deploy"))

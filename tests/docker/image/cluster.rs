@@ -3,9 +3,9 @@
 //! The second has its own address and name, and the first host as its seed.
 
 use std::net::SocketAddr;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -310,9 +310,9 @@ fn outside() -> String {
 
 /// Runs `ip` in the current thread's network namespace.
 fn ip(arguments: &str) -> anyhow::Result<()> {
-    let output = Command::new("ip")
+    let output = program::command("ip")
         .args(arguments.split(' '))
-        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+        .env("PATH", program::search_path())
         .output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "ip {arguments}: {stderr}");

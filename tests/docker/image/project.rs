@@ -5,12 +5,12 @@ use std::fs::Permissions;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::program;
 use portolan_testkit::wait::{clock, eventually};
 use tempfile::TempDir;
 
@@ -97,7 +97,9 @@ impl ImageProject {
 
     /// Returns the container's stdout and stderr.
     pub(super) fn logs(&self) -> anyhow::Result<String> {
-        let output = Command::new("docker").args(["logs", &self.name]).output()?;
+        let output = program::command("docker")
+            .args(["logs", &self.name])
+            .output()?;
         let text = |octets: &[u8]| String::from_utf8_lossy(octets).into_owned();
         Ok(text(&output.stdout) + &text(&output.stderr))
     }
@@ -224,7 +226,7 @@ impl ImageProject {
 
     /// Runs `docker-compose` for this project.
     fn compose(&self, arguments: &[&str]) -> anyhow::Result<()> {
-        let output = Command::new("docker-compose")
+        let output = program::command("docker-compose")
             .args(["--project-name", &self.name])
             .args(arguments)
             .current_dir(self.directory.path())

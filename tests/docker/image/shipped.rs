@@ -4,9 +4,9 @@ use std::fs;
 use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -171,14 +171,14 @@ fn ready(count: usize) -> anyhow::Result<Option<(SimulatedLan, TempDir)>> {
     }
     let directory = TempDir::new()?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/compose");
-    let copied = Command::new("cp")
+    let copied = program::command("cp")
         .args(["-r", "--no-preserve=mode"])
         .arg(source.join("."))
         .arg(source.join("../../tests/cli/released/compose"))
         .arg(directory.path())
         .status()?;
     ensure!(copied.success(), "cp: {copied}");
-    let open = Command::new("chmod")
+    let open = program::command("chmod")
         .args(["-R", "a+rX"])
         .arg(directory.path())
         .status()?;

@@ -4,6 +4,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::etcd::EtcdCluster;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::{
@@ -12,7 +13,7 @@ use super::{
 use crate::dynupdate::fixture::{await_values, key_file};
 use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 /// A zone in format 1, with a key and its value on each line. Every release must read it.
 const SAMPLE: &str = include_str!("format-1.txt");
@@ -23,9 +24,7 @@ pub(super) const ADDRESS: &str =
 
 #[test]
 fn the_sample_of_format_1_is_served_and_extended() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     etcd.put_many(SAMPLE.lines().filter_map(|line| line.split_once(' ')))?;
     let host = start_host(&etcd)?;
@@ -49,9 +48,7 @@ fn the_sample_of_format_1_is_served_and_extended() -> anyhow::Result<()> {
 
 #[test]
 fn an_unknown_format_is_neither_read_nor_written() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let running = start_host(&etcd)?;
     add("printer").apply(running.tcp())?;
@@ -75,9 +72,7 @@ fn an_unknown_format_is_neither_read_nor_written() -> anyhow::Result<()> {
 
 #[test]
 fn a_bad_value_is_reported_and_changes_nothing() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
     add("printer").apply(host.tcp())?;
@@ -99,9 +94,7 @@ fn a_bad_value_is_reported_and_changes_nothing() -> anyhow::Result<()> {
 
 #[test]
 fn a_lost_head_loses_no_record_and_can_be_written_by_hand() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
     add("printer").apply(host.tcp())?;

@@ -9,6 +9,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::etcd::EtcdCluster;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::proxy::{Loss, LossyProxy};
@@ -20,13 +21,11 @@ use crate::dynupdate::fixture::{UpdateServer, await_values, corefile, key_file, 
 use crate::dynupdate::kills::{KILL_PROPERTIES, ensure_kills_lose_nothing};
 use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 #[test]
 fn losing_any_of_three_members_and_two_hosts_loses_no_record_and_no_answer() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(3)?;
     let mut hosts = [start_host(&etcd)?, start_host(&etcd)?];
     let addresses = [hosts[0].addr(), hosts[1].addr()];
@@ -53,9 +52,7 @@ fn losing_any_of_three_members_and_two_hosts_loses_no_record_and_no_answer() -> 
 
 #[test]
 fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
-    if !needs(&["etcd", "dig"]) {
-        return Ok(());
-    }
+    require(&["etcd", "dig"])?;
     let etcd = EtcdCluster::start(1)?;
     let properties = format!(
         "{KILL_PROPERTIES}\nstore etcd\n{}",
@@ -69,9 +66,7 @@ fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
 
 #[test]
 fn without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(3)?;
     let host = start_host(&etcd)?;
     add_at_each(std::slice::from_ref(&host), &mut Vec::new())?;
@@ -95,9 +90,7 @@ fn without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()
 
 #[test]
 fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(1)?;
     add("printer").apply(start_host(&etcd)?.tcp())?;
     etcd.kill(0);
@@ -114,9 +107,7 @@ fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
 
 #[test]
 fn an_alias_zone_denies_no_name_until_its_zone_has_loaded() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(1)?;
     add("printer").apply(start_host(&etcd)?.tcp())?;
     etcd.kill(0);
@@ -135,9 +126,7 @@ fn an_alias_zone_denies_no_name_until_its_zone_has_loaded() -> anyhow::Result<()
 
 #[test]
 fn an_update_whose_confirmation_is_lost_is_applied_once() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let proxy = LossyProxy::start(&etcd, "names/lost.", Loss::OneConnection)?;
     let host = UpdateServer::launch(portolan(), &etcd_corefile(&proxy.endpoint_property(), ""))?;
@@ -152,9 +141,7 @@ fn an_update_whose_confirmation_is_lost_is_applied_once() -> anyhow::Result<()> 
 
 #[test]
 fn a_change_whose_host_dies_before_it_replies_is_served_by_the_others() -> anyhow::Result<()> {
-    if !needs(&["etcd"]) {
-        return Ok(());
-    }
+    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let proxy = LossyProxy::start(&etcd, "names/lost.", Loss::AllConnections)?;
     let corefile = etcd_corefile(&proxy.endpoint_property(), "");

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
 use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually_within;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -56,7 +57,7 @@ impl ControlPlane {
             etcd: (etcd, clients),
             directory: TempDir::new()?,
         };
-        plane.run(Command::new("sh").args(["-c", CERTIFICATES]))?;
+        plane.run(program::command("sh").args(["-c", CERTIFICATES]))?;
         fs::write(
             plane.directory.path().join("config"),
             plane.administrator("sec1"),
@@ -109,7 +110,7 @@ impl ControlPlane {
     /// Runs kubectl as an administrator and returns its stdout.
     pub(super) fn kubectl(&self, line: &str) -> anyhow::Result<String> {
         self.run(
-            Command::new("kubectl")
+            program::command("kubectl")
                 .args(["--kubeconfig=config", "--cache-dir=cache"])
                 .args(line.split(' ')),
         )

@@ -11,6 +11,7 @@ pub mod exposition;
 pub mod kubernetes;
 pub mod netns;
 pub mod process;
+pub mod program;
 pub mod tls;
 pub mod upstream;
 pub mod wait;

@@ -20,6 +20,7 @@ use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
+use crate::program;
 use crate::wait::{eventually, eventually_within};
 
 /// The ports that tests choose from: above the well-known ones and below Linux's ephemeral range.
@@ -65,6 +66,15 @@ impl ProcessBuilder {
             files: Vec::new(),
             unconfined: false,
         }
+    }
+
+    /// Creates a builder for an outside program.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the program is missing.
+    pub fn program(name: &str) -> anyhow::Result<Self> {
+        program::find(name).map(Self::new)
     }
 
     /// Runs a copy of the binary, because the path-based `AppArmor` profile of the installed one
@@ -127,7 +137,7 @@ impl ProcessBuilder {
         let mut child = Command::new(&binary)
             .args(&self.arguments)
             .env_clear()
-            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+            .env("PATH", program::search_path())
             // Avoid the fixed default port, because the servers of several tests run concurrently.
             .env("COREDNS_VERSION_PORT", ANY_PORT)
             .envs(self.environment.iter().map(|(name, value)| (name, value)))

@@ -1,0 +1,123 @@
+//! Finds the outside programs that tests run, and checks what else a test needs of the machine.
+//!
+//! A test that lacks something fails, with a message that says how to get it. It never passes
+//! without having run.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+use nix::unistd::Uid;
+
+/// The directories of the programs that are installed on the machine.
+const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Returns `target/tools`, the directory into which `scripts/setup` unpacks programs.
+pub fn tools_directory() -> PathBuf {
+    let mut ancestors = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    let checkout = ancestors.nth(3).expect("the crate is in crates/dev");
+    checkout.join("target/tools")
+}
+
+/// Returns the value of `PATH` for programs that tests start.
+pub fn search_path() -> String {
+    format!("{}/bin:{SYSTEM_PATH}", tools_directory().display())
+}
+
+/// Returns the path of a program.
+///
+/// # Errors
+///
+/// Fails if the program is missing.
+pub fn find(program: &str) -> anyhow::Result<PathBuf> {
+    std::env::split_paths(&search_path())
+        .map(|directory| directory.join(program))
+        .find(|path| path.is_file())
+        .with_context(|| missing(program))
+}
+
+/// Returns a command that runs `program` with [`search_path`] as its `PATH`.
+pub fn command(program: &str) -> Command {
+    let mut command = Command::new(program);
+    command.env("PATH", search_path());
+    command
+}
+
+/// Returns the directory with the Python modules for tests, as a value for `PYTHONPATH`.
+///
+/// # Errors
+///
+/// Fails if `module` is not among them.
+pub fn python_modules(module: &str) -> anyhow::Result<PathBuf> {
+    let directory = tools_directory().join("python");
+    ensure!(directory.join(module).exists(), missing(module));
+    Ok(directory)
+}
+
+/// Returns the path of libfaketime's variant for programs with threads, for `LD_PRELOAD`.
+///
+/// # Errors
+///
+/// Fails if the library is missing.
+pub fn faketime_library() -> anyhow::Result<PathBuf> {
+    std::fs::read_dir("/usr/lib")?
+        .filter_map(|entry| Some(entry.ok()?.path().join("faketime/libfaketimeMT.so.1")))
+        .find(|path| path.is_file())
+        .with_context(|| missing("libfaketime"))
+}
+
+/// Checks that programs are there.
+///
+/// # Errors
+///
+/// Fails if one is missing.
+pub fn require(programs: &[&str]) -> anyhow::Result<()> {
+    programs
+        .iter()
+        .try_for_each(|program| find(program).map(drop))
+}
+
+/// Checks that the test may create namespaces and change users.
+///
+/// # Errors
+///
+/// Fails unless the process runs as root.
+pub fn require_root() -> anyhow::Result<()> {
+    ensure!(
+        Uid::effective().is_root(),
+        "this test needs root: run it with sudo"
+    );
+    Ok(())
+}
+
+/// Checks that the machine's Docker Engine answers.
+///
+/// # Errors
+///
+/// Fails if it does not.
+pub fn require_docker() -> anyhow::Result<()> {
+    let version = command("docker").arg("version").output();
+    ensure!(
+        version.is_ok_and(|output| output.status.success()),
+        "this test needs a running Docker Engine: `apt-get install docker.io` installs and starts one"
+    );
+    Ok(())
+}
+
+fn missing(name: &str) -> String {
+    format!("{name} is missing: `scripts/setup test` installs it")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_program_is_an_error_that_names_the_fix() {
+        let error = require(&["sh", "no-such-program"]).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "no-such-program is missing: `scripts/setup test` installs it"
+        );
+    }
+}
