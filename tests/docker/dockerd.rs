@@ -46,6 +46,13 @@ impl Dockerd {
         if !can_run_engines() {
             return Ok(None);
         }
+        Self::launch(live_restore).map(Some)
+    }
+
+    /// Starts an engine without container networking. With `live_restore`, containers keep running
+    /// when it stops.
+    pub(crate) fn launch(live_restore: bool) -> anyhow::Result<Self> {
+        program::require_root()?;
         let configuration = format!("{{\"live-restore\": {live_restore}}}\n");
         let arguments = ["--bridge=none", "--iptables=false", "--ip-forward=false"];
         let network = Arc::new(NetworkNamespace::new()?);
@@ -55,7 +62,6 @@ impl Dockerd {
             false,
             &arguments.map(str::to_owned),
         )
-        .map(Some)
     }
 
     /// Starts an engine on a simulated host, with additional `arguments`. Returns `None`, after
@@ -77,6 +83,7 @@ impl Dockerd {
         on_simulated_host: bool,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
+        program::require(&["dockerd", "containerd", "docker"])?;
         // Socket paths are limited to 107 bytes.
         let directory = tempfile::Builder::new()
             .prefix("engine-")

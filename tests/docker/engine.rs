@@ -42,9 +42,15 @@ impl DockerEngine {
         if !needs_docker() || !needs(&["busybox", "tar"]) {
             return Ok(None);
         }
+        Self::connect().map(Some)
+    }
+
+    /// Returns the machine's engine with the test image imported.
+    pub(crate) fn connect() -> anyhow::Result<Self> {
+        program::require_docker()?;
         let engine = Self::at(SOCKET);
         engine.import_image()?;
-        Ok(Some(engine))
+        Ok(engine)
     }
 
     pub(super) fn at(host: &str) -> Self {
@@ -79,11 +85,7 @@ impl DockerEngine {
         let root = TempDir::new()?;
         let bin = root.path().join("bin");
         std::fs::create_dir(&bin)?;
-        let busybox = ["/bin/busybox", "/usr/bin/busybox"]
-            .into_iter()
-            .find(|path| Path::new(path).exists())
-            .context("busybox is nowhere")?;
-        std::fs::copy(busybox, bin.join("busybox"))?;
+        std::fs::copy(program::find("busybox")?, bin.join("busybox"))?;
         fill(root.path())?;
         let directory = TempDir::new()?;
         let archive = directory.path().join("image.tar");
