@@ -12,6 +12,7 @@ pub mod kubernetes;
 pub mod netns;
 pub mod process;
 pub mod program;
+pub mod random;
 pub mod tls;
 pub mod upstream;
 pub mod wait;

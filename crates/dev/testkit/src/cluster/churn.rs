@@ -1,6 +1,7 @@
 //! Random starts and stops of containers across a test cluster.
 
-use super::{SeededRng, TestCluster};
+use super::TestCluster;
+use crate::random::SeededRng;
 
 /// A generator of random container starts and stops, in which several nodes may use the same name.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::iter;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
-use super::SeededRng;
+use crate::random::SeededRng;
 use crate::wait::pause;
 
 /// TCP payloads that cause an endless loop or a 4 GiB allocation in a member that uses a length
