@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod docker;
 pub mod etcd;
 pub mod exposition;
+pub mod http;
 pub mod kubernetes;
 pub mod netns;
 pub mod process;
