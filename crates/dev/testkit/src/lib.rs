@@ -14,6 +14,7 @@ pub mod netns;
 pub mod process;
 pub mod program;
 pub mod random;
+pub mod servers;
 pub mod tls;
 pub mod upstream;
 pub mod wait;
