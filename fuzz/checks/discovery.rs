@@ -1,8 +1,9 @@
 //! Checks discovery packets: the sender has a printable name of bounded length, and encoding is
 //! lossless.
 
+use portolan_replication::{MAX_NAME, MemberId};
+
 use super::{DiscoveryPacket, DiscoveryPacketSender, MAX_PACKET_SIZE};
-use crate::member::{MAX_NAME, MemberId};
 
 /// Treats the input as a datagram, and as the name of a member that sends one. Returns
 /// whether the datagram has a sender.

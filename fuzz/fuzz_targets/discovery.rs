@@ -4,9 +4,6 @@
 
 #[path = "../checks/discovery.rs"]
 mod discovery;
-#[expect(dead_code, reason = "the rest of the cluster is not compiled")]
-#[path = "../../crates/plugins/cluster/src/member.rs"]
-mod member;
 #[path = "../../crates/plugins/cluster/src/discovery/packet.rs"]
 mod packet;
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use portolan_replication::MemberStatus;
 
 use crate::cluster::ClusterHandle;
-use crate::member::MemberStatus;
 
 /// A shared view of the running clusters, read by the console and the admin endpoints.
 #[derive(Clone, Debug, Default)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
+use portolan_replication::MemberStatus;
 use portolan_table::{PublisherElection, RecordChangeBatch};
 use portolan_target::{HealthBallot, PeerHealthVotes};
 use tokio::runtime::{Builder, Runtime};
@@ -14,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::attachment::{TableAttachment, TableLayerFeed};
 use crate::config::{ClusterConfig, ClusterSettings};
-use crate::member::MemberStatus;
 use crate::messaging::MemberServices;
 use crate::metrics::ClusterMetrics;
 use crate::shared::{SharedClusterState, report_not_started};

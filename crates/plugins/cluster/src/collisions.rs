@@ -9,10 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::{Name, Rdata};
+use portolan_replication::{MemberId, is_derived, is_standby};
 use portolan_table::RecordRow;
 
-use crate::features::{is_derived, is_standby};
-use crate::member::MemberId;
 use crate::problems;
 
 /// An index of the pattern-derived names of Docker Compose services that do not include the project
@@ -190,8 +189,9 @@ fn service_clash(clash: &NameCollision) -> Problem {
 
 #[cfg(test)]
 mod tests {
+    use portolan_replication::DERIVED_KEY_BIT;
+
     use super::*;
-    use crate::features::DERIVED_KEY_BIT;
 
     /// Gives a container one address record, or none if `last` is 0. Returns the details of the
     /// active problems.

@@ -15,12 +15,11 @@ use portolan_corefile::setting;
 use portolan_corefile::setting::{read_list, read_value};
 use portolan_corefile::token::Token;
 use portolan_corefile::words::{ArgumentCursor, is_true};
+use portolan_replication::ReplicationRules;
 
 pub use self::values::ClusterSeed;
 use self::values::DEFAULT_DISCOVERY_PORT;
-use crate::config::{
-    ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, ReplicationRules, SeedAddress,
-};
+use crate::config::{ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, SeedAddress};
 
 /// The cluster settings of `docker-cluster`, which share names with other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]

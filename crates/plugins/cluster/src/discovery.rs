@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use packet::DiscoveryPacket;
 use portolan_problems::ProblemReporter;
+use portolan_replication::MemberId;
 use seen_peers::SeenPeers;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::UdpSocket;
@@ -24,7 +25,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::interfaces::{LocalInterface, interfaces};
-use crate::member::MemberId;
 use crate::problems;
 
 mod packet;

@@ -26,6 +26,7 @@ use ipnet::IpNet;
 use memberlist::Memberlist;
 use memberlist_core::Options;
 use memberlist_proto::{MaybeResolvedAddress, SecretKey};
+use portolan_replication::{MemberId, ProtocolFeatures};
 use queue::BroadcastQueue;
 use renewal::RenewalTimer;
 use sockets::GossipSockets;
@@ -33,9 +34,6 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 use transport::GossipTransport;
-
-use crate::features::ProtocolFeatures;
-use crate::member::MemberId;
 
 mod delegate;
 mod gate;

@@ -7,11 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use portolan_replication::MemberId;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
-
-use crate::member::MemberId;
 
 /// A pure state machine that schedules join attempts. The caller supplies the time and the live
 /// members.

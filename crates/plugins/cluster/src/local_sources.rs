@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portolan_replication::{DERIVED_KEY_BIT, LocalRecordChange};
 use portolan_table::{RecordRow, RecordSource};
-
-use crate::features::DERIVED_KEY_BIT;
-use crate::replication::LocalRecordChange;
 
 /// The numeric keys that identify this server's record sources in cluster replication, for the
 /// sources that currently have records.

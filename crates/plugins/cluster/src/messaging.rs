@@ -10,13 +10,13 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use portolan_problems::ProblemReporter;
+use portolan_replication::MemberId;
 use portolan_state::{MemberRequests, MemberTransport, SharedSettings};
 
 use self::frame::{DirectMessage, DirectMessageContent};
 use self::requests::MemberRequestRouter;
 pub(crate) use self::roster::{MemberRoster, RosterMember};
 use self::settings::SettingsExchange;
-use crate::member::MemberId;
 use crate::problems;
 
 mod frame;

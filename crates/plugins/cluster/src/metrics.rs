@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use portolan_replication::{MemberReplicationStatus, RecordWithdrawalReason};
 use prometheus::core::Collector;
 use prometheus::{
     Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
 
 use crate::gossip::DropCounts;
-use crate::replication::{MemberReplicationStatus, RecordWithdrawalReason};
 
 /// The metric families of the cluster.
 #[derive(Clone, Debug)]
@@ -353,8 +353,9 @@ fn registered<C: Collector + Clone + 'static>(
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
+    use portolan_replication::MemberId;
+
     use super::*;
-    use crate::member::MemberId;
 
     #[test]
     fn the_gauges_of_the_clusters_of_a_process_add_up() {

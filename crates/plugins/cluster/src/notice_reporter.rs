@@ -1,7 +1,8 @@
 //! Writes replication notices to the log and the metrics.
 
+use portolan_replication::ReplicationNotice;
+
 use crate::metrics::{ClusterGauges, ClusterMetrics};
-use crate::replication::ReplicationNotice;
 
 /// The reporter that logs replication notices and counts them in metrics.
 #[derive(Debug)]

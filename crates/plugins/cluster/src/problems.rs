@@ -5,12 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
+use portolan_replication::{MemberId, OUTSIDE_ZONES};
 
 use crate::config::SeedAddress;
 use crate::gossip::PeerMismatch;
-use crate::member::MemberId;
 use crate::start_error::ClusterStartError;
-use crate::validate::OUTSIDE_ZONES;
 
 pub(crate) const ALONE: ProblemKind = ProblemKind::critical("alone");
 pub(crate) const MEMBER_FAILED: ProblemKind = ProblemKind::critical("member_failed");

@@ -4,13 +4,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
+use portolan_replication::MemberStatus;
 use portolan_table::PublisherElection;
 use portolan_target::{HealthBallot, PeerHealthVotes};
 use tokio::sync::{Notify, watch};
 
 use crate::attachment::TableAttachmentState;
 use crate::config::ClusterConfig;
-use crate::member::MemberStatus;
 use crate::messaging::MemberServices;
 use crate::problems;
 use crate::start_error::ClusterStartError;

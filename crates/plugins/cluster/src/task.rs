@@ -13,6 +13,9 @@ use desired::LocalDesiredRecords;
 use health::ClusterHealth;
 use joining::{DiscoveryControl, JoinResult, next_discovered};
 use outgoing::AnnouncedTableLayer;
+use portolan_replication::{
+    MemberId, MemberReplicationStatus, MemberStatus, ReplicationState, wire,
+};
 use start::{QUIET_PERIOD, StartupProgress};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -28,15 +31,13 @@ use crate::gossip::{DropCounts, GossipConfig, GossipNode};
 use crate::join_errors::JoinErrors;
 use crate::joiner::JoinScheduler;
 use crate::local_sources::LocalSourceIds;
-use crate::member::{MemberId, MemberStatus};
 use crate::messaging::{MemberMessaging, MemberRoster};
 use crate::metrics::ClusterMetrics;
 use crate::notice_reporter::ReplicationNoticeReporter;
-use crate::replication::{MemberReplicationStatus, ReplicationState};
 use crate::seeds::SeedResolver;
 use crate::shared::SharedClusterState;
 use crate::start_error::ClusterStartError;
-use crate::{advertise, gossip, problems, secret, wire};
+use crate::{advertise, gossip, problems, secret};
 
 mod address_change;
 mod desired;

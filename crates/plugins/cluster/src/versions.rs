@@ -8,20 +8,8 @@ use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portolan_proto::Name;
+use portolan_replication::{MemberId, ZoneVersion};
 use tokio::sync::{Notify, broadcast};
-
-use crate::member::MemberId;
-
-/// The serial and content digest of a zone, as announced to other members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ZoneVersion {
-    /// The name of the zone apex.
-    pub zone: Name,
-    /// The SOA serial.
-    pub serial: u32,
-    /// A digest of the zone's content.
-    pub content: u64,
-}
 
 /// A handle for announcing zone versions to other members and receiving theirs. Clones share their
 /// state.

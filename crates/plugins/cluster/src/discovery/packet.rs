@@ -1,8 +1,7 @@
 //! The discovery datagram that members and Joyride servers broadcast.
 
+use portolan_replication::{MAX_NAME, MemberId};
 use serde::{Deserialize, Serialize};
-
-use crate::member::{MAX_NAME, MemberId};
 
 /// A broadcast datagram by which cluster members find each other, in the JSON format of Joyride,
 /// the DNS server that Portolan replaces.

@@ -122,8 +122,9 @@ impl SeenPeers {
 
 #[cfg(test)]
 mod tests {
+    use portolan_replication::MemberId;
+
     use super::*;
-    use crate::member::MemberId;
 
     #[test]
     fn member_reports_and_replies_are_rate_limited() {

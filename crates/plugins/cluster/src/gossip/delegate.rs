@@ -18,14 +18,12 @@ use memberlist_core::delegate::{
     NodeDelegate, PingDelegate,
 };
 use memberlist_proto::{Meta, NodeState};
+use portolan_replication::{MAX_MEMBERS, MemberId, ProtocolFeatures};
 use tokio::sync::mpsc;
 
 use super::gate::{GossipAdmissionGate, MAX_MESSAGE};
 use super::queue::BroadcastQueue;
 use super::{DropCounts, GossipEvent};
-use crate::features::ProtocolFeatures;
-use crate::member::MemberId;
-use crate::replication::MAX_MEMBERS;
 
 /// The state that memberlist keeps for a member.
 pub(super) type MemberlistNode = Arc<NodeState<Arc<str>, SocketAddr>>;

@@ -153,8 +153,9 @@ pub(super) fn join_error(error: &str) -> JoinError {
 
 #[cfg(test)]
 mod tests {
+    use portolan_replication::MAX_GOSSIP;
+
     use super::*;
-    use crate::replication::MAX_GOSSIP;
 
     #[test]
     fn a_gossip_message_fits_a_datagram_with_any_label() {

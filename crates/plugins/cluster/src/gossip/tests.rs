@@ -1,12 +1,12 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use nix::sys::resource::{UsageWho, getrusage};
+use portolan_replication::ProtocolFeatures;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::features::ProtocolFeatures;
 
 mod dead_members;
 

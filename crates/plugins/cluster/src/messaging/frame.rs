@@ -3,10 +3,9 @@
 //! Unknown fields of the header are ignored, so later releases can add some.
 
 use bytes::Bytes;
+use portolan_replication::wire;
 use portolan_state::{MAX_REPLY_BYTES, MemberFailureReason, SettingsChecksums};
 use serde::{Deserialize, Serialize};
-
-use crate::wire;
 
 /// A message from one member to one other member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,9 +74,9 @@ impl DirectMessage {
 
 #[cfg(test)]
 mod tests {
+    use portolan_replication::{MAX_GOSSIP, MAX_NAME, MemberId};
+
     use super::*;
-    use crate::member::{MAX_NAME, MemberId};
-    use crate::replication::MAX_GOSSIP;
 
     #[test]
     fn a_request_keeps_its_encoding() {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use portolan_replication::MemberId;
 use portolan_state::{
     MAX_REQUEST_BYTES, MemberFailure, MemberFailureReason, MemberIdentity, MemberReplies,
     MemberReply, MemberRequest, MemberRequests, MemberTransport,
@@ -20,7 +21,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::frame::DirectMessageContent;
 use super::roster::MemberRoster;
-use crate::member::MemberId;
 
 /// The cluster's implementation of [`MemberTransport`].
 pub(super) struct MemberRequestRouter {

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use portolan_replication::MemberId;
 use portolan_state::MemberFailureReason;
 
 use super::frame::{DirectMessage, DirectMessageContent, DirectMessageHeader};
 use crate::gossip::GossipNode;
-use crate::member::MemberId;
 
 /// The other members at one moment, with the means to reach them.
 #[derive(Debug)]

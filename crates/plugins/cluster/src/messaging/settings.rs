@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use portolan_replication::MemberId;
 use portolan_state::{SettingRecord, SharedSettings};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -18,7 +19,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::frame::{ChecksumAnnouncement, DirectMessageContent};
 use super::roster::MemberRoster;
-use crate::member::MemberId;
 use crate::problems::PLUGIN;
 
 /// The tasks that share the settings. Each other member has its own, so that a frozen member

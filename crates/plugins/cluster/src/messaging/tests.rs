@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use portolan_replication::wire;
 use portolan_state::{
     MAX_REPLY_BYTES, MAX_REQUEST_BYTES, MAX_SETTINGS, MemberFailureReason, SettingChange,
     StateDirectory,
@@ -16,7 +17,6 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::gossip::{GossipConfig, GossipEvent, GossipNode};
-use crate::wire;
 
 const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
+use portolan_replication::MemberId;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -15,7 +16,6 @@ use crate::advertise;
 use crate::advertise::AdvertisedAddress;
 use crate::config::ClusterConfig;
 use crate::gossip::GossipNode;
-use crate::member::MemberId;
 use crate::shared::report_not_started;
 use crate::start_error::ClusterStartError;
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_replication::{MISSING_GRACE, MemberId};
 use portolan_table::{
     DesiredRecordStore, DesiredRecordsBySource, RecordSource, RemoteSourceDescription,
 };
@@ -10,8 +11,6 @@ use tokio::sync::watch;
 use super::{ClusterTask, now};
 use crate::attachment::TableAttachmentStage;
 use crate::local_sources::origin;
-use crate::member::MemberId;
-use crate::replication::MISSING_GRACE;
 
 /// The records that this server's sources want published to external DNS servers, with a cached
 /// form for other members.

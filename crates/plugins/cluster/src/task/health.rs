@@ -6,18 +6,17 @@ use std::time::Instant;
 
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
+use portolan_replication::{
+    MAX_MEMBERS, MISSING_GRACE, MemberId, MemberReplicationStatus, RecordRejectionCounts,
+    ReplicationNotice, ReplicationState, TOO_MANY_RECORDS,
+};
 
 use super::{ClusterTask, now};
 use crate::advertise;
 use crate::config::SeedAddress;
 use crate::gossip::{JoinError, PeerMismatch};
-use crate::member::MemberId;
 use crate::problems::{
     MemberIsolationCause, PLUGIN, {self},
-};
-use crate::replication::{
-    MAX_MEMBERS, MISSING_GRACE, MemberReplicationStatus, RecordRejectionCounts, ReplicationNotice,
-    ReplicationState, TOO_MANY_RECORDS,
 };
 use crate::seeds::SeedLookup;
 

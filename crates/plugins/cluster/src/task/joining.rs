@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use portolan_replication::MemberId;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -12,7 +13,6 @@ use crate::config::SeedAddress;
 use crate::discovery;
 use crate::discovery::DiscoveredPeer;
 use crate::gossip::JoinError;
-use crate::member::MemberId;
 
 /// The result of one attempt to join a member.
 pub(super) struct JoinResult {

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use portolan_replication::{
+    LocalRecordChange, OutgoingMessage, RemoteRecordChange, ReplicationActions, ReplicationNotice,
+    is_derived,
+};
 use portolan_table::{
     RecordChangeBatch, RecordFeedSubscription, RecordSource, RemoteSourceDescription,
     SourceRecordsUpdate,
@@ -9,10 +13,6 @@ use portolan_table::{
 
 use super::{ClusterTask, now};
 use crate::attachment::{TableAttachmentStage, TableAttachmentState};
-use crate::features::is_derived;
-use crate::replication::{
-    LocalRecordChange, OutgoingMessage, RemoteRecordChange, ReplicationActions, ReplicationNotice,
-};
 
 /// The record table layer whose local records this member announces to the cluster, with
 /// subscriptions to their changes.

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use portolan_replication::MemberReplicationStatus;
+
 use super::ClusterTask;
 use crate::messaging::{MemberRoster, RosterMember};
-use crate::replication::MemberReplicationStatus;
 
 impl ClusterTask {
     /// Passes the current members to the messaging layer.

@@ -311,7 +311,7 @@ fn type_of(rdata: &Rdata) -> u8 {
 }
 
 /// Encodes a direct message between two members.
-pub(crate) fn direct_message(fields: &[u8]) -> Bytes {
+pub fn direct_message(fields: &[u8]) -> Bytes {
     with_length(kind::DIRECT, fields).into()
 }
 

@@ -15,7 +15,7 @@ use crate::wire::{
 
 impl ReplicationState {
     /// Handles a message from any transport.
-    pub(crate) fn receive(&mut self, octets: &[u8], now: Instant) -> ReplicationActions {
+    pub fn receive(&mut self, octets: &[u8], now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         let Some(octets) = wire::skip_unknown_kinds(octets) else {
             return actions;

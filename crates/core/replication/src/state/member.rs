@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::set::RemoteRecordSet;
-use crate::config::MAX_OCTETS;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
+use crate::rules::MAX_OCTETS;
 use crate::wire::RecordSetVersion;
 
 /// The time without a new heartbeat after which a member's records are not served.

@@ -8,62 +8,65 @@ use bytes::Bytes;
 use portolan_table::RecordRow;
 
 use crate::member::MemberId;
-use crate::versions::ZoneVersion;
+use crate::wire::ZoneVersion;
 
 /// The new records of one of this member's sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LocalRecordChange {
+pub struct LocalRecordChange {
     /// The source's key, assigned by the caller and never reused within a process.
-    pub(crate) key: u64,
+    pub key: u64,
     /// A human-readable description of the source.
-    pub(crate) origin: Arc<str>,
+    pub origin: Arc<str>,
     /// All records of the source. An empty list withdraws the source.
-    pub(crate) rows: Vec<RecordRow>,
+    pub rows: Vec<RecordRow>,
 }
 
 /// The new records of another member's source, to be applied to the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RemoteRecordChange {
-    pub(crate) member: MemberId,
+pub struct RemoteRecordChange {
+    /// The member that owns the source.
+    pub member: MemberId,
     /// The source's key at that member.
-    pub(crate) key: u64,
+    pub key: u64,
     /// A human-readable description of the source.
-    pub(crate) origin: Arc<str>,
+    pub origin: Arc<str>,
     /// All records of the source. An empty list withdraws the source.
-    pub(crate) rows: Vec<RecordRow>,
+    pub rows: Vec<RecordRow>,
 }
 
 /// The work that the caller must carry out after the replication state machine has handled an
 /// input.
 #[derive(Debug, Default)]
-pub(crate) struct ReplicationActions {
+pub struct ReplicationActions {
     /// Changes to apply to the record table.
-    pub(crate) changes: Vec<RemoteRecordChange>,
+    pub changes: Vec<RemoteRecordChange>,
     /// Messages to send to single members.
-    pub(crate) sends: Vec<OutgoingMessage>,
+    pub sends: Vec<OutgoingMessage>,
     /// Messages to gossip to all members, each at most [`MAX_GOSSIP`](super::MAX_GOSSIP) octets
     /// long.
-    pub(crate) gossip: Vec<Bytes>,
+    pub gossip: Vec<Bytes>,
     /// Notices to log and count.
-    pub(crate) notices: Vec<ReplicationNotice>,
+    pub notices: Vec<ReplicationNotice>,
     /// Zone versions that other members have announced, each with the member's name.
-    pub(crate) versions: Vec<(Arc<str>, ZoneVersion)>,
+    pub versions: Vec<(Arc<str>, ZoneVersion)>,
 }
 
 /// A message to one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct OutgoingMessage {
-    pub(crate) to: MemberId,
-    pub(crate) address: SocketAddr,
+pub struct OutgoingMessage {
+    /// The recipient.
+    pub to: MemberId,
+    /// The recipient's address.
+    pub address: SocketAddr,
     /// Whether to use TCP rather than a single datagram that may be lost.
-    pub(crate) reliable: bool,
-    pub(crate) octets: Bytes,
+    pub reliable: bool,
+    /// The encoded message.
+    pub octets: Bytes,
 }
 
 /// A replication event to log or count in metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub(crate) enum ReplicationNotice {
+pub enum ReplicationNotice {
     /// A member has joined.
     Joined(MemberId, SocketAddr),
     /// A member has announced that it is leaving.
@@ -72,9 +75,11 @@ pub(crate) enum ReplicationNotice {
     Failed(MemberId),
     /// The records of a member are no longer served.
     Withdrawn {
+        /// The member that owns the records.
         member: MemberId,
         /// The number of records withdrawn.
         records: usize,
+        /// The reason for the withdrawal.
         why: RecordWithdrawalReason,
     },
     /// Two members have the same name.
@@ -90,9 +95,11 @@ pub(crate) enum ReplicationNotice {
     BadMessage(&'static str),
     /// Records of a member were rejected.
     Refused {
+        /// The member that owns the records.
         member: MemberId,
         /// The number of rejected records.
         records: usize,
+        /// The reason for the rejection.
         why: &'static str,
     },
     /// The number of our own records that exceed the per-member limit has changed.
@@ -125,8 +132,10 @@ pub(crate) enum ReplicationNotice {
 
 /// The reason why a member's records are no longer served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RecordWithdrawalReason {
+pub enum RecordWithdrawalReason {
+    /// The member has announced that it is leaving.
     Left,
+    /// The member was declared dead.
     Failed,
     /// The member was restarted, and its new instance has taken over.
     Replaced,
@@ -136,26 +145,30 @@ pub(crate) enum RecordWithdrawalReason {
 
 /// A snapshot of one member's replication status, for status output.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct MemberReplicationStatus {
-    pub(crate) id: MemberId,
-    pub(crate) address: Option<SocketAddr>,
+pub struct MemberReplicationStatus {
+    /// The ID of the member's process.
+    pub id: MemberId,
+    /// The member's address, if it is known.
+    pub address: Option<SocketAddr>,
     /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
-    pub(crate) state: &'static str,
-    pub(crate) epoch: u64,
-    pub(crate) version: u64,
+    pub state: &'static str,
+    /// The epoch of the member's record set.
+    pub epoch: u64,
+    /// The version of the record set within its epoch.
+    pub version: u64,
     /// The number of the member's records.
-    pub(crate) records: usize,
+    pub records: usize,
     /// Whether the member's records are served.
-    pub(crate) served: bool,
+    pub served: bool,
     /// Whether the member has records and all of them are rejected.
-    pub(crate) is_ignored: bool,
+    pub is_ignored: bool,
     /// Whether the member has finished the initial sync of its own record sources.
-    pub(crate) complete: bool,
+    pub complete: bool,
 }
 
 impl RecordWithdrawalReason {
     /// Returns the reason as a word for logs and metric labels.
-    pub(crate) fn as_str(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Left => "left",
             Self::Failed => "failed",

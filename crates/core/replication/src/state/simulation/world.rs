@@ -15,9 +15,9 @@ use super::history::{HistoryStep, SimulationHistory};
 use super::network::NetworkLinks;
 use super::process::{SimulatedProcess, SimulatedProcessState, address};
 use super::votes::VotingScenario;
-use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
+use crate::rules::ReplicationRules;
 
 /// The quiet period after the last step, in milliseconds.
 const QUIET_PERIOD: u64 = 30_000;

@@ -11,27 +11,27 @@ use crate::validate;
 
 impl ReplicationState {
     /// Returns the pairs of online members that have the same name.
-    pub(crate) fn clashes(&self) -> impl Iterator<Item = &(MemberId, MemberId)> {
+    pub fn clashes(&self) -> impl Iterator<Item = &(MemberId, MemberId)> {
         let is_online = move |id: &MemberId| *id == self.me || self.online(id).is_some();
         let clashes = self.clashes.iter();
         clashes.filter(move |(one, other)| is_online(one) && is_online(other))
     }
 
     /// Returns whether the last record set that an online member sent exceeded the limits.
-    pub(crate) fn is_oversized(&self, id: &MemberId) -> bool {
+    pub fn is_oversized(&self, id: &MemberId) -> bool {
         self.online(id)
             .is_some_and(|member| member.refused_until.is_some())
     }
 
     /// Returns the epoch and version of another member's record set, or `None` if that member is
     /// not online.
-    pub(crate) fn version_of(&self, id: &MemberId) -> Option<(u64, u64)> {
+    pub fn version_of(&self, id: &MemberId) -> Option<(u64, u64)> {
         let stamp = self.online(id)?.set.stamp();
         Some((stamp.epoch, stamp.version))
     }
 
     /// Counts the records of an online member, or of this one, that fail validation.
-    pub(crate) fn refusals(&self, id: &MemberId) -> RecordRejectionCounts {
+    pub fn refusals(&self, id: &MemberId) -> RecordRejectionCounts {
         let mut all = RecordRejectionCounts::new();
         if *id == self.me {
             for (reason, records) in self.own_refusals.values().flatten() {
@@ -48,14 +48,14 @@ impl ReplicationState {
     }
 
     /// Returns the online members that may claim any name, because no allowed zones are set.
-    pub(crate) fn unrestricted(&self) -> impl Iterator<Item = &MemberId> {
+    pub fn unrestricted(&self) -> impl Iterator<Item = &MemberId> {
         let ids = self.members.keys();
         ids.filter(|id| self.rules.allowed_zones.is_empty() && self.online(id).is_some())
     }
 
     /// Returns the first sensitive name, such as a public suffix, that an online member claims with
     /// a valid record.
-    pub(crate) fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
+    pub fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
         let sources = self.online(id)?.set.sources().values();
         let row = sources.flat_map(|it| &it.rows).find(|row| {
             SensitiveNameKind::classify(&row.owner).is_some() && validate::check(row, &[]).is_ok()

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::MAX_GOSSIP;
-use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
+use crate::rules::ReplicationRules;
 use crate::wire;
 use crate::wire::{
     MAX_EPOCH, MAX_ROWS, RecordSetChange, RecordSetDeltaPacker, RecordSetVersion, SourceRecords,

@@ -15,20 +15,20 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use portolan_table::{DesiredRecordsBySource, PublishJobOffers, RecordRow};
 use portolan_target::HealthBallot;
 
 use crate::member::MemberId;
-use crate::versions::ZoneVersion;
 
 mod error;
 mod read;
 mod write;
 
 pub(crate) use error::WireError;
-pub(crate) use read::{direct_message_fields, skip_unknown_kinds};
-pub(crate) use write::{AntiEntropyDigestBuilder, RecordSetDeltaPacker, direct_message, snapshot};
+pub use read::{direct_message_fields, skip_unknown_kinds};
+pub use write::direct_message;
+pub(crate) use write::{AntiEntropyDigestBuilder, RecordSetDeltaPacker, snapshot};
 
 /// The protocol version. Members with different versions cannot form a cluster.
 pub(crate) const PROTOCOL: u8 = 1;
@@ -183,6 +183,17 @@ pub(crate) struct RestartNotice {
 pub(crate) struct ZoneAnnouncement {
     pub(crate) from: MemberId,
     pub(crate) versions: Vec<ZoneVersion>,
+}
+
+/// The serial and content digest of a zone, as announced to other members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ZoneVersion {
+    /// The name of the zone apex.
+    pub zone: Name,
+    /// The SOA serial.
+    pub serial: u32,
+    /// A digest of the zone's content.
+    pub content: u64,
 }
 
 /// A request that a member send the records that it wants published to external DNS servers, now

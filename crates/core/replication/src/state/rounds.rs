@@ -11,7 +11,7 @@ use crate::member::MemberId;
 use crate::wire::{ClusterMessage, MAX_VERSION, RecordSetRequest, RecordSetVersion};
 
 /// The reason given for refusing a member's record set that exceeds the limits.
-pub(crate) const TOO_MANY_RECORDS: &str = "more records than a member may have";
+pub const TOO_MANY_RECORDS: &str = "more records than a member may have";
 
 /// The interval between heartbeats, each of which is sent with a digest of record set versions.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The ID of one member process: its name plus a random number drawn at start, so that restarts and
 /// duplicate names still give distinct members.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct MemberId(Arc<str>);
+pub struct MemberId(Arc<str>);
 
 /// The status of a cluster member as this server sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,12 +35,12 @@ pub struct MemberStatus {
 }
 
 /// Maximum length of a member's name in octets.
-pub(crate) const MAX_NAME: usize = 128;
+pub const MAX_NAME: usize = 128;
 
 impl MemberId {
     /// Creates an ID from a name and the random number `boot`. Invalid characters are dropped, and
     /// an overlong name is truncated.
-    pub(crate) fn new(name: &str, boot: u64) -> Self {
+    pub fn new(name: &str, boot: u64) -> Self {
         let mut short: String = name.chars().filter(|c| is_name_char(*c)).collect();
         while short.len() > MAX_NAME {
             short.pop();
@@ -49,7 +49,7 @@ impl MemberId {
     }
 
     /// Parses the format of [`as_str`](Self::as_str).
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (name, boot) = text.rsplit_once('#')?;
         let is_digit = |octet: u8| octet.is_ascii_digit() || matches!(octet, b'a'..=b'f');
         let is_number = boot.len() == 16 && boot.bytes().all(is_digit);
@@ -58,17 +58,17 @@ impl MemberId {
     }
 
     /// Returns the full ID in the form `name#number`.
-    pub(crate) fn as_str(&self) -> &str {
+    pub fn as_str(&self) -> &str {
         &self.0
     }
 
     /// Returns the full ID as a shared string.
-    pub(crate) fn shared(&self) -> Arc<str> {
+    pub fn shared(&self) -> Arc<str> {
         Arc::clone(&self.0)
     }
 
     /// Returns the member's name without the number.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         self.0.rsplit_once('#').map_or("", |(name, _)| name)
     }
 }

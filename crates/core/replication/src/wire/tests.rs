@@ -126,12 +126,7 @@ fn malformed_messages_give_specific_errors() {
 
 #[test]
 fn the_size_estimate_of_a_source_is_a_tight_upper_bound() {
-    let name = |label: &str| {
-        [label; 40]
-            .join(".")
-            .parse::<portolan_proto::Name>()
-            .unwrap()
-    };
+    let name = |label: &str| [label; 40].join(".").parse::<Name>().unwrap();
     for rdata in [
         Rdata::A([192, 0, 2, 1].into()),
         Rdata::Aaaa([0; 16].into()),
@@ -271,7 +266,7 @@ fn row() -> impl Strategy<Value = RecordRow> {
     (name(), rdata, any::<u32>()).prop_map(|(owner, rdata, ttl)| RecordRow { owner, rdata, ttl })
 }
 
-fn name() -> impl Strategy<Value = portolan_proto::Name> {
+fn name() -> impl Strategy<Value = Name> {
     "([a-z0-9*_-]{1,12}\\.){0,5}".prop_map(|text| {
         let text = if text.is_empty() { "." } else { &text };
         text.parse().unwrap()

@@ -32,7 +32,7 @@ const RESTART_ANNOUNCE_PERIOD: Duration = Duration::from_secs(15);
 
 impl ReplicationState {
     /// Handles a join event from the membership layer.
-    pub(crate) fn joined(
+    pub fn joined(
         &mut self,
         id: MemberId,
         address: SocketAddr,
@@ -46,14 +46,14 @@ impl ReplicationState {
     }
 
     /// Handles a leave or failure event from the membership layer.
-    pub(crate) fn left(&mut self, id: MemberId, now: Instant) -> ReplicationActions {
+    pub fn left(&mut self, id: MemberId, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.on_left(&id, now, &mut actions);
         actions
     }
 
     /// Reconciles with the full list of online members, to correct for lost events.
-    pub(crate) fn roster(
+    pub fn roster(
         &mut self,
         online: &[(MemberId, SocketAddr, ProtocolFeatures)],
         now: Instant,

@@ -9,7 +9,7 @@ use portolan_table::RecordRow;
 const REVERSE_ZONES: [&[u8]; 2] = [b"\x07in-addr\x04arpa\x00", b"\x03ip6\x04arpa\x00"];
 
 /// The reason for refusing a name that `cluster_allowed_zones` excludes.
-pub(crate) const OUTSIDE_ZONES: &str = "a name outside `allowed_zones`";
+pub const OUTSIDE_ZONES: &str = "a name outside `allowed_zones`";
 
 /// Checks that a member may announce `row`. The error is the reason for rejecting it.
 ///

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
+use crate::rules::ReplicationRules;
 use crate::wire;
 use crate::wire::{
     RecordSetChange, RecordSetDelta, RecordSetSnapshot, RecordSetVersion, SourceRecords,

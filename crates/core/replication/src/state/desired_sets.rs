@@ -50,7 +50,7 @@ pub(super) struct DesiredRecordsExchange {
 }
 
 /// The time for which a missing member blocks the deletion of published names.
-pub(crate) const MISSING_GRACE: Duration = Duration::from_hours(1);
+pub const MISSING_GRACE: Duration = Duration::from_hours(1);
 
 /// The interval between requests for the other members' sets of records to publish.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(900);
@@ -104,7 +104,7 @@ impl ReplicationState {
     /// Updates the records that this member wants published to external DNS servers, and the
     /// `publish` jobs that it offers to run. Must be called at least once per second. `wanted` is
     /// `None` while sources are still being read, and the previous records then stay.
-    pub(crate) fn set_desired(
+    pub fn set_desired(
         &mut self,
         wanted: Option<Arc<DesiredRecordsBySource>>,
         offers: PublishJobOffers,
@@ -144,7 +144,7 @@ impl ReplicationState {
 
     /// Returns the cluster state that this member's `publish` directives need: the records that
     /// other members want published, and the leader of each publishing job.
-    pub(crate) fn others(&self, now: Instant) -> PeerPublishState {
+    pub fn others(&self, now: Instant) -> PeerPublishState {
         let DesiredRecordsExchange {
             own,
             received,
@@ -203,7 +203,7 @@ impl ReplicationState {
 
     /// Returns the members that have more names to publish to external DNS servers than one
     /// `DesiredRecordsMessage` may contain.
-    pub(crate) fn oversized_desired_sets(&self) -> impl Iterator<Item = &MemberId> {
+    pub fn oversized_desired_sets(&self) -> impl Iterator<Item = &MemberId> {
         self.desired_sets.oversized.iter()
     }
 

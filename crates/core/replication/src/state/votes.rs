@@ -44,11 +44,7 @@ const BALLOT_TTL: Duration = Duration::from_secs(15);
 impl ReplicationState {
     /// Updates this member's health check results if new ones are given, and polls the other
     /// members for theirs. Must be called at least once per second.
-    pub(crate) fn vote(
-        &mut self,
-        ballot: Option<HealthBallot>,
-        now: Instant,
-    ) -> ReplicationActions {
+    pub fn vote(&mut self, ballot: Option<HealthBallot>, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         if let Some(ballot) = ballot.filter(|it| *it != self.ballots.own) {
             self.ballots.own = ballot;
@@ -79,7 +75,7 @@ impl ReplicationState {
 
     /// Tallies the other members' health check results. Returns `None` if none has changed since
     /// the last tally.
-    pub(crate) fn count_votes(&mut self) -> Option<PeerHealthVotes> {
+    pub fn count_votes(&mut self) -> Option<PeerHealthVotes> {
         std::mem::take(&mut self.ballots.has_changed).then(|| {
             let others = self
                 .ballots

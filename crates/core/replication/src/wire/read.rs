@@ -20,7 +20,7 @@ use super::{
     kind, op,
 };
 use crate::member::{MAX_NAME, MemberId};
-use crate::versions::ZoneVersion;
+use crate::wire::ZoneVersion;
 
 /// Minimum encoded size of a record: the root as owner, the type, the TTL and the root as data.
 const MIN_ROW: usize = 4;
@@ -88,7 +88,7 @@ impl ClusterMessage {
 }
 
 /// Returns the fields of a direct message between two members, or `None` for any other message.
-pub(crate) fn direct_message_fields(octets: &Bytes) -> Option<Bytes> {
+pub fn direct_message_fields(octets: &Bytes) -> Option<Bytes> {
     let mut reader = WireReader {
         rest: octets.strip_prefix(&[PROTOCOL, kind::DIRECT])?,
         rows_left: 0,
@@ -99,7 +99,7 @@ pub(crate) fn direct_message_fields(octets: &Bytes) -> Option<Bytes> {
 
 /// Skips leading message parts whose kind this version does not know, and returns the rest, or
 /// `None` if nothing is left.
-pub(crate) fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
+pub fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
     let mut reader = WireReader {
         rest: octets,
         rows_left: 0,

@@ -9,13 +9,13 @@ use portolan_table::RecordRow;
 
 use super::member::{MemberPresence, RemoteMember};
 use super::{RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice};
-use crate::config::ReplicationRules;
 use crate::member::MemberId;
+use crate::rules::ReplicationRules;
 use crate::validate;
 use crate::wire::SourceRecords;
 
 /// The number of rejected records per reason.
-pub(crate) type RecordRejectionCounts = BTreeMap<&'static str, usize>;
+pub type RecordRejectionCounts = BTreeMap<&'static str, usize>;
 
 /// Returns the valid rows, and counts the others in `refused`.
 pub(super) fn retain_valid(

@@ -13,26 +13,26 @@ use crate::wire::SourceRecords;
 
 /// The set of optional protocol features that a member supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ProtocolFeatures {
+pub struct ProtocolFeatures {
     /// Support for standby records, which are served only while no other source has active records
     /// for the name. Members without this feature reject them, and would answer wrongly if they
     /// treated them as ordinary records.
-    pub(crate) standby: bool,
+    pub standby: bool,
     /// Support for records whose names are derived from name patterns. Members without this feature
     /// would let them override explicit names.
-    pub(crate) derived: bool,
+    pub derived: bool,
     /// Support for messages that announce zone versions (serial and content digest).
-    pub(crate) zones: bool,
+    pub zones: bool,
     /// Support for messages about the records that `publish` should write to external DNS servers.
-    pub(crate) desired_sets: bool,
+    pub desired_sets: bool,
     /// Support for sharing health check results, and for records that are marked as down. Members
     /// without this feature get such records as ordinary ones.
-    pub(crate) checks: bool,
+    pub checks: bool,
     /// Support for DNS-provider-specific properties on the records to publish. Members without this
     /// feature get those records without the properties.
-    pub(crate) properties: bool,
+    pub properties: bool,
     /// Support for direct messages, which carry rules, pauses and requests between members.
-    pub(crate) messages: bool,
+    pub messages: bool,
 }
 
 /// The metadata octet for [`ProtocolFeatures::standby`].
@@ -58,11 +58,11 @@ const MESSAGES: u8 = 7;
 
 /// The bit in a source key that marks a source of derived names. Members number their sources from
 /// one, so it is otherwise unused.
-pub(crate) const DERIVED_KEY_BIT: u64 = 1 << 40;
+pub const DERIVED_KEY_BIT: u64 = 1 << 40;
 
 impl ProtocolFeatures {
     /// The features that this version supports.
-    pub(crate) const OURS: Self = Self {
+    pub const OURS: Self = Self {
         standby: true,
         derived: true,
         zones: true,
@@ -73,7 +73,7 @@ impl ProtocolFeatures {
     };
 
     /// Parses the features from a member's metadata.
-    pub(crate) fn read(metadata: &[u8]) -> Self {
+    pub fn read(metadata: &[u8]) -> Self {
         Self {
             standby: metadata.contains(&STANDBY),
             derived: metadata.contains(&DERIVED_NAMES),
@@ -86,7 +86,7 @@ impl ProtocolFeatures {
     }
 
     /// Encodes the features as member metadata.
-    pub(crate) fn write(self) -> Vec<u8> {
+    pub fn write(self) -> Vec<u8> {
         let all = [
             (self.standby, STANDBY),
             (self.derived, DERIVED_NAMES),
@@ -170,12 +170,12 @@ impl ProtocolFeatures {
 
 /// Returns whether a record is on standby, that is, served only while no other source has active
 /// records for its name. This is encoded in the top bit of its TTL (RFC 2181 §8).
-pub(crate) fn is_standby(row: &RecordRow) -> bool {
+pub fn is_standby(row: &RecordRow) -> bool {
     row.ttl > i32::MAX.cast_unsigned()
 }
 
 /// Returns whether a record source's key marks it as supplying names derived from name patterns.
-pub(crate) fn is_derived(key: u64) -> bool {
+pub fn is_derived(key: u64) -> bool {
     key & DERIVED_KEY_BIT != 0
 }
 

@@ -47,9 +47,9 @@ use self::member::RemoteMember;
 use self::own::LocalRecordSet;
 use self::tombstones::MemberTombstones;
 use self::votes::HealthBallotExchange;
-use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
+use crate::rules::ReplicationRules;
 use crate::wire::{ClusterMessage, LeaveNotice, MAX_ORIGIN, RecordSetRequest, SourceRecords};
 
 mod desired_sets;
@@ -66,20 +66,20 @@ mod set;
 mod tombstones;
 mod votes;
 
-pub(crate) use desired_sets::MISSING_GRACE;
-pub(crate) use model::{
+pub use desired_sets::MISSING_GRACE;
+pub use model::{
     LocalRecordChange, MemberReplicationStatus, OutgoingMessage, RecordWithdrawalReason,
     RemoteRecordChange, ReplicationActions, ReplicationNotice,
 };
-pub(crate) use rounds::TOO_MANY_RECORDS;
-pub(crate) use serve::RecordRejectionCounts;
+pub use rounds::TOO_MANY_RECORDS;
+pub use serve::RecordRejectionCounts;
 
 /// Maximum size of a gossip message in octets. With the overhead of memberlist and AES it fits into
 /// a datagram of 1,380.
-pub(crate) const MAX_GOSSIP: usize = 1_250;
+pub const MAX_GOSSIP: usize = 1_250;
 
 /// Maximum number of tracked members.
-pub(crate) const MAX_MEMBERS: usize = 256;
+pub const MAX_MEMBERS: usize = 256;
 
 /// A gap between calls to the replication state machine that is longer than this means that this
 /// process was suspended. Such a gap does not count toward other members' timeouts.
@@ -87,7 +87,7 @@ const SUSPEND_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// The replication state machine of one member, holding its own records and those of all others.
 #[derive(Debug)]
-pub(crate) struct ReplicationState {
+pub struct ReplicationState {
     me: MemberId,
     /// Our advertised address, once it is known.
     address: Option<SocketAddr>,
@@ -130,7 +130,9 @@ pub(crate) struct ReplicationState {
 }
 
 impl ReplicationState {
-    pub(crate) fn new(me: MemberId, rules: ReplicationRules, seed: u64, now: Instant) -> Self {
+    /// Creates the state of a member that has no records and knows no other member. `seed` determines
+    /// its random choices.
+    pub fn new(me: MemberId, rules: ReplicationRules, seed: u64, now: Instant) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self {
             desired_sets: DesiredRecordsExchange::new(&me),
@@ -157,7 +159,7 @@ impl ReplicationState {
     }
 
     /// Applies changes to the records of this member's sources.
-    pub(crate) fn apply_local(
+    pub fn apply_local(
         &mut self,
         changes: Vec<LocalRecordChange>,
         now: Instant,
@@ -184,7 +186,7 @@ impl ReplicationState {
     }
 
     /// Marks the initial sync of this member's own record sources as finished.
-    pub(crate) fn complete(&mut self, now: Instant) -> ReplicationActions {
+    pub fn complete(&mut self, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.own.set_complete(now);
         self.flush(now, &mut actions);
@@ -193,12 +195,12 @@ impl ReplicationState {
     }
 
     /// Announces that this member is leaving. Nothing is sent afterwards.
-    pub(crate) fn leave(&mut self, now: Instant) -> ReplicationActions {
+    pub fn leave(&mut self, now: Instant) -> ReplicationActions {
         self.leave_for(self.rules.leave_hold, now)
     }
 
     /// Announces that this member is leaving. Others keep its records for `hold`.
-    pub(crate) fn leave_for(&mut self, hold: Duration, now: Instant) -> ReplicationActions {
+    pub fn leave_for(&mut self, hold: Duration, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         if self.has_left {
             return actions;
@@ -216,7 +218,7 @@ impl ReplicationState {
 
     /// Rejoins under a new ID after leaving, with the same records. The state of other members is
     /// kept, since they are about to be joined again.
-    pub(crate) fn return_as(&mut self, me: MemberId, now: Instant) -> ReplicationActions {
+    pub fn return_as(&mut self, me: MemberId, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         let former = std::mem::replace(&mut self.me, me);
         self.tombstones.insert(&former, now);
@@ -230,11 +232,7 @@ impl ReplicationState {
     }
 
     /// Applies new limits and revalidates the records that members have already announced.
-    pub(crate) fn set_rules(
-        &mut self,
-        rules: ReplicationRules,
-        now: Instant,
-    ) -> ReplicationActions {
+    pub fn set_rules(&mut self, rules: ReplicationRules, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         let before = std::mem::replace(&mut self.rules, rules);
         self.own.set_rules(&self.rules, now);
@@ -259,19 +257,19 @@ impl ReplicationState {
 
     /// Returns our side of a push/pull exchange: a digest of the versions of all known record sets.
     /// The peer sends the same, so neither needs a reply.
-    pub(crate) fn exchange(&self) -> Bytes {
+    pub fn exchange(&self) -> Bytes {
         self.full_digest()
     }
 
     /// Returns the time at which [`tick`](Self::tick) must be called next.
-    pub(crate) fn due(&self) -> Option<Instant> {
+    pub fn due(&self) -> Option<Instant> {
         let members = self.members.values().filter_map(RemoteMember::due);
         let flush = self.own.flush_at().filter(|_| !self.has_left);
         members.chain(flush).chain([self.beat_at]).min()
     }
 
     /// Handles all expired timers.
-    pub(crate) fn tick(&mut self, now: Instant) -> ReplicationActions {
+    pub fn tick(&mut self, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.flush(now, &mut actions);
         self.settle_all(now, &mut actions);
@@ -283,7 +281,7 @@ impl ReplicationState {
     }
 
     /// Returns the status of all members, this one first.
-    pub(crate) fn views(&self, now: Instant) -> Vec<MemberReplicationStatus> {
+    pub fn views(&self, now: Instant) -> Vec<MemberReplicationStatus> {
         let stamp = self.own.stamp();
         let me = MemberReplicationStatus {
             id: self.me.clone(),
@@ -314,7 +312,7 @@ impl ReplicationState {
     }
 
     /// Returns the features that another member announces, or none if it is unknown.
-    pub(crate) fn features_of(&self, id: &MemberId) -> ProtocolFeatures {
+    pub fn features_of(&self, id: &MemberId) -> ProtocolFeatures {
         self.members
             .get(id)
             .map(|it| it.features)
@@ -322,7 +320,7 @@ impl ReplicationState {
     }
 
     /// Returns all served records of other members.
-    pub(crate) fn remote(&self) -> Vec<RemoteRecordChange> {
+    pub fn remote(&self) -> Vec<RemoteRecordChange> {
         let mut all = Vec::new();
         for (id, member) in self.members.iter().filter(|(_, member)| member.served) {
             for (key, source) in member.set.sources() {
@@ -349,7 +347,7 @@ impl ReplicationState {
 
     /// Returns whether we have the record sets of all members that are online or expected to join,
     /// and know of no newer version of any.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub fn is_settled(&self) -> bool {
         let is_settled =
             |member: &RemoteMember| member.set.is_known() && member.pending_pull.is_none();
         let refused = |member: &RemoteMember| member.refused_until.is_some();

@@ -9,9 +9,8 @@ use rand::RngExt as _;
 use super::{MAX_GOSSIP, OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState};
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-use crate::versions::ZoneVersion;
 use crate::wire::{
-    AntiEntropyDigestBuilder, AntiEntropyDigestEntry, ClusterMessage, ZoneAnnouncement,
+    AntiEntropyDigestBuilder, AntiEntropyDigestEntry, ClusterMessage, ZoneAnnouncement, ZoneVersion,
 };
 
 /// The number of members that get a change directly. The others get it by gossip.
@@ -47,7 +46,7 @@ impl ReplicationState {
 
     /// Sends our zone versions to members that support them. Loss is repaired by later
     /// announcements.
-    pub(crate) fn announce_versions(
+    pub fn announce_versions(
         &mut self,
         versions: &[ZoneVersion],
         now: Instant,

@@ -1,0 +1,36 @@
+//! The protocol with which the members of a cluster share their records.
+//!
+//! **Only a member itself writes its records, and others serve what it last announced for as long
+//! as it is online.** There is nothing to merge, no clock to compare and no per-record tombstone:
+//!
+//! - Each process is a separate member with its own [`MemberId`]: the node's name
+//!   and a random number drawn at start. Its records form one *set*, versioned by
+//!   `(epoch, version)`; each change increments the version. The *owner's* highest version wins,
+//!   and a record that is not in the set does not exist.
+//! - Changes travel as deltas, directly to a few members and from there by gossip. Digests list the
+//!   versions that each member has, and a member that is behind pulls the set.
+//! - Membership decides what is served: when a member leaves or is declared dead, its set is
+//!   withdrawn, regardless of what other members believe.
+//!
+//! [`ReplicationState`] is a pure state machine, without its own clock, sockets or randomness, and
+//! [`wire`] defines its messages. The tests run whole clusters of it in a simulation.
+
+#![forbid(unsafe_code)]
+
+mod features;
+mod member;
+mod rules;
+mod state;
+mod validate;
+pub mod wire;
+
+pub use features::{DERIVED_KEY_BIT, ProtocolFeatures, is_derived, is_standby};
+pub use member::{MAX_NAME, MemberId, MemberStatus};
+pub use rules::ReplicationRules;
+pub use state::{
+    LocalRecordChange, MAX_GOSSIP, MAX_MEMBERS, MISSING_GRACE, MemberReplicationStatus,
+    OutgoingMessage, RecordRejectionCounts, RecordWithdrawalReason, RemoteRecordChange,
+    ReplicationActions, ReplicationNotice, ReplicationState, TOO_MANY_RECORDS,
+};
+pub use validate::OUTSIDE_ZONES;
+pub use wire::ZoneVersion;

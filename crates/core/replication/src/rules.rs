@@ -1,0 +1,42 @@
+//! The limits that a member applies to the records of others.
+
+use std::time::Duration;
+
+use portolan_proto::Name;
+
+/// Limits on which records other members may announce, and on how long records are kept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicationRules {
+    /// The zones that other members' names must be in. Empty allows any.
+    pub allowed_zones: Vec<Name>,
+    /// The minimum time for which a failed member's records are kept. Default 0.
+    pub dead_hold: Duration,
+    /// The time for which other members keep our records after we leave, so that a quick restart
+    /// leaves no gap. Default 400 ms.
+    pub leave_hold: Duration,
+    /// The limit on records per member. Default 65,536.
+    pub max_records: usize,
+    /// The limit on the wire size of one member's records, in octets. The default of 8 MiB is also
+    /// the maximum.
+    pub max_octets: usize,
+}
+
+/// The default time for which other members keep our records after we leave.
+const DEFAULT_LEAVE_HOLD: Duration = Duration::from_millis(400);
+
+const DEFAULT_MAX_RECORDS: usize = 65_536;
+
+/// The limit on the wire size of one member's records.
+pub(crate) const MAX_OCTETS: usize = 8 << 20;
+
+impl Default for ReplicationRules {
+    fn default() -> Self {
+        Self {
+            allowed_zones: Vec::new(),
+            dead_hold: Duration::ZERO,
+            leave_hold: DEFAULT_LEAVE_HOLD,
+            max_records: DEFAULT_MAX_RECORDS,
+            max_octets: MAX_OCTETS,
+        }
+    }
+}
