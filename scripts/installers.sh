@@ -1,0 +1,205 @@
+# shellcheck shell=bash
+# The ways in which scripts/setup installs things. It reads this file in the root of the checkout.
+#
+# Each function says what it is about to install, and leaves alone what is there. APT, Cargo, pip, rustup and
+# micromamba check their downloads against the checksums of their indexes; `download` checks all others.
+
+tools=$PWD/target/tools
+cargo_programs=${CARGO_HOME:-$HOME/.cargo}/bin
+export PATH="$tools/bin:$cargo_programs:$PATH:/usr/sbin:/sbin"
+export PIP_ROOT_USER_ACTION=ignore
+
+scratch=$(mktemp --directory)
+trap 'rm -rf "$scratch"' EXIT
+# APT downloads as a user of its own.
+chmod 755 "$scratch"
+
+say() { printf '== %s\n' "$*"; }
+
+has() { command -v "$1" >/dev/null; }
+
+as_root() {
+    if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
+}
+
+# Sets `missing` to the packages whose program, or file with an absolute path, is not there, and fails if there are none.
+#
+#   find_missing PROGRAM=PACKAGE...
+find_missing() {
+    local pair
+    missing=()
+    for pair in "$@"; do
+        [[ $pair == /* && -e ${pair%%=*} ]] || has "${pair%%=*}" || missing+=("${pair#*=}")
+    done
+    [ "${#missing[@]}" -gt 0 ] || return 1
+    has apt-get || fail "this is not Debian; please install what Debian calls ${missing[*]}"
+}
+
+# Installs Debian packages on the machine. Neither they nor their dependencies may contain a service.
+#
+#   install_packages PROGRAM=PACKAGE...
+install_packages() {
+    find_missing "$@" || return 0
+    say "Installing these Debian packages on this machine, with their dependencies: ${missing[*]}"
+    as_root apt-get update -qq
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove "${missing[@]}" >/dev/null
+}
+
+# Unpacks Debian packages and their missing dependencies below target/tools. Their maintainer scripts do not run, so no
+# service, account or file appears on the machine, however this ends.
+#
+#   unpack_packages PROGRAM=PACKAGE...
+unpack_packages() {
+    # The checkout may have moved.
+    wrap_programs
+    find_missing "$@" || return 0
+    say "Unpacking these Debian packages into target/tools, with their dependencies: ${missing[*]}"
+    mkdir -p "$scratch"/{lists,archives}/partial "$tools/root"
+    local apt=(apt-get -qq -o Debug::NoLocking=true -o Dir::Cache="$scratch" -o Dir::State::Lists="$scratch/lists") package
+    "${apt[@]}" update
+    "${apt[@]}" install --download-only -y --no-install-recommends "${missing[@]}"
+    # A program counts as present once it has a wrapper, so an interrupted run must not get any.
+    touch "$tools/incomplete"
+    for package in "$scratch"/archives/*.deb; do
+        if [ -e "$package" ]; then dpkg-deb --extract "$package" "$tools/root" && rm "$package" || exit; fi
+    done
+    rm "$tools/incomplete"
+    wrap_programs
+}
+
+# Writes a script to target/tools/bin for each unpacked program, which runs it with the unpacked libraries.
+wrap_programs() {
+    local root=$tools/root program name system
+    [ ! -e "$tools/incomplete" ] || return 0
+    mkdir -p "$tools/bin"
+    system=$(cc -print-multiarch)
+    local libraries=$root/usr/lib/$system:$root/lib/$system:$root/usr/lib:$root/usr/lib/$system/pulseaudio:$root/usr/lib/$system/systemd
+    for program in "$root"/{,usr/}{bin,sbin}/*; do
+        name=${program##*/}
+        [ -f "$program" ] || continue
+        case $name in
+        # Tests copy this static program into images.
+        busybox) ln -sf "$program" "$tools/bin/busybox" && continue ;;
+        # Debian's own script has absolute paths.
+        chromium) program=$root/usr/lib/chromium/chromium ;;
+        esac
+        cat >"$scratch/wrapper" <<END
+#!/bin/sh
+export LD_LIBRARY_PATH="$libraries" PYTHONPATH="$root/usr/lib/python3/dist-packages"
+exec "$program" "\$@"
+END
+        install --compare "$scratch/wrapper" "$tools/bin/$name"
+    done
+}
+
+# Installs Python modules into target/tools/python.
+#
+#   python_modules MODULE=REQUIREMENT...
+python_modules() {
+    local pair missing=()
+    for pair in "$@"; do
+        [ -e "$tools/python/${pair%%=*}" ] || missing+=("${pair#*=}")
+    done
+    [ "${#missing[@]}" -gt 0 ] || return 0
+    say "Installing these Python modules into target/tools, with their dependencies: ${missing[*]}"
+    python3 -m pip install --quiet --no-warn-conflicts --no-compile --upgrade --target "$tools/python" "${missing[@]}"
+}
+
+# Downloads a file, and checks it against the SHA-256 checksums that its makers publish.
+#
+#   download URL CHECKSUM_URL FILE
+download() {
+    local curl=(curl --fail --silent --show-error --location) checksum published
+    "${curl[@]}" --output "$3" "$1"
+    published=$("${curl[@]}" "$2")
+    checksum=$(sha256sum <"$3")
+    [[ $published == *"${checksum%% *}"* ]] || fail "$1 does not match its checksum in $2; try again later"
+}
+
+# Copies conda-forge's build of a program into a directory. Fails if micromamba or the package is not available.
+#
+#   conda_program PROGRAM PACKAGE DIRECTORY
+conda_program() {
+    has micromamba &&
+        micromamba create --quiet --yes --root-prefix "$scratch/conda" --prefix "$scratch/$1" --channel conda-forge --no-deps "$2" >/dev/null &&
+        install -D "$scratch/$1/bin/$1" "$3/$1"
+}
+
+# Installs a program that Debian lacks into target/tools: conda-forge's build, or else that of its makers.
+# ARCH in the last three arguments stands for amd64 or arm64. Without PATH_IN_ARCHIVE, the URL is that of the program.
+#
+#   released_program PROGRAM CONDA_PACKAGE URL CHECKSUM_URL [PATH_IN_ARCHIVE]
+released_program() {
+    say "Installing $1 into target/tools"
+    if conda_program "$1" "$2" "$tools/bin"; then return; fi
+    local architecture
+    architecture=$(dpkg --print-architecture)
+    set -- "${@//ARCH/$architecture}"
+    download "$3" "$4" "$scratch/download"
+    if [ "$#" -eq 5 ]; then tar --extract --gzip --file "$scratch/download" --directory "$scratch" "$5"; fi
+    install -D "$scratch/${5:-download}" "$tools/bin/$1"
+}
+
+# Returns whether a program is in PATH, and then links it into target/tools, where the tests look.
+link_program() {
+    local found
+    found=$(command -v "$1") || return 1
+    [ "$found" = "$tools/bin/$1" ] || { mkdir -p "$tools/bin" && ln -sf "$found" "$tools/bin/$1"; }
+}
+
+# Installs a Rust program beside Cargo: conda-forge's build, a build from PyPI if one is named, or else from its source.
+# These programs do little work, so they are not optimized.
+#
+#   rust_program PROGRAM [CONDA_PACKAGE PYPI_PACKAGE]
+rust_program() {
+    if has "$1"; then return; fi
+    say "Installing $1 into $cargo_programs"
+    if conda_program "$1" "${2:-$1}" "$cargo_programs" 2>/dev/null; then return; fi
+    if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3"; then
+        install -D "$scratch/pip-$1/bin/$1" "$cargo_programs/$1"
+    else
+        cargo install --locked --quiet --debug --config profile.dev.debug=false "$1"
+    fi
+}
+
+# Returns whether Rust is as new as Cargo.toml asks for.
+has_recent_rust() {
+    has cargo && has rustc || return 1
+    local required found
+    required=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
+    found=$(rustc --version | cut -d' ' -f2)
+    printf '%s\n' "$required" "$found" | sort --version-sort --check=quiet
+}
+
+# Installs or updates Rust with rustup.
+rust_toolchain() {
+    if has_recent_rust; then return; fi
+    local toolchain=${RUST_TOOLCHAIN:-stable} installer
+    say "Installing Rust ($toolchain) with rustup, into ${RUSTUP_HOME:-$HOME/.rustup} and ${cargo_programs%/bin}"
+    if has rustup; then
+        rustup update "$toolchain"
+    else
+        installer=https://static.rust-lang.org/rustup/dist/$(uname -m | sed s/armv7l/armv7/)-unknown-$(cc -dumpmachine | grep -o 'linux.*')/rustup-init
+        download "$installer" "$installer.sha256" "$scratch/rustup-init"
+        chmod +x "$scratch/rustup-init"
+        "$scratch/rustup-init" -y --no-modify-path --profile minimal --component clippy,rustfmt --default-toolchain "$toolchain"
+    fi
+    hash -r
+    has_recent_rust || fail "the default Rust toolchain is older than Cargo.toml asks for; run: rustup default $toolchain"
+}
+
+# Installs Rust's standard library and a C compiler for the static binary of an architecture.
+static_toolchain() {
+    local target debian compiler emulator system
+    select_architecture "$1"
+    if is_native "$1"; then
+        install_packages musl-gcc=musl-tools
+    else
+        system=${compiler%-gcc}
+        install_packages "$compiler=gcc-${system//_/-}" "/usr/$system/include/stdint.h=libc6-dev-$debian-cross" "$emulator=qemu-user"
+    fi
+    if [ ! -d "$(rustc --print target-libdir --target "$target")" ]; then
+        say "Installing Rust's standard library for $target"
+        rustup target add "$target"
+    fi
+}
