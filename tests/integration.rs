@@ -1,7 +1,7 @@
 //! Integration tests that run the real binary on real sockets with real peers.
 //!
-//! Each module covers one user-visible area. A test that needs a missing program or Docker Engine
-//! prints a notice and is skipped; with `CI=true` it fails instead (see [`support::needs`]).
+//! Each module covers one user-visible area. A test that lacks a program, root or a Docker Engine
+//! fails and says how to get it (see [`portolan_testkit::program`]).
 
 #![forbid(unsafe_code)]
 

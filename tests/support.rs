@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use portolan_testkit::process::ProcessBuilder;
@@ -11,6 +11,16 @@ use portolan_testkit::program;
 /// Returns a command that starts the binary under test.
 pub(crate) fn portolan() -> ProcessBuilder {
     ProcessBuilder::new(env!("CARGO_BIN_EXE_portolan"))
+}
+
+/// Returns the path of the static binary, which the image and the packages contain.
+pub(crate) fn static_binary() -> anyhow::Result<PathBuf> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("dist/portolan");
+    anyhow::ensure!(
+        path.exists(),
+        "dist/portolan is missing: `just dist` builds it"
+    );
+    Ok(path)
 }
 
 /// Runs `dig` against `server` and returns its stdout.

@@ -10,16 +10,12 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::files::succeed;
-use crate::support::skip;
+use crate::support::static_binary;
 
 #[test]
 fn the_archive_has_a_binary_that_runs_and_a_list_of_crates() -> anyhow::Result<()> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let binary = source.join("dist/portolan");
-    if !binary.exists() {
-        skip("needs dist/portolan: just dist");
-        return Ok(());
-    }
+    let binary = static_binary()?;
     require(&["python3"])?;
     let directory = TempDir::new()?;
     let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);

@@ -8,8 +8,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use self::chart::{
-    GATEWAY, PUBLISHER, corefile, ensure_valid_corefiles, examples, has_tools, helm, named,
-    of_kind, render,
+    GATEWAY, PUBLISHER, corefile, ensure_valid_corefiles, examples, helm, named, of_kind, render,
 };
 use super::files::succeed;
 use super::python::items;
@@ -17,9 +16,6 @@ use super::restricted::ensure_restricted;
 
 #[test]
 fn the_chart_and_its_image_have_the_version_of_the_program() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let version = env!("CARGO_PKG_VERSION");
     let objects = render(&json!({}))?;
     let deployment = named(&objects, "Deployment", GATEWAY)?;
@@ -35,9 +31,6 @@ fn the_chart_and_its_image_have_the_version_of_the_program() -> anyhow::Result<(
 
 #[test]
 fn each_example_of_the_manual_passes_helm_lint() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     for values in examples()? {
         helm(&["lint", "--strict"], &values, succeed)?;
     }
@@ -46,9 +39,6 @@ fn each_example_of_the_manual_passes_helm_lint() -> anyhow::Result<()> {
 
 #[test]
 fn each_example_of_the_manual_is_valid_and_restricted() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     for values in examples()? {
         let objects = render(&values)?;
         ensure_valid_corefiles(&objects)?;
@@ -61,9 +51,6 @@ fn each_example_of_the_manual_is_valid_and_restricted() -> anyhow::Result<()> {
 
 #[test]
 fn replicas_and_queries_are_for_the_gateway_and_secrets_for_the_publisher() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let objects = render(&both_components())?;
     let gateway = &named(&objects, "Deployment", GATEWAY)?["spec"];
     let publisher = &named(&objects, "Deployment", PUBLISHER)?["spec"];
@@ -92,9 +79,6 @@ fn replicas_and_queries_are_for_the_gateway_and_secrets_for_the_publisher() -> a
 
 #[test]
 fn a_changed_corefile_replaces_only_the_pods_that_use_it() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let before = render(&both_components())?;
     for (component, changed) in [("gateway", GATEWAY), ("publisher", PUBLISHER)] {
         let mut values = both_components();
@@ -111,9 +95,6 @@ fn a_changed_corefile_replaces_only_the_pods_that_use_it() -> anyhow::Result<()>
 
 #[test]
 fn only_a_corefile_that_stores_something_gets_a_state_volume() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let own = json!({
         "volumes": [{"name": "own", "emptyDir": {}}],
         "volumeMounts": [{"name": "own", "mountPath": "/var/lib/portolan"}],
@@ -138,9 +119,6 @@ fn only_a_corefile_that_stores_something_gets_a_state_volume() -> anyhow::Result
 
 #[test]
 fn optional_values_reach_the_manifests() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let pod = json!({
         "annotations": {"a": "annotation"},
         "labels": {"a": "label", "app.kubernetes.io/component": "ignored"},
@@ -193,9 +171,6 @@ fn optional_values_reach_the_manifests() -> anyhow::Result<()> {
 
 #[test]
 fn a_long_name_is_shortened_and_the_components_stay_distinct() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let mut values = both_components();
     values["fullnameOverride"] = json!("a".repeat(70));
     let objects = render(&values)?;

@@ -11,11 +11,9 @@ use super::files::{deploy, files_below, succeed};
 use super::python;
 use super::python::items;
 use super::restricted::ensure_restricted;
-use crate::support::needs;
 
 #[test]
 fn kustomize_builds_the_expected_objects() -> anyhow::Result<()> {
-    require(&["kubectl"])?;
     let text = kustomize(&deploy("kubernetes"))?;
     for (kind, count) in [
         ("Namespace", 1),
@@ -40,9 +38,6 @@ fn kustomize_builds_the_expected_objects() -> anyhow::Result<()> {
 
 #[test]
 fn every_kustomization_builds_fits_the_schema_and_is_restricted() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let mut texts = Vec::new();
     for file in files_below(&deploy(""))? {
         if file.ends_with("kustomization.yaml") {
@@ -72,9 +67,6 @@ fn every_kustomization_builds_fits_the_schema_and_is_restricted() -> anyhow::Res
 
 #[test]
 fn a_misspelled_field_breaks_the_schema() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let text = fs::read_to_string(deploy("kubernetes/base/deployment.yaml"))?;
     let error = read(&[text.replace("readOnly:", "readonly:")])
         .err()
@@ -85,9 +77,6 @@ fn a_misspelled_field_breaks_the_schema() -> anyhow::Result<()> {
 
 #[test]
 fn cache_gateway_and_publisher_run_beside_each_other() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let objects = build(&["", "overlays/ha", "overlays/wan"])?;
     // Each selector must match only the pods that have its object's name.
     for object in items(&objects) {
@@ -130,9 +119,6 @@ fn cache_gateway_and_publisher_run_beside_each_other() -> anyhow::Result<()> {
 
 #[test]
 fn the_operator_scrapes_both_deployments_and_has_the_same_alerts() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let objects = build(&["base", "overlays/publish", "components/monitoring"])?;
     let service = named(&objects, "Service", "portolan-metrics")?;
     ensure!(selected(&objects, &service["spec"]["selector"]).len() == 2);
@@ -152,9 +138,6 @@ fn the_operator_scrapes_both_deployments_and_has_the_same_alerts() -> anyhow::Re
 
 #[test]
 fn the_values_for_the_chart_give_a_restricted_pod_of_our_image() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let values = &read(&[fs::read_to_string(deploy("kubernetes/helm/values.yaml"))?])?[0];
     // The chart's own registry stays in the name unless it is replaced too.
     let [registry, repository, tag] =
@@ -174,13 +157,9 @@ fn the_values_for_the_chart_give_a_restricted_pod_of_our_image() -> anyhow::Resu
     ensure_restricted(&read(&[pod.to_string()])?[0]["spec"])
 }
 
-/// Returns whether kubectl and the schemas are installed, and marks the test as skipped if not.
-fn has_tools() -> bool {
-    needs(&["kubectl"]) && python::needs_modules()
-}
-
 /// Returns the output of `kubectl kustomize` for a directory.
 fn kustomize(directory: &Path) -> anyhow::Result<String> {
+    require(&["kubectl"])?;
     succeed(program::command("kubectl").arg("kustomize").arg(directory))
 }
 

@@ -9,13 +9,13 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use portolan_testkit::program;
+use portolan_testkit::program::{self, require, require_docker, require_root};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::files::succeed;
-use crate::support::{needs, needs_docker, needs_root, skip};
+use crate::support::static_binary;
 
 /// The name of the image, which is kept for later runs.
 const IMAGE: &str = "portolan-test-debian:1";
@@ -146,9 +146,7 @@ impl Drop for DebianContainer {
 
 #[test]
 fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::Result<()> {
-    let Some(directory) = packages()? else {
-        return Ok(());
-    };
+    let directory = packages()?;
     let debian = DebianContainer::start(directory.path())?;
     debian.run("dpkg --install /packages/portolan_*-1_*.deb")?;
     for (line, expected) in [
@@ -310,24 +308,16 @@ fn resolves_over_tls(debian: &DebianContainer) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds the package and a second revision of it in a temporary directory. Returns `None` and
-/// marks the test as skipped if a prerequisite is missing.
-fn packages() -> anyhow::Result<Option<TempDir>> {
-    if !needs_root() || !needs(&["mmdebstrap", "dig", "dnsperf", "nsenter"]) || !needs_docker() {
-        return Ok(None);
-    }
+/// Builds the package and a second revision of it in a temporary directory.
+fn packages() -> anyhow::Result<TempDir> {
+    require_root()?;
+    require_docker()?;
+    require(&["dig", "dnsperf", "nsenter"])?;
+    static_binary()?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
-    if !source.join("dist/portolan").exists() {
-        skip("needs dist/portolan: just dist");
-        return Ok(None);
-    }
-    let has_cargo_deb = Command::new(env!("CARGO"))
-        .args(["deb", "--version"])
-        .output();
-    if !has_cargo_deb.is_ok_and(|output| output.status.success()) {
-        skip("needs cargo-deb");
-        return Ok(None);
-    }
+    succeed(Command::new(env!("CARGO")).args(["deb", "--version"]))
+        .and_then(|_| succeed(program::command("mmdebstrap").arg("--version")))
+        .context("cargo-deb or mmdebstrap is missing: `scripts/setup packaged` installs them")?;
     if docker(&["image", "inspect", IMAGE]).is_err() {
         let sources = SOURCES.iter().find(|path| Path::new(path).exists());
         let make = format!(
@@ -374,7 +364,7 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
             .arg(&content)
             .arg(next),
     )?;
-    Ok(Some(directory))
+    Ok(directory)
 }
 
 /// Runs the Docker CLI and returns its stdout.

@@ -6,19 +6,6 @@ use portolan_testkit::program;
 use serde_json::Value;
 
 use super::files::{deploy, succeed};
-use crate::support::skip;
-
-/// The directory into which `scripts/setup test` installs Python modules, relative to deploy/.
-const MODULES: &str = "../target/python";
-
-/// Returns whether the scripts' Python modules are installed, and marks the test as skipped if not.
-pub(crate) fn needs_modules() -> bool {
-    let is_installed = deploy(MODULES).join("kubernetes_validate").exists();
-    if !is_installed {
-        skip("needs kubernetes-validate: run scripts/setup test");
-    }
-    is_installed
-}
 
 /// Runs a script with `input` on stdin and returns the JSON that it prints. Fails unless it
 /// succeeds.
@@ -29,7 +16,10 @@ pub(crate) fn run(arguments: &[&str], input: &str) -> anyhow::Result<Value> {
     let text = succeed(
         program::command("python3")
             .current_dir(deploy("../tests/deploy"))
-            .env("PYTHONPATH", deploy(MODULES))
+            .env(
+                "PYTHONPATH",
+                program::python_modules("kubernetes_validate")?,
+            )
             .args(arguments)
             .stdin(file),
     )?;

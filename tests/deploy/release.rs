@@ -10,7 +10,6 @@ use tempfile::TempDir;
 
 use super::files::{deploy, files_below, succeed};
 use crate::cli::fixture::BINARY;
-use crate::support::skip;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const IMAGE: &str = "registry.example.org:5000/team/dns";
@@ -18,10 +17,7 @@ const URL: &str = "https://git.example.org/Team/DNS";
 
 #[test]
 fn a_release_fills_its_names_into_the_deployment_files_and_the_chart() -> anyhow::Result<()> {
-    if program::command("helm").arg("version").output().is_err() {
-        skip("needs helm: run scripts/setup test");
-        return Ok(());
-    }
+    require(&["helm"])?;
     let directory = TempDir::new()?;
     succeed(&mut deploy_files(IMAGE, URL, directory.path()))?;
     let name = format!("portolan-{VERSION}-deploy");
@@ -143,7 +139,7 @@ fn the_smoke_test_passes_the_server_and_fails_a_command_that_exits() -> anyhow::
 
 /// Returns a command for a script, given its path from the root of the checkout.
 fn script(path: &str) -> Command {
-    Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join(path))
+    program::command(&format!("{}/{path}", env!("CARGO_MANIFEST_DIR")))
 }
 
 fn deploy_files(image: &str, url: &str, directory: &Path) -> Command {

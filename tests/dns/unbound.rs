@@ -171,10 +171,14 @@ impl UnboundPorts {
 
 /// Returns the command that starts Unbound with `configuration`.
 fn launch(configuration: &str) -> ProcessBuilder {
-    ProcessBuilder::program("unbound")?
-        .unconfined()
-        .args(["-d", "-c", "unbound.conf"])
-        .file("unbound.conf", configuration)
+    ProcessBuilder::new(
+        portolan_testkit::program::tools_directory()
+            .join("bin")
+            .join("unbound"),
+    )
+    .unconfined()
+    .args(["-d", "-c", "unbound.conf"])
+    .file("unbound.conf", configuration)
 }
 
 /// Fills in the configuration template.

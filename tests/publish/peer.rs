@@ -188,10 +188,14 @@ fn bind(port: u16, statements: &str, options: &str) -> ProcessBuilder {
          allow-transfer {{ key portolan; key reader; }}; \
          update-policy {{ grant portolan zonesub ANY; }}; }};\n"
     );
-    ProcessBuilder::program("named")?
-        .unconfined()
-        .args(["-g", "-n", "1", "-c", "peer.conf"])
-        .file("peer.conf", &configuration)
+    ProcessBuilder::new(
+        portolan_testkit::program::tools_directory()
+            .join("bin")
+            .join("named"),
+    )
+    .unconfined()
+    .args(["-g", "-n", "1", "-c", "peer.conf"])
+    .file("peer.conf", &configuration)
 }
 
 /// Returns the command that starts Knot DNS.
@@ -206,11 +210,15 @@ fn knot(port: u16) -> ProcessBuilder {
          zone:\n - domain: example.org\n   storage: .\n   file: zone.db\n   acl: [all, read]\n   \
          zonefile-sync: -1\n   zonefile-load: difference\n   journal-content: changes\n"
     );
-    ProcessBuilder::program("knotd")?
-        .args(["-c", "peer.conf"])
-        .file("peer.conf", &configuration)
-        .file("run/.keep", "")
-        .file("db/.keep", "")
+    ProcessBuilder::new(
+        portolan_testkit::program::tools_directory()
+            .join("bin")
+            .join("knotd"),
+    )
+    .args(["-c", "peer.conf"])
+    .file("peer.conf", &configuration)
+    .file("run/.keep", "")
+    .file("db/.keep", "")
 }
 
 /// Returns the command that creates the PowerDNS database and starts the server.

@@ -13,7 +13,6 @@ use crate::cli::fixture::run;
 use crate::deploy::files::{deploy, succeed};
 use crate::deploy::python;
 use crate::deploy::python::items;
-use crate::support::skip;
 
 /// The name of the gateway's objects.
 pub(super) const GATEWAY: &str = "portolan-gateway";
@@ -29,22 +28,13 @@ pub(super) const TEMPLATE: [&str; 4] = [
     "--kube-version=1.27.0",
 ];
 
-/// Returns whether Helm and the schemas are installed, and marks the test as skipped if not.
-pub(super) fn has_tools() -> bool {
-    // `scripts/setup` installs Helm outside the directories that `needs` searches.
-    let has_helm = program::command("helm").arg("version").output().is_ok();
-    if !has_helm {
-        skip("needs helm: run scripts/setup test");
-    }
-    has_helm && python::needs_modules()
-}
-
 /// Passes a Helm command for the chart to `execute`. `values` are added to the required values.
 pub(super) fn helm<T>(
     arguments: &[&str],
     values: &Value,
     execute: impl FnOnce(&mut Command) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
+    program::require(&["helm"])?;
     let directory = TempDir::new()?;
     let mut command = program::command("helm");
     command

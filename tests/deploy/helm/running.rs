@@ -12,9 +12,7 @@ use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 use serde_json::{Value, json};
 
-use super::chart::{
-    GATEWAY, PUBLISHER, corefile, has_tools, local_corefile, named, of_kind, render,
-};
+use super::chart::{GATEWAY, PUBLISHER, corefile, local_corefile, named, of_kind, render};
 use crate::deploy::python::items;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
@@ -24,9 +22,6 @@ use crate::support::portolan;
 
 #[test]
 fn the_gateway_serves_its_zones_and_resolves_aliases() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let upstream =
         ScriptedUpstream::start(|query| ReplyBuilder::to(query).a([198, 51, 100, 1], 60).send())?;
     let objects = render(&json!({"gateway": {"upstreams": [upstream.addr().to_string()]}}))?;
@@ -50,9 +45,6 @@ fn the_gateway_serves_its_zones_and_resolves_aliases() -> anyhow::Result<()> {
 
 #[test]
 fn a_gateway_without_upstreams_does_not_resolve_other_names() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let objects = render(&json!({"gateway": {"upstreams": []}}))?;
     ensure!(!corefile(&objects, GATEWAY)?.contains("forward"));
     let api = FakeKubernetes::start()?;
@@ -67,9 +59,7 @@ fn a_gateway_without_upstreams_does_not_resolve_other_names() -> anyhow::Result<
 
 #[test]
 fn the_publisher_publishes_with_the_token_of_its_secret() -> anyhow::Result<()> {
-    let (true, Some(mock)) = (has_tools(), MockProviders::start()?) else {
-        return Ok(());
-    };
+    let mock = MockProviders::start()?.expect("the mock starts");
     let objects = render(&publishing_to(&mock))?;
     let api = FakeKubernetes::start()?;
     api.put(&ingress("web", "web.example.org", "192.0.2.1"));
@@ -79,9 +69,6 @@ fn the_publisher_publishes_with_the_token_of_its_secret() -> anyhow::Result<()> 
 
 #[test]
 fn the_cluster_role_grants_exactly_what_the_gateway_requests() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     for kinds in [
         "Ingress DNSEndpoint Gateway",
         "Service",
@@ -98,9 +85,7 @@ fn the_cluster_role_grants_exactly_what_the_gateway_requests() -> anyhow::Result
 
 #[test]
 fn the_roles_of_namespaces_grant_exactly_what_the_publisher_requests() -> anyhow::Result<()> {
-    let (true, Some(mock)) = (has_tools(), MockProviders::start()?) else {
-        return Ok(());
-    };
+    let mock = MockProviders::start()?.expect("the mock starts");
     let values = publishing_to(&mock)
         .with("watchedResources", ["Service", "HTTPRoute"])
         .with("watchedNamespaces", ["prod", "staging"]);

@@ -7,16 +7,11 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
 use serde_json::{Value, json};
 
-use super::chart::{
-    GATEWAY, PUBLISHER, TEMPLATE, corefile, ensure_valid_corefiles, has_tools, helm, render,
-};
+use super::chart::{GATEWAY, PUBLISHER, TEMPLATE, corefile, ensure_valid_corefiles, helm, render};
 use crate::deploy::files::deploy;
 
 #[test]
 fn a_misspelled_or_missing_value_is_an_error_that_names_it() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let provider = |kind| json!({"type": kind, "properties": {"owner": "home"}});
     for (path, value, message) in [
         ("image.repository", json!(""), "set image.repository"),
@@ -41,9 +36,6 @@ fn a_misspelled_or_missing_value_is_an_error_that_names_it() -> anyhow::Result<(
 
 #[test]
 fn a_whole_corefile_cannot_hide_values_or_publish_from_the_gateway() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     for component in ["gateway", "publisher"] {
         let values = json!({component: {"corefile": ". { whoami }", "properties": {"ttl": 5}}});
         ensure_rejected(&values, &format!("{component}.corefile replaces"))?;
@@ -57,9 +49,6 @@ fn a_whole_corefile_cannot_hide_values_or_publish_from_the_gateway() -> anyhow::
 
 #[test]
 fn text_that_would_be_corefile_syntax_is_rejected() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     for text in ["a\nlog", "a\rlog", "a\" b", "a\\", "{$HOME}", "{%HOME%}"] {
         let values = json!({"gateway": {"properties": {"labels": text}}});
         ensure_rejected(&values, "into the Corefile: remove double quotes")?;
@@ -69,9 +58,6 @@ fn text_that_would_be_corefile_syntax_is_rejected() -> anyhow::Result<()> {
 
 #[test]
 fn each_value_becomes_one_argument() -> anyhow::Result<()> {
-    if !has_tools() {
-        return Ok(());
-    }
     let objects = render(&json!({
         "zones": ["example.org", "example.net."],
         "gateway": {"properties": {"labels": "tier in (a,b)", "apex": "ns.example.com."}},

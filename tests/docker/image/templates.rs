@@ -27,9 +27,6 @@ const UPSTREAM: &str = ".:5300 {\n erratic {\n drop 0\n }\n}\n";
 
 #[test]
 fn each_template_keeps_to_its_format_and_gives_a_working_server() -> anyhow::Result<()> {
-    if !python::needs_modules() {
-        return Ok(());
-    }
     let Some((site, image)) = super::machines(1)? else {
         return Ok(());
     };
