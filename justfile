@@ -1,33 +1,26 @@
-# The project's checks and chores. CI runs `check` through scripts/test.
+# The project's checks and chores. .ci/run runs those that every change must pass.
 #
 # Most benchmarks accept `--binary PROGRAM` to measure another build, such as dist/portolan.
 
 export RUSTDOCFLAGS := "-D warnings"
+export PATH := justfile_directory() / "target/tools/bin:" + env("PATH")
 
 # List the recipes.
 default:
     @just --list
 
-# Tests that mostly wait for Docker, for gossip or for a timer.
-waiting := "binary(integration) & (test(/^docker::/) | test(/^gossip::/) | test(/timing/))"
+# Run the tests that need no optimized build. Arguments go to nextest.
+[group('checks'), positional-arguments]
+test *arguments:
+    cargo nextest run --workspace --locked -j "$((3 * $(nproc)))" "$@"
 
-# Tests that need the static binary.
-packed := "binary(integration) & test(/^docker::image::|^deploy::(archive|package)::/)"
-
-# Run every check that a change must pass.
+# Test the image and the packages. Run `dist` first.
 [group('checks')]
-check: fmt-check lint-scripts side-by-side test-packed
+test-packaged: (test "--profile" "packaged")
 
-# The static binary is compiled in the time that tests spend waiting.
-[parallel, private]
-side-by-side: idle-dist debug
-
-[private]
-idle-dist:
-    chrt --idle 0 {{ quote(just_executable()) }} dist
-
-[private]
-debug: clippy doc book test
+# Run every check of the sources that is not a test.
+[group('checks')]
+lint: (fmt "--check") lint-scripts lint-dependencies clippy doc book
 
 # One `use` for each module, in three blocks. rustfmt accepts these options only on its command line.
 import-style := "--config imports_granularity=Module,group_imports=StdExternalCrate"
@@ -38,14 +31,16 @@ fmt *arguments:
     cargo fmt --all -- {{ import-style }} {{ arguments }}
     cd fuzz && cargo fmt -- {{ import-style }} {{ arguments }}
 
-[private]
-fmt-check: (fmt "--check")
-
 # Check the GitHub workflows and the shell scripts.
 [group('checks')]
 lint-scripts:
     actionlint
     grep --recursive --files-with-matches --extended-regexp '^#(!.*| shellcheck shell=)bash' scripts .ci .github | xargs shellcheck --external-sources
+
+# Check the licences, sources and versions of dependencies against deny.toml.
+[group('checks')]
+lint-dependencies:
+    cargo deny --locked --all-features --workspace check licenses bans sources
 
 # Run Clippy on all code, with warnings as errors.
 [group('checks')]
@@ -61,17 +56,6 @@ doc:
 [group('checks')]
 book:
     mdbook build
-
-# Run the tests of the debug build: first the CPU-bound ones, then those that mostly wait.
-[group('checks')]
-test:
-    cargo nextest run --workspace --locked -E 'not (({{ waiting }}) | ({{ packed }}))' -j "$((2 * $(nproc)))"
-    cargo nextest run --workspace --locked -E '({{ waiting }}) - ({{ packed }})' -j "$((3 * $(nproc)))"
-
-# Test the image and the packages. Run `dist` first.
-[group('checks')]
-test-packed:
-    cargo nextest run --workspace --locked -E '{{ packed }}' -j "$((3 * $(nproc)))"
 
 # Check dependencies for known vulnerabilities. Needs the network.
 [group('checks')]
@@ -151,49 +135,42 @@ test-install *arguments:
 [group('long tests')]
 old-member:
     scripts/old-releases debug
-    PORTOLAN_RELEASES="$PWD/target/releases/debug" cargo nextest run --locked --test integration \
-        -E 'test(/^gossip::mixed_versions::|^docker::(requests|swarm)::|^cli::released::/)'
+    PORTOLAN_RELEASES="$PWD/target/releases/debug" {{ quote(just_executable()) }} test --profile releases --run-ignored only
 
-# PORTOLAN_SOAK_BINARY can name another build to test.
-# Kill 200 members of ten small clusters, and look for panics and wrong answers.
+# Run the ignored tests, other than those of `old-member`. Needs root and `scripts/setup long`.
 [group('long tests')]
-soak-kills:
-    cargo test --locked --test integration -- --ignored --nocapture gossip::kills
+test-long: (test "--profile" "long" "--run-ignored" "only" "--no-capture")
 
-# Test the promised times exactly, one test at a time. Needs an idle machine.
+# Test the promised times exactly, one test at a time. Needs root and an idle machine.
 [group('long tests')]
 strict-timing:
-    PORTOLAN_STRICT_TIMING=1 cargo nextest run --locked --test integration -j 1 -E '({{ waiting }}) - ({{ packed }})'
-
-# Run every directive on two hosts for an hour, with faults. Needs root.
-[group('long tests')]
-soak seconds="3600": dist
-    PORTOLAN_SOAK_SECONDS={{ seconds }} PORTOLAN_SOAK_BINARY="$PWD/dist/portolan" \
-        cargo test --locked --test integration -- --nocapture timing_everything_at_once
-
-# Let a secondary follow two members through an hour of changes.
-[group('long tests')]
-soak-zones seconds="3600":
-    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture gossip::secondary large_zone_is_always_transferred_completely
-
-# Validate a signed zone and its secondaries through an hour of changes.
-[group('long tests')]
-soak-dnssec seconds="3600":
-    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture timing_validation_succeeds_while_containers_start_and_stop
+    PORTOLAN_STRICT_TIMING=1 cargo nextest run --workspace --locked -j 1 \
+        -E 'binary(integration) & test(/^docker::|^gossip::|timing/)'
 
 # These tests run without nextest, which would end them after five minutes.
-# Publish for an hour to faulty providers, then beside another writer and in a partition.
+# Run one of all, zones, dnssec, publish, pools and kubernetes for an hour, with faults. Needs root.
 [group('long tests')]
-soak-publish seconds="3600":
-    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture publish::soak
-    PORTOLAN_SOAK_SECONDS=600 cargo test --locked --test integration publish::concurrent_writer
-    PORTOLAN_SOAK_SECONDS=60 cargo test --locked --test integration gossip::publish::a_partition
-    PORTOLAN_RANDOM_ZONES=100000 cargo test --locked -p portolan-publish plan::properties
-
-# Run a pool for an hour with 5 % packet loss. Needs root.
-[group('long tests')]
-soak-pools seconds="3600":
-    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture pools::loss
+soak subject="all" $PORTOLAN_SOAK_SECONDS="3600":
+    #!/usr/bin/env bash
+    set -euo pipefail
+    run() { cargo test --workspace --locked --test integration -- --nocapture "$@"; }
+    case {{ quote(subject) }} in
+    all)
+        {{ quote(just_executable()) }} dist
+        PORTOLAN_SOAK_BINARY="$PWD/dist/portolan" run timing_everything_at_once
+        ;;
+    zones) run gossip::secondary large_zone_is_always_transferred_completely ;;
+    dnssec) run timing_validation_succeeds_while_containers_start_and_stop ;;
+    publish)
+        run publish::soak
+        PORTOLAN_SOAK_SECONDS=600 run publish::concurrent_writer
+        PORTOLAN_SOAK_SECONDS=60 run gossip::publish::a_partition
+        PORTOLAN_RANDOM_ZONES=100000 cargo test --locked -p portolan-publish plan::properties
+        ;;
+    pools) run pools::loss ;;
+    kubernetes) run --include-ignored --test-threads 4 kubernetes::outage kubernetes::client ;;
+    *) echo "unknown subject; use all, zones, dnssec, publish, pools or kubernetes" >&2 && exit 2 ;;
+    esac
 
 # The coverage counters that guide libFuzzer. Unlike sanitizers, they work with the stable compiler.
 fuzz-flags := "--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 " + \
@@ -227,18 +204,6 @@ fuzz-all seconds="600":
         {{ quote(just_executable()) }} fuzz "$(basename "$seeds")" {{ seconds }} || status=1
     done
     exit "$status"
-
-# PATH must contain kube-apiserver, etcd, openssl and kubectl 1.24 or later.
-# Test k8s_gateway against a real API server.
-[group('long tests')]
-real-kubernetes:
-    cargo test --locked --test integration -- --ignored --nocapture kubernetes::real
-
-# Test k8s_gateway through ten minutes without its API server.
-[group('long tests')]
-soak-kubernetes seconds="600":
-    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --include-ignored --nocapture --test-threads 4 \
-        kubernetes::outage kubernetes::client
 
 # Measure table lookups, and queries beside the installed DNS servers.
 [group('benchmarks')]

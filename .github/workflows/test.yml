@@ -2,7 +2,7 @@ name: Test
 
 on:
   push:
-    branches: ["**"]
+    branches: [main]
   pull_request:
   workflow_call:
 
@@ -13,14 +13,27 @@ concurrency:
   group: test-${{ github.ref }}
   cancel-in-progress: true
 
+# The steps of .ci/run, side by side.
 jobs:
-  test:
+  check:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: test
+            run: scripts/test
+          - name: lint
+            run: scripts/setup lint && just lint
+          - name: packaged
+            run: scripts/setup packaged && just dist test-packaged
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-          # The compatibility tests build earlier releases.
-          fetch-depth: 0
-      - run: .github/in-debian scripts/test
+      - uses: ./.github/actions/in-debian
+        with:
+          cache: ${{ matrix.name }}
+          run: ${{ matrix.run }}

@@ -13,23 +13,41 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: scripts/setup advisories
       - run: just advisories
 
+  long-tests:
+    strategy:
+      fail-fast: false
+      matrix:
+        recipe: [old-member, strict-timing, test-long]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+          # The compatibility tests build earlier releases.
+          fetch-depth: 0
+      - uses: ./.github/actions/in-debian
+        with:
+          cache: test
+          run: scripts/setup long && just ${{ matrix.recipe }}
+
   fuzz:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: scripts/setup fuzz
       - run: just fuzz-all 300
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: fuzz-artifacts
           path: fuzz/artifacts

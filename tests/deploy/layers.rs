@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The folders of `crates/`, lowest first. Nothing in the server may depend on `dev`.
 const GROUPS: [&str; 5] = ["base", "core", "plugins", "app", "dev"];
@@ -22,7 +22,6 @@ const BETWEEN_PLUGINS: &[(&str, &str)] = &[
 pub(super) struct Member {
     /// The name of the folder, which is that of the package without `portolan-`.
     pub(super) name: String,
-    pub(super) directory: PathBuf,
     group: String,
     /// The members that it depends on, not counting those that only its tests use.
     dependencies: Vec<String>,
@@ -43,7 +42,6 @@ pub(super) fn members() -> anyhow::Result<Vec<Member>> {
             let ours = names.filter_map(|name| name.strip_prefix("portolan-"));
             members.push(Member {
                 name: file_name(&entry),
-                directory: entry.path(),
                 group: file_name(&group),
                 dependencies: ours.map(str::to_owned).collect(),
             });
@@ -85,7 +83,6 @@ fn no_crate_depends_on_a_higher_layer() -> anyhow::Result<()> {
 fn dependencies_upwards_and_between_plugins_are_found() {
     let member = |group: &str, name: &str, dependencies: &[&str]| Member {
         name: name.to_owned(),
-        directory: PathBuf::new(),
         group: group.to_owned(),
         dependencies: dependencies.iter().map(|&it| it.to_owned()).collect(),
     };
