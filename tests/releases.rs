@@ -14,24 +14,24 @@ pub(crate) struct Release {
     pub(crate) binary: PathBuf,
     /// Whether this is the first release, which does not know that a container can be restarting.
     pub(crate) is_first: bool,
+    /// Whether the release shares rules and pauses with other members.
+    pub(crate) has_rules: bool,
 }
 
-/// Runs `test` with each release, oldest first. Prints a notice instead if the releases have not
-/// been built, which is also the case in CI.
-#[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
+/// Runs `test` with each release, oldest first. Fails if the releases have not been built, so a test
+/// that calls this is marked with `#[ignore]`.
 pub(crate) fn with_each_release(
     mut test: impl FnMut(&Release) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let Some(directory) = env::var_os(DIRECTORY) else {
-        eprintln!("skipped: the released versions need {DIRECTORY}: just old-member");
-        return Ok(());
-    };
+    let directory = env::var_os(DIRECTORY)
+        .with_context(|| format!("{DIRECTORY} is not set: run `just old-member`"))?;
     let lines = include_str!("releases.txt").lines();
     let commits = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     for (number, commit) in commits.enumerate() {
         let release = Release {
             binary: Path::new(&directory).join(commit),
             is_first: number == 0,
+            has_rules: number >= 2,
         };
         ensure!(
             release.binary.is_file(),
@@ -39,7 +39,6 @@ pub(crate) fn with_each_release(
             release.binary.display()
         );
         test(&release).with_context(|| format!("with release {commit}"))?;
-        eprintln!("passed with release {commit}");
     }
     Ok(())
 }

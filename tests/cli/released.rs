@@ -65,6 +65,18 @@ fn the_metrics_of_the_first_release_keep_their_types_and_labels() -> anyhow::Res
 
 #[test]
 fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> anyhow::Result<()> {
+    use_as_the_first_release(OsStr::new(BINARY))
+}
+
+/// This shows that the test above expects only what the releases really did.
+#[test]
+#[ignore = "needs the released versions: just old-member"]
+fn each_release_works_as_the_first_one_did() -> anyhow::Result<()> {
+    with_each_release(|release| use_as_the_first_release(release.binary.as_os_str()))
+}
+
+/// Runs `binary` with the configurations, flags, commands and endpoints of the first release.
+fn use_as_the_first_release(binary: &OsStr) -> anyhow::Result<()> {
     require(&["ip"])?;
     require_root()?;
     // The network has no route out, and a fake server has the upstream's address.
@@ -85,7 +97,6 @@ fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> an
             "joyride.host.name",
             "app.example.org",
         ));
-        let test = |binary: &OsStr| {
             for flags in [
                 "-conf Corefile -dns.port 53 -quiet=true -log-format text",
                 "serve --config portolan.toml -p 53",
@@ -96,9 +107,6 @@ fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> an
                 server.end()?;
             }
             Ok(())
-        };
-        test(OsStr::new(BINARY))?;
-        with_each_release(|release| test(release.binary.as_os_str()))
     })
 }
 

@@ -38,9 +38,7 @@ fn stopped_containers_never_come_back() -> anyhow::Result<()> {
 
 #[test]
 fn lost_packets_lose_no_name_and_bring_none_back() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(6)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(6)?;
     cluster.network()?.lose(0.02)?;
     cluster.start()?;
     stays_right(&mut cluster, 200)

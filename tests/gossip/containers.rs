@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::{AnswerDiff, ExpectedRecords, NodeHost, NodeProbe, ProbeReply};
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program::require_root;
 use portolan_testkit::wait::{eventually, pause};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -15,7 +16,6 @@ use tempfile::TempDir;
 use super::fixture::binary;
 use crate::docker::engine::{DockerEngine, IMAGE};
 use crate::docker::joyride::COREFILE_CLUSTER;
-use crate::support::needs_root;
 
 /// The Corefile of a node. The seed is a name that resolves to all nodes.
 const COREFILE: &str = "\
@@ -57,8 +57,8 @@ struct ContainerCluster {
 }
 
 impl ContainerCluster {
-    /// Starts three nodes. Returns `None`, after printing a notice, if that is not possible here.
-    fn start() -> anyhow::Result<Option<Self>> {
+    /// Starts three nodes.
+    fn start() -> anyhow::Result<Self> {
         Self::with(|number| NodeContainerConfig {
             corefile: COREFILE
                 .replace("HOST_IP", &host_ip(number).to_string())
@@ -69,15 +69,10 @@ impl ContainerCluster {
     }
 
     /// Starts three nodes, each configured by `setup`.
-    fn with(setup: impl Fn(usize) -> NodeContainerConfig) -> anyhow::Result<Option<Self>> {
-        if !needs_root() {
-            return Ok(None);
-        }
-        let Some(engine) = DockerEngine::local()? else {
-            return Ok(None);
-        };
+    fn with(setup: impl Fn(usize) -> NodeContainerConfig) -> anyhow::Result<Self> {
+        require_root()?;
         let mut cluster = Self {
-            engine,
+            engine: DockerEngine::connect()?,
             network: format!("portolan-test-{}", std::process::id()),
             nodes: Vec::new(),
             directory: TempDir::new()?,
@@ -88,7 +83,7 @@ impl ContainerCluster {
         for number in 0..3 {
             cluster.add_node(number, &setup(number))?;
         }
-        Ok(Some(cluster))
+        Ok(cluster)
     }
 
     /// Starts a node. The image has no libraries, so the machine's are mounted.
@@ -219,9 +214,7 @@ fn label(number: usize) -> String {
 
 #[test]
 fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
-    let Some(cluster) = ContainerCluster::start()? else {
-        return Ok(());
-    };
+    let cluster = ContainerCluster::start()?;
     let one = cluster
         .engine
         .run_labelled(&[(&label(0), "one.example.org")])?;
@@ -247,9 +240,7 @@ fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
 
 #[test]
 fn a_node_in_a_paused_or_killed_container_is_withdrawn_until_it_is_back() -> anyhow::Result<()> {
-    let Some(cluster) = ContainerCluster::start()? else {
-        return Ok(());
-    };
+    let cluster = ContainerCluster::start()?;
     let _both = cluster.engine.run_labelled(&[
         (&label(1), "both.example.org"),
         (&label(2), "both.example.org two.example.org"),
@@ -288,9 +279,7 @@ fn as_joyride(number: usize) -> NodeContainerConfig {
 
 #[test]
 fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
-    let Some(cluster) = ContainerCluster::with(as_joyride)? else {
-        return Ok(());
-    };
+    let cluster = ContainerCluster::with(as_joyride)?;
     let name = format!("joyride{}.example.org", std::process::id());
     let container = cluster
         .engine

@@ -6,30 +6,24 @@ use portolan_testkit::wait::TEST_TIMEOUT;
 use super::fixture::on_hosts;
 
 /// Creates a cluster of `count` hosts without seeds.
-fn without_seeds(count: usize) -> anyhow::Result<Option<TestCluster>> {
-    let cluster = on_hosts(count)?;
-    Ok(cluster.map(|mut cluster| {
-        for node in cluster.nodes_mut() {
-            node.settings.seeds.clear();
-        }
-        cluster
-    }))
+fn without_seeds(count: usize) -> anyhow::Result<TestCluster> {
+    let mut cluster = on_hosts(count)?;
+    for node in cluster.nodes_mut() {
+        node.settings.seeds.clear();
+    }
+    Ok(cluster)
 }
 
 #[test]
 fn broadcasts_make_a_cluster() -> anyhow::Result<()> {
-    let Some(mut cluster) = without_seeds(3)? else {
-        return Ok(());
-    };
+    let mut cluster = without_seeds(3)?;
     cluster.start()?;
     Ok(())
 }
 
 #[test]
 fn two_clusters_merge_when_they_discover_each_other() -> anyhow::Result<()> {
-    let Some(mut cluster) = without_seeds(4)? else {
-        return Ok(());
-    };
+    let mut cluster = without_seeds(4)?;
     cluster.network()?.split(2)?;
     for number in cluster.all() {
         cluster.node_mut(number).start()?;

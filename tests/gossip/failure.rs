@@ -72,9 +72,7 @@ fn frozen_node_is_withdrawn_until_it_resumes() -> anyhow::Result<()> {
 
 #[test]
 fn a_node_whose_cable_is_pulled_is_withdrawn_until_it_is_back() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(3)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(3)?;
     cluster.start()?;
     cluster.network()?.unplug(2)?;
     await_withdrawal(&cluster, "unplugged")?;

@@ -4,9 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use portolan_testkit::cluster::{DurationSeries, TestCluster};
-use portolan_testkit::netns;
-
-use crate::support::{needs, needs_root, skip};
 
 /// A wait that is longer than the interval between two full state exchanges.
 pub(super) const FULL_EXCHANGE_WAIT: Duration = Duration::from_secs(17);
@@ -16,17 +13,9 @@ pub(super) fn on_loopback(count: usize) -> anyhow::Result<TestCluster> {
     TestCluster::on_loopback(binary(), count)
 }
 
-/// Creates a cluster with one network namespace per node. Returns `None`, after printing a notice,
-/// if that is not possible here.
-pub(super) fn on_hosts(count: usize) -> anyhow::Result<Option<TestCluster>> {
-    if !needs(&["ip", "iptables-restore"]) || !needs_root() {
-        return Ok(None);
-    }
-    if let Err(reason) = netns::check() {
-        skip(&format!("needs networks: {reason:#}"));
-        return Ok(None);
-    }
-    TestCluster::on_hosts(binary(), count).map(Some)
+/// Creates a cluster with one network namespace per node.
+pub(super) fn on_hosts(count: usize) -> anyhow::Result<TestCluster> {
+    TestCluster::on_hosts(binary(), count)
 }
 
 /// Returns the path of the binary under test.

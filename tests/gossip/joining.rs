@@ -125,9 +125,7 @@ fn two_nodes_with_the_same_name_both_work_and_log_a_warning() -> anyhow::Result<
 
 #[test]
 fn unless_clustering_is_enabled_nodes_share_nothing() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(2)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(2)?;
     for node in cluster.nodes_mut() {
         node.settings.corefile = Some(ALONE.to_owned());
         node.start()?;
@@ -147,9 +145,7 @@ fn unless_clustering_is_enabled_nodes_share_nothing() -> anyhow::Result<()> {
 
 #[test]
 fn a_node_that_is_alone_does_not_wait_for_others() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(1)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(1)?;
     let mut series = DurationSeries::default();
     cluster.node_mut(0).settings.corefile = Some(ENABLED.to_owned());
     for _ in 0..3 {

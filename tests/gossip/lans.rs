@@ -37,10 +37,8 @@ fn readdress(host: &NetworkNamespace, ip: Ipv4Addr, others: &str) -> anyhow::Res
 }
 
 /// Creates two nodes without seeds.
-fn without_seeds(others: &str) -> anyhow::Result<Option<TestCluster>> {
-    let Some(mut cluster) = on_hosts(2)? else {
-        return Ok(None);
-    };
+fn without_seeds(others: &str) -> anyhow::Result<TestCluster> {
+    let mut cluster = on_hosts(2)?;
     for number in cluster.all() {
         let network = cluster.network()?;
         let ip = network.address(number);
@@ -49,15 +47,13 @@ fn without_seeds(others: &str) -> anyhow::Result<Option<TestCluster>> {
         settings.host_ip = ip;
         settings.seeds.clear();
     }
-    Ok(Some(cluster))
+    Ok(cluster)
 }
 
 #[test]
 fn members_of_one_network_find_each_other_whatever_the_default_route() -> anyhow::Result<()> {
     for (what, others) in HOSTS {
-        let Some(mut cluster) = without_seeds(others)? else {
-            return Ok(());
-        };
+        let mut cluster = without_seeds(others)?;
         cluster.start().with_context(|| what)?;
         for node in cluster.nodes() {
             ensure!(
@@ -72,9 +68,7 @@ fn members_of_one_network_find_each_other_whatever_the_default_route() -> anyhow
 
 #[test]
 fn broadcast_failure_is_logged_once() -> anyhow::Result<()> {
-    let Some(mut cluster) = without_seeds("route add default dev eth0\n")? else {
-        return Ok(());
-    };
+    let mut cluster = without_seeds("route add default dev eth0\n")?;
     let host = cluster.network()?.namespace(0);
     let closed = "iptables -A OUTPUT -d 10.99.0.255 -j DROP";
     host.run(&closed.split(' ').collect::<Vec<_>>(), "")?;

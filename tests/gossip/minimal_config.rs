@@ -36,10 +36,8 @@ const COREFILE: &str = "\
 ";
 
 /// Creates three nodes that use `COREFILE`.
-fn cluster() -> anyhow::Result<Option<TestCluster>> {
-    let Some(mut cluster) = on_hosts(3)? else {
-        return Ok(None);
-    };
+fn cluster() -> anyhow::Result<TestCluster> {
+    let mut cluster = on_hosts(3)?;
     for number in cluster.all() {
         let seeds: Vec<String> = cluster
             .all_but(number)
@@ -62,14 +60,12 @@ fn cluster() -> anyhow::Result<Option<TestCluster>> {
         };
         node.move_to(54)?;
     }
-    Ok(Some(cluster))
+    Ok(cluster)
 }
 
 #[test]
 fn typical_corefile_forms_a_cluster() -> anyhow::Result<()> {
-    let Some(mut cluster) = cluster()? else {
-        return Ok(());
-    };
+    let mut cluster = cluster()?;
     for number in cluster.all() {
         cluster.node_mut(number).start()?;
     }

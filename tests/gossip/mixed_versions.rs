@@ -24,28 +24,27 @@ const RATE: u32 = 50;
 const OLD: [usize; 2] = [1, 3];
 
 #[test]
+#[ignore = "needs the released versions: just old-member"]
 fn hosts_are_upgraded_one_by_one_and_no_name_is_lost() -> anyhow::Result<()> {
     with_each_release(upgrade_a_mixed_cluster)
 }
 
 #[test]
+#[ignore = "needs the released versions: just old-member"]
 fn three_members_of_a_release_are_upgraded_and_lose_no_query() -> anyhow::Result<()> {
     with_each_release(|release| {
         let all = [0, 1, 2];
-        let Some((mut cluster, programs)) = with_old(release, all.len(), &all)? else {
-            return Ok(());
-        };
+        let (mut cluster, programs) = with_old(release, all.len(), &all)?;
         cluster.start()?;
         upgrade(&mut cluster, &programs, &all)
     })
 }
 
 #[test]
+#[ignore = "needs the released versions: just old-member"]
 fn members_of_a_release_do_not_notice_that_dead_members_are_forgotten() -> anyhow::Result<()> {
     with_each_release(|release| {
-        let Some((mut cluster, _programs)) = with_old(release, 3, &[1])? else {
-            return Ok(());
-        };
+        let (mut cluster, _programs) = with_old(release, 3, &[1])?;
         let settings = &mut cluster.node_mut(0).settings;
         settings.directives.push("debug".to_owned());
         cluster.start()?;
@@ -68,9 +67,7 @@ fn members_of_a_release_do_not_notice_that_dead_members_are_forgotten() -> anyho
 }
 
 fn upgrade_a_mixed_cluster(release: &Release) -> anyhow::Result<()> {
-    let Some((mut cluster, programs)) = with_old(release, 4, &OLD)? else {
-        return Ok(());
-    };
+    let (mut cluster, programs) = with_old(release, 4, &OLD)?;
     // Without a linger time, a restarting container's name would not be kept.
     cluster.node_mut(0).settings.property("linger 500ms");
     // A current node publishes during the test.
@@ -96,15 +93,13 @@ fn upgrade_a_mixed_cluster(release: &Release) -> anyhow::Result<()> {
 }
 
 /// Creates a cluster in which the nodes in `numbers` run `release`, and a directory with symlinks
-/// to their binaries. Returns `None`, after printing a notice, if a prerequisite is missing.
+/// to their binaries.
 pub(super) fn with_old(
     release: &Release,
     count: usize,
     numbers: &[usize],
-) -> anyhow::Result<Option<(TestCluster, TempDir)>> {
-    let Some(mut cluster) = on_hosts(count)? else {
-        return Ok(None);
-    };
+) -> anyhow::Result<(TestCluster, TempDir)> {
+    let mut cluster = on_hosts(count)?;
     let programs = TempDir::new()?;
     for &number in numbers {
         let program = programs.path().join(number.to_string());
@@ -122,7 +117,7 @@ pub(super) fn with_old(
         node.put("all", &["all.cluster.test"]);
         node.put("half", &[&format!("half{}.cluster.test", number % 2)]);
     }
-    Ok(Some((cluster, programs)))
+    Ok((cluster, programs))
 }
 
 /// Switches the nodes in `numbers` to the current binary, and restarts all nodes in turn under a

@@ -63,9 +63,7 @@ fn resolve(cluster: &TestCluster, node: usize, name: &str) -> anyhow::Result<Vec
 
 #[test]
 fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(2)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(2)?;
     for (number, node) in cluster.nodes_mut().iter_mut().enumerate() {
         node.settings.corefile = Some(COREFILE.replace("NODE", &format!("node{number}")));
     }
@@ -118,9 +116,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
 
 #[test]
 fn each_reason_for_not_joining_yet_is_logged_once_timing() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(2)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(2)?;
     let late = cluster.network()?.namespace(1);
     late.run(&["ip", "addr", "flush", "dev", "eth0"], "")?;
     let taken = late.enter(|| Ok(TcpListener::bind((Ipv4Addr::UNSPECIFIED, 7946))?))?;

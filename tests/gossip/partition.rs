@@ -9,9 +9,7 @@ use super::fixture::{on_hosts, report};
 
 #[test]
 fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(3)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(3)?;
     cluster.start()?;
     let start = clock();
     cluster.network()?.split(1)?;
@@ -32,9 +30,7 @@ fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
 
 #[test]
 fn nodes_without_a_direct_link_sync_through_others() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(3)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(3)?;
     cluster.start()?;
     let all = cluster.all();
     let mut series = DurationSeries::default();

@@ -112,9 +112,7 @@ fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow:
 
 #[test]
 fn a_partition_deletes_nothing() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(4)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(4)?;
     // The last host runs the mock provider instead of a member.
     let host = cluster.node(3).host().clone();
     let Some(mock) = host.enter(|| MockProviders::start_at("0.0.0.0"))? else {

@@ -60,9 +60,7 @@ fn a_returning_member_catches_up_within_two_seconds_and_revives_no_deleted_rule(
 
 #[test]
 fn after_a_partition_both_sides_have_all_rules_and_the_same_winner() -> anyhow::Result<()> {
-    let Some(cluster) = on_hosts(3)? else {
-        return Ok(());
-    };
+    let cluster = on_hosts(3)?;
     let mut site = BlockingCluster::new(cluster)?;
     site.cluster.start()?;
     site.cluster.network()?.split(1)?;
@@ -133,17 +131,21 @@ fn without_a_secret_rules_stay_local_and_a_problem_says_so() -> anyhow::Result<(
 }
 
 #[test]
-fn a_member_of_a_release_without_rules_still_shares_container_names() -> anyhow::Result<()> {
+#[ignore = "needs the released versions: just old-member"]
+fn a_member_of_a_release_shares_container_names_and_the_rules_if_it_has_them() -> anyhow::Result<()> {
     with_each_release(|release| {
-        let Some((cluster, _programs)) = with_old(release, 3, &[1])? else {
-            return Ok(());
-        };
-        let mut site = BlockingCluster::with_blocking_on(cluster, &[0, 2])?;
+        let (cluster, _programs) = with_old(release, 3, &[1])?;
+        let blocking: &[usize] = if release.has_rules { &[0, 1, 2] } else { &[0, 2] };
+        let mut site = BlockingCluster::with_blocking_on(cluster, blocking)?;
         site.cluster.start()?;
         site.block(0, &format!("deny {ADS}"))?;
-        site.await_rules(2, &[ADS], &[SHOP], TEST_TIMEOUT)?;
-        let problem = site.await_problem(0, "settings_not_shared")?;
-        ensure!(problem["subject"] == "node2", "{problem}");
+        for &number in blocking {
+            site.await_rules(number, &[ADS], &[SHOP], TEST_TIMEOUT)?;
+        }
+        if !release.has_rules {
+            let problem = site.await_problem(0, "settings_not_shared")?;
+            ensure!(problem["subject"] == "node2", "{problem}");
+        }
 
         let all = site.cluster.all();
         for &number in &all {

@@ -103,9 +103,7 @@ fn with_a_key_nodes_share_names_as_without() -> anyhow::Result<()> {
 
 #[test]
 fn from_outside_the_networks_no_name_crosses() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(3)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(3)?;
     for number in [0, 1] {
         let network = cluster.network()?;
         let line = format!(

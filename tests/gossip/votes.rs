@@ -13,9 +13,7 @@ use crate::pools::service::FakeHttpService;
 
 #[test]
 fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(3)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(3)?;
     let (far, address) = (cluster.network()?.namespace(2), cluster.node(2).host().ip);
     let _services: Vec<FakeHttpService> = far.enter(|| {
         (81..=85)
@@ -83,9 +81,7 @@ fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {
 
 #[test]
 fn name_on_two_hosts_drops_a_dead_host_and_keeps_both_if_both_are_dead() -> anyhow::Result<()> {
-    let Some(mut cluster) = on_hosts(2)? else {
-        return Ok(());
-    };
+    let mut cluster = on_hosts(2)?;
     let service = cluster
         .node(0)
         .host()

@@ -6,14 +6,11 @@ use portolan_testkit::wait::eventually;
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER};
 use super::keys::DnssecKeyFiles;
-use super::validators::{transfer_and_verify, validators_installed};
+use super::validators::transfer_and_verify;
 
 #[test]
 fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() -> anyhow::Result<()>
 {
-    if !validators_installed() {
-        return Ok(());
-    }
     let (key, ports) = (DnssecKeyFiles::recommended()?, [free_port(), free_port()]);
     let member = |number: usize| {
         let docker = &format!(

@@ -9,6 +9,7 @@ use anyhow::{Context as _, bail};
 use super::host::next_cluster;
 use super::{AnswerDiff, ExpectedRecords, NodeHost, NodeSettings, TestNode};
 use crate::netns::VirtualNetwork;
+use crate::program::{require, require_root};
 use crate::wait::{TEST_TIMEOUT, clock, pause};
 
 /// A group of test nodes, numbered from 0, which all use the first two as seeds. Each node starts
@@ -37,8 +38,10 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// Fails if this process may not create networks; see [`crate::netns::check`].
+    /// Fails if this process is not root, or if `ip` or `iptables` is missing.
     pub fn on_hosts(binary: &Path, count: usize) -> anyhow::Result<Self> {
+        require(&["ip", "iptables-restore"])?;
+        require_root()?;
         let network = VirtualNetwork::start(count)?;
         let node_host = |host| NodeHost::on_host(network.namespace(host), network.address(host));
         let hosts = (0..count).map(node_host).collect();
