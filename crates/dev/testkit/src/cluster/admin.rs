@@ -1,14 +1,11 @@
 //! A client for the HTTP admin endpoints of a test node.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-use std::time::Duration;
-
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
 use super::NodeHost;
 use crate::exposition;
+use crate::http::HttpRequest;
 
 /// One entry of a node's `/members` response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,20 +56,8 @@ impl MemberEntry {
 
 /// Sends an HTTP GET to a node's admin address and returns the status and body.
 pub(super) fn get(host: &NodeHost, path: &str) -> anyhow::Result<(u16, String)> {
-    let mut stream = host.enter(|| {
-        let stream = TcpStream::connect_timeout(&host.admin, HTTP_TIMEOUT);
-        Ok(stream?)
-    })?;
-    stream.set_read_timeout(Some(HTTP_TIMEOUT))?;
-    // With HTTP/1.0, the body ends when the connection closes.
-    write!(stream, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    let (head, body) = answer
-        .split_once("\r\n\r\n")
-        .context("no end of the head")?;
-    let status = head.split(' ').nth(1).context("no status")?.parse()?;
-    Ok((status, body.to_owned()))
+    let response = host.enter(|| HttpRequest::get(path).send_to(host.admin))?;
+    Ok((response.status, String::from_utf8(response.body)?))
 }
 
 /// Fetches a node's member list.
@@ -90,5 +75,3 @@ pub(super) fn metric(host: &NodeHost, name: &str, labels: &[&str]) -> anyhow::Re
     ensure!(status == 200, "/metrics: {status}");
     exposition::sum(&body, name, labels)
 }
-
-const HTTP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -4,13 +4,13 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 
 use super::host::next_cluster;
 use super::{AnswerDiff, ExpectedRecords, NodeHost, NodeSettings, TestNode};
 use crate::netns::VirtualNetwork;
 use crate::program::{require, require_root};
-use crate::wait::{TEST_TIMEOUT, clock, pause};
+use crate::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
 /// A group of test nodes, numbered from 0, which all use the first two as seeds. Each node starts
 /// with one container, `self`, whose DNS name is [`TestCluster::own_name`].
@@ -194,7 +194,7 @@ impl TestCluster {
             if verdict.is_match() || elapsed > timeout {
                 return Ok((elapsed, verdict));
             }
-            pause(Duration::from_millis(2));
+            pause(poll_interval(elapsed));
         }
     }
 
@@ -231,9 +231,28 @@ impl TestCluster {
                 // Fails with a description of the actual answers.
                 self.settle(&waiting, &expected, Duration::ZERO)?;
             }
-            pause(Duration::from_millis(1));
+            pause(poll_interval(start.elapsed()));
         }
         Ok(times)
+    }
+
+    /// Waits until all nodes serve the records of the current process of node `number`. After a
+    /// restart, right answers may still come from the records of the previous process.
+    ///
+    /// # Errors
+    ///
+    /// Fails on a timeout.
+    pub fn await_known(&self, number: usize) -> anyhow::Result<()> {
+        eventually(|| {
+            let members = self.node(number).members()?;
+            let id = &members.first().context("no members")?.id;
+            for node in &self.nodes {
+                let members = node.members()?;
+                let mut served = members.iter().filter(|it| it.served && it.complete);
+                ensure!(served.any(|it| it.id == *id), "no {id} in {members:?}");
+            }
+            Ok(())
+        })
     }
 
     fn new(
@@ -255,8 +274,14 @@ impl TestCluster {
     }
 }
 
+/// Returns the pause between two checks. It is short enough to measure the time that has `elapsed`
+/// to within 2%, and long enough that a long wait does not occupy a core.
+fn poll_interval(elapsed: Duration) -> Duration {
+    (elapsed / 50).clamp(Duration::from_millis(1), Duration::from_millis(100))
+}
+
 /// The maximum number of nodes whose output is included in an error.
 const MAX_NODES_IN_ERROR: usize = 3;
 
-/// The time allowed for a node to answer all queries of one sweep.
+/// The time allowed for a node to answer the outstanding queries of a sweep.
 const SWEEP_TIMEOUT: Duration = Duration::from_secs(5);

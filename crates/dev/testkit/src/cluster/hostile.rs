@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use crate::random::SeededRng;
-use crate::wait::pause;
+use crate::wait::{TEST_TIMEOUT, pause};
 
 /// TCP payloads that cause an endless loop or a 4 GiB allocation in a member that uses a length
 /// without checking it.
@@ -95,7 +95,7 @@ fn garbage(seed: u64) -> impl Iterator<Item = Vec<u8>> {
 }
 
 fn connect(to: SocketAddr, octets: &[u8]) -> anyhow::Result<TcpStream> {
-    let mut stream = TcpStream::connect_timeout(&to, Duration::from_secs(5))?;
+    let mut stream = TcpStream::connect_timeout(&to, TEST_TIMEOUT)?;
     // The server may close the connection first.
     let _ = stream.write_all(octets);
     Ok(stream)

@@ -257,7 +257,7 @@ impl TestNode {
     ///
     /// # Errors
     ///
-    /// Fails if no response arrives within one second.
+    /// Fails if no response arrives in time.
     pub fn query(&self, name: &str) -> anyhow::Result<ProbeReply> {
         self.probe.query(name)
     }
@@ -320,6 +320,16 @@ impl TestNode {
     /// Fails if the request fails.
     pub fn metric(&self, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
         admin::metric(&self.host, name, labels)
+    }
+
+    /// Returns whether an attempt of the current process to join a member has failed. A node does
+    /// not wait for the records of a seed that does not respond within two seconds.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the request fails.
+    pub fn has_failed_to_join(&self) -> anyhow::Result<bool> {
+        Ok(self.metric("portolan_cluster_joins_total", &["result=\"failed\""])? > 0.0)
     }
 
     /// Returns the CPU time that the current server process has used.

@@ -58,8 +58,8 @@ impl NodeProbe {
             .with_context(|| format!("no answer about {name}"))
     }
 
-    /// Queries the A records of all `names`. Names that are not answered within `timeout` are
-    /// missing from the result.
+    /// Queries the A records of all `names`, a few at a time. The sweep ends early if a query is
+    /// not answered within `timeout`, and the names without an answer are missing from the result.
     ///
     /// # Errors
     ///
@@ -70,7 +70,6 @@ impl NodeProbe {
         timeout: Duration,
     ) -> anyhow::Result<BTreeMap<String, ProbeReply>> {
         let mut replies = BTreeMap::new();
-        let start = clock();
         // Clear any pending error from earlier queries, which would make the first send fail.
         self.socket.take_error()?;
         for window in names.chunks(WINDOW) {
@@ -85,6 +84,7 @@ impl NodeProbe {
                     return Ok(replies);
                 }
             }
+            let start = clock();
             let mut buffer = [0; 4096];
             while !waiting.is_empty() && start.elapsed() < timeout {
                 let length = match self.socket.recv(&mut buffer) {
@@ -101,6 +101,9 @@ impl NodeProbe {
                 if let Some(name) = waiting.remove(&response.metadata.id) {
                     replies.insert(name.to_owned(), ProbeReply::from_message(&response));
                 }
+            }
+            if !waiting.is_empty() {
+                break;
             }
         }
         Ok(replies)

@@ -1,10 +1,13 @@
 //! A rolling restart of a test cluster under query load.
 
-use std::time::Duration;
+use std::ops::Range;
+use std::time::{Duration, Instant};
 
-use super::{AnswerBounds, DurationSeries, TestCluster};
+use anyhow::ensure;
+
+use super::{AnswerBounds, DurationSeries, TestCluster, TestNode};
 use crate::client::{LoadGenerator, LoadPlan, LoadReport};
-use crate::wait::{TEST_TIMEOUT, clock, pause};
+use crate::wait::{TEST_TIMEOUT, clock, eventually};
 
 /// The results of a rolling restart.
 #[derive(Debug, Default)]
@@ -21,14 +24,44 @@ pub struct RollingRestartReport {
     pub settled: DurationSeries,
 }
 
+/// The time during which one node was restarted, and the answers that were acceptable then.
+struct Outage {
+    time: Range<Instant>,
+    bounds: AnswerBounds,
+}
+
 impl RollingRestartReport {
-    /// Adds the results of the load against node `number`.
-    fn add(&mut self, number: usize, report: &LoadReport) {
+    /// Adds the results of a load against node `number`. An answer must be within `exact`, unless
+    /// its query was outstanding during one of the `outages`.
+    fn add(
+        &mut self,
+        number: usize,
+        report: &LoadReport,
+        exact: &AnswerBounds,
+        outages: &[Outage],
+    ) {
         self.sent += report.sent;
         self.lost += report.lost;
+        let mut note = |name: &str, reason: &str| {
+            self.wrong.push(format!("node {number}: {name} {reason}"));
+        };
         for wrong in &report.wrong {
-            let line = format!("node {number}: {} {}", wrong.name, wrong.reason);
-            self.wrong.push(line);
+            note(&wrong.name, &wrong.reason);
+        }
+        for sample in &report.samples {
+            let Some(answer) = &sample.answer else {
+                continue;
+            };
+            let is_explained = |outage: &Outage| {
+                sample.sent_at < outage.time.end
+                    && sample.sent_at + answer.latency >= outage.time.start
+                    && outage.bounds.check(&sample.name, answer).is_ok()
+            };
+            if let Err(reason) = exact.check(&sample.name, answer)
+                && !outages.iter().any(is_explained)
+            {
+                note(&sample.name, &reason);
+            }
         }
     }
 }
@@ -46,57 +79,60 @@ impl RollingRestartReport {
 pub fn restart_all(cluster: &mut TestCluster, rate: u32) -> anyhow::Result<RollingRestartReport> {
     let all = cluster.all();
     let expected = cluster.expected(&all);
-    let bounds = AnswerBounds::exactly(expected.clone());
-    let names: Vec<String> = expected.names().into_iter().map(str::to_owned).collect();
     let plan = LoadPlan {
-        names,
+        names: expected.names().into_iter().map(str::to_owned).collect(),
         ..LoadPlan::new("", rate, MAX_LOAD_DURATION)
     };
+    // The answers are checked at the end, when the times of all outages are known.
+    let start_load = |node: &TestNode| node.load(&plan, |_, _| Ok(()));
+    let loads = cluster.nodes().iter().map(start_load);
+    let mut loads = loads.collect::<anyhow::Result<Vec<_>>>()?;
     let mut results = RollingRestartReport::default();
-    let mut loads: Vec<Option<LoadGenerator>> = Vec::new();
-    for number in &all {
-        loads.push(Some(start_load(cluster, *number, &plan, &bounds)?));
-    }
-    pause(PAUSE_BETWEEN_RESTARTS);
-    for (number, load) in loads.iter_mut().enumerate() {
-        if let Some(load) = load.take() {
-            results.add(number, &load.stop());
-        }
-        bounds.set(cluster.expected(&cluster.all_but(number)), expected.clone());
+    let (mut reports, mut outages) = (Vec::new(), Vec::new());
+    await_queries(&loads, rate)?;
+    for &number in &all {
+        reports.push((number, loads.remove(number).stop()));
         let start = clock();
-        cluster.node_mut(number).stop()?;
-        cluster.node_mut(number).start()?;
-        cluster.node(number).await_ready()?;
+        let node = cluster.node_mut(number);
+        node.stop()?;
+        node.start()?;
+        node.await_ready()?;
         results.restarts.add(start.elapsed());
-        *load = Some(start_load(cluster, number, &plan, &bounds)?);
+        if node.has_failed_to_join()? {
+            cluster.settle(&[number], &expected, TEST_TIMEOUT)?;
+        }
+        loads.insert(number, start_load(cluster.node(number))?);
         results
             .settled
             .add(cluster.settle(&all, &expected, TEST_TIMEOUT)?);
-        // Give responses that are still in flight time to be checked against the old bounds.
-        pause(Duration::from_millis(100));
-        bounds.set(expected.clone(), expected.clone());
-        pause(PAUSE_BETWEEN_RESTARTS);
+        cluster.await_known(number)?;
+        cluster.settle(&all, &expected, TEST_TIMEOUT)?;
+        let bounds = AnswerBounds::exactly(expected.clone());
+        bounds.set(cluster.expected(&cluster.all_but(number)), expected.clone());
+        outages.push(Outage {
+            time: start..clock(),
+            bounds,
+        });
+        await_queries(&loads, rate)?;
     }
-    for (number, load) in loads.into_iter().enumerate() {
-        if let Some(load) = load {
-            results.add(number, &load.stop());
-        }
+    reports.extend(loads.into_iter().map(LoadGenerator::stop).enumerate());
+    let exact = AnswerBounds::exactly(expected);
+    for (number, report) in &reports {
+        results.add(*number, report, &exact, &outages);
     }
     Ok(results)
 }
 
-fn start_load(
-    cluster: &TestCluster,
-    number: usize,
-    plan: &LoadPlan,
-    bounds: &AnswerBounds,
-) -> anyhow::Result<LoadGenerator> {
-    let bounds = bounds.clone();
-    let validator = move |name: &str, answer: &_| bounds.check(name, answer);
-    cluster.node(number).load(plan, validator)
+/// Waits until each load has sent the queries of another 700 ms, which is longer than the others
+/// keep the records of a node that has left.
+fn await_queries(loads: &[LoadGenerator], rate: u32) -> anyhow::Result<()> {
+    let more = usize::try_from(rate * 7 / 10)?;
+    let wanted: Vec<usize> = loads.iter().map(|load| load.sent() + more).collect();
+    for (load, wanted) in loads.iter().zip(wanted) {
+        ensure!(eventually(|| load.sent() >= wanted), "a load has ended");
+    }
+    Ok(())
 }
 
-const PAUSE_BETWEEN_RESTARTS: Duration = Duration::from_millis(700);
-
 /// The planned duration of each load, longer than the whole rolling restart.
-const MAX_LOAD_DURATION: Duration = Duration::from_secs(120);
+const MAX_LOAD_DURATION: Duration = Duration::from_mins(5);

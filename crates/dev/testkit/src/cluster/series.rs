@@ -33,6 +33,11 @@ impl DurationSeries {
         sorted.get(middle).copied().unwrap_or_default()
     }
 
+    /// Returns the minimum, or zero if the series is empty.
+    pub fn best(&self) -> Duration {
+        self.times.iter().copied().min().unwrap_or_default()
+    }
+
     /// Returns the maximum, or zero if the series is empty.
     pub fn worst(&self) -> Duration {
         self.times.iter().copied().max().unwrap_or_default()
