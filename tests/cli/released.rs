@@ -97,16 +97,16 @@ fn use_as_the_first_release(binary: &OsStr) -> anyhow::Result<()> {
             "joyride.host.name",
             "app.example.org",
         ));
-            for flags in [
-                "-conf Corefile -dns.port 53 -quiet=true -log-format text",
-                "serve --config portolan.toml -p 53",
-            ] {
-                let mut server = start(binary, flags, &engine)?;
-                use_as_scripts_do(binary, &server)
-                    .with_context(|| format!("{flags}\n{}", server.output()))?;
-                server.end()?;
-            }
-            Ok(())
+        for flags in [
+            "-conf Corefile -dns.port 53 -quiet=true -log-format text",
+            "serve --config portolan.toml -p 53",
+        ] {
+            let mut server = start(binary, flags, &engine)?;
+            use_as_scripts_do(binary, &server)
+                .with_context(|| format!("{flags}\n{}", server.output()))?;
+            server.end()?;
+        }
+        Ok(())
     })
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use portolan_testkit::cluster::{ContainerChurn, DurationSeries, TestCluster};
 use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 
-use super::fixture::{FULL_EXCHANGE_WAIT, on_hosts, on_loopback, report};
+use super::fixture::{
+    FULL_EXCHANGE_WAIT, LONG_HOLD, on_hosts, on_loopback, report, with_dead_hold,
+};
 
 /// The number of container changes per second.
 const RATE: u32 = 40;
@@ -31,14 +33,14 @@ fn stays_right(cluster: &mut TestCluster, changes: u32) -> anyhow::Result<()> {
 
 #[test]
 fn stopped_containers_never_come_back() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(6)?;
+    let mut cluster = with_dead_hold(on_loopback(6)?, LONG_HOLD);
     cluster.start()?;
     stays_right(&mut cluster, 200)
 }
 
 #[test]
 fn lost_packets_lose_no_name_and_bring_none_back() -> anyhow::Result<()> {
-    let mut cluster = on_hosts(6)?;
+    let mut cluster = with_dead_hold(on_hosts(6)?, LONG_HOLD);
     cluster.network()?.lose(0.02)?;
     cluster.start()?;
     stays_right(&mut cluster, 200)

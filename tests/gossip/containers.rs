@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::{AnswerDiff, ExpectedRecords, NodeHost, NodeProbe, ProbeReply};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::program::require_root;
-use portolan_testkit::wait::{eventually, pause};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -33,6 +33,9 @@ const COREFILE: &str = "\
     errors
 }
 ";
+
+/// The time to wait for a response to a query that may be dropped.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The Corefile, network alias and environment of a node's container.
 #[derive(Clone, Debug, Default)]
@@ -131,7 +134,7 @@ impl ContainerCluster {
         wanted: &ExpectedRecords,
         verdict: &mut AnswerDiff,
     ) -> anyhow::Result<()> {
-        let replies = self.sweep(number, 53, &wanted.names())?;
+        let replies = self.sweep(number, 53, &wanted.names(), QUERY_TIMEOUT)?;
         wanted.compare(number, &replies, verdict);
         Ok(())
     }
@@ -142,6 +145,7 @@ impl ContainerCluster {
         number: usize,
         port: u16,
         names: &[&str],
+        timeout: Duration,
     ) -> anyhow::Result<BTreeMap<String, ProbeReply>> {
         let name = self.nodes.get(number).context("no such node")?;
         let pid = self
@@ -154,7 +158,7 @@ impl ContainerCluster {
             admin: SocketAddr::from((Ipv4Addr::LOCALHOST, 8080)),
             namespace: Some(namespace.into()),
         };
-        NodeProbe::open(&node_host)?.sweep(names, Duration::from_secs(1))
+        NodeProbe::open(&node_host)?.sweep(names, timeout)
     }
 
     /// Returns the output of `portolan members --json` on a node.
@@ -284,7 +288,12 @@ fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
     let container = cluster
         .engine
         .run_labelled(&[("joyride.host.name", &name)])?;
-    let reply_of = |number: usize| cluster.sweep(number, 54, &[&name]).ok()?.remove(&name);
+    let reply_of = |number, timeout| {
+        cluster
+            .sweep(number, 54, &[&name], timeout)
+            .ok()?
+            .remove(&name)
+    };
     let shared = BTreeSet::from([host_ip(9)]);
     for number in 0..3 {
         let has_all = || {
@@ -300,20 +309,24 @@ fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
         };
         eventually(has_all).with_context(|| cluster.logs())?;
         // Every node returns the same address.
-        eventually(|| reply_of(number)?.has_exactly(&shared).then_some(()))
-            .with_context(|| cluster.logs())?;
+        eventually(|| {
+            reply_of(number, QUERY_TIMEOUT)?
+                .has_exactly(&shared)
+                .then_some(())
+        })
+        .with_context(|| cluster.logs())?;
     }
     // Stopping a node removes no names.
     cluster.command("stop", 0)?;
     pause(Duration::from_secs(1));
     for number in [1, 2] {
-        let reply = reply_of(number).with_context(|| cluster.logs())?;
+        let reply = reply_of(number, TEST_TIMEOUT).with_context(|| cluster.logs())?;
         ensure!(reply.has_exactly(&shared), "{reply:?}");
     }
     // Queries for unknown names are dropped, as in Joyride.
     container.remove()?;
     for number in [1, 2] {
-        let is_gone = || reply_of(number).is_none().then_some(());
+        let is_gone = || reply_of(number, QUERY_TIMEOUT).is_none().then_some(());
         eventually(is_gone).with_context(|| cluster.logs())?;
     }
     Ok(())

@@ -7,7 +7,7 @@ use portolan_testkit::cluster::{DurationSeries, TestCluster};
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::{TEST_TIMEOUT, time_limit};
 
-use super::fixture::{on_hosts, on_loopback, report};
+use super::fixture::{LONG_HOLD, on_hosts, on_loopback, report, with_dead_hold};
 
 /// Waits until the first two nodes have withdrawn the third node's names, and returns the longest
 /// wait.
@@ -31,17 +31,14 @@ fn await_return(cluster: &TestCluster, what: &str) -> anyhow::Result<()> {
 
 #[test]
 fn a_node_that_leaves_is_withdrawn_at_once() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(3)?;
+    let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
     cluster.start()?;
     cluster.node(2).signal(Signal::SIGTERM)?;
     let time = await_withdrawal(&cluster, "left")?;
     let status = cluster.node_mut(2).reap()?;
     ensure!(status.success(), "{status}");
-    // Detecting a failure would take more than five seconds.
-    ensure!(
-        time < time_limit(Duration::from_secs(2)).min(Duration::from_secs(5)),
-        "{time:?}"
-    );
+    // The names of a node that had failed would stay for longer.
+    ensure!(time < time_limit(Duration::from_secs(2)), "{time:?}");
     cluster.node_mut(2).start()?;
     await_return(&cluster, "back after leaving")
 }

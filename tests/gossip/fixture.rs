@@ -3,10 +3,20 @@
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_testkit::cluster::{DurationSeries, TestCluster};
+use anyhow::ensure;
+use portolan_testkit::client::{LoadGenerator, LoadPlan};
+use portolan_testkit::cluster::{AnswerBounds, DurationSeries, TestCluster, TestNode};
+use portolan_testkit::wait::eventually;
 
 /// A wait that is longer than the interval between two full state exchanges.
 pub(super) const FULL_EXCHANGE_WAIT: Duration = Duration::from_secs(17);
+
+/// A value of `cluster_dead_hold` that is much longer than any stall, and shorter than the time
+/// for which tests wait.
+pub(super) const LONG_HOLD: &str = "20s";
+
+/// The rate of a query load, in queries per second.
+const LOAD_RATE: u32 = 100;
 
 /// Creates a cluster of `count` nodes on loopback addresses.
 pub(super) fn on_loopback(count: usize) -> anyhow::Result<TestCluster> {
@@ -18,6 +28,38 @@ pub(super) fn on_hosts(count: usize) -> anyhow::Result<TestCluster> {
     TestCluster::on_hosts(binary(), count)
 }
 
+/// Sets `cluster_dead_hold` on all nodes.
+///
+/// A node that a busy machine stalls for four seconds can be declared dead. Its names then stay
+/// until it has refuted that, so a test that requires a name to resolve at all times needs this.
+pub(super) fn with_dead_hold(mut cluster: TestCluster, hold: &str) -> TestCluster {
+    for node in cluster.nodes_mut() {
+        node.settings.set("CLUSTER_DEAD_HOLD", hold);
+    }
+    cluster
+}
+
+/// Queries `node` for `names` in turn until [`finish_load`] is called.
+pub(super) fn start_load(
+    node: &TestNode,
+    names: Vec<String>,
+    bounds: AnswerBounds,
+) -> anyhow::Result<LoadGenerator> {
+    let plan = LoadPlan {
+        names,
+        ..LoadPlan::new("", LOAD_RATE, Duration::from_mins(5))
+    };
+    let load = node.load(&plan, move |name, answer| bounds.check(name, answer))?;
+    await_queries(&load)?;
+    Ok(load)
+}
+
+/// Sends a few more queries, and checks that all queries of the load got correct answers.
+pub(super) fn finish_load(load: LoadGenerator) -> anyhow::Result<()> {
+    await_queries(&load)?;
+    load.stop().ensure_all_correct(1)
+}
+
 /// Returns the path of the binary under test.
 pub(super) fn binary() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_portolan"))
@@ -27,4 +69,11 @@ pub(super) fn binary() -> &'static Path {
 #[expect(clippy::print_stderr, reason = "figures are for people")]
 pub(super) fn report(what: &str, series: &DurationSeries) {
     eprintln!("{what}: {series}");
+}
+
+/// Waits until the load has sent 25 more queries.
+fn await_queries(load: &LoadGenerator) -> anyhow::Result<()> {
+    let wanted = load.sent() + 25;
+    ensure!(eventually(|| load.sent() >= wanted), "the load has ended");
+    Ok(())
 }

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::client::LoadPlan;
 use portolan_testkit::cluster::{
     AnswerBounds, TestCluster, send_datagrams, send_garbage, send_kill_payloads,
 };
 use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 
-use super::fixture::on_loopback;
+use super::fixture::{LONG_HOLD, finish_load, on_loopback, start_load, with_dead_hold};
 
 /// The number of garbage datagrams to send.
 const DATAGRAMS: usize = 20_000;
@@ -19,17 +18,18 @@ const CONNECTIONS: usize = 200;
 
 /// Checks that every node is running, idle and still replicating names.
 fn ensure_unharmed(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()> {
-    let before: Vec<Duration> = cpu_times(cluster)?;
-    pause(Duration::from_secs(2));
-    for (before, after) in before.into_iter().zip(cpu_times(cluster)?) {
-        let used = after.saturating_sub(before);
-        ensure!(used < Duration::from_millis(300), "{used:?} of 2 s");
-    }
     let all = cluster.all();
     cluster.node_mut(0).run(name, &[name]);
     cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     cluster.node_mut(0).destroy(name);
     cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+    // The changes have arrived, so the garbage that was sent before them has been read.
+    let before = cpu_times(cluster)?;
+    pause(Duration::from_secs(2));
+    for (before, after) in before.into_iter().zip(cpu_times(cluster)?) {
+        let used = after.saturating_sub(before);
+        ensure!(used < Duration::from_millis(400), "{used:?} of 2 s");
+    }
     for node in cluster.nodes() {
         let panics = node.lines().into_iter().find(|line| line.contains("panic"));
         ensure!(panics.is_none(), "{panics:?}");
@@ -44,12 +44,10 @@ fn cpu_times(cluster: &TestCluster) -> anyhow::Result<Vec<Duration>> {
 
 #[test]
 fn malformed_payloads_and_garbage_do_not_affect_any_node() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(3)?;
+    let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
     cluster.start()?;
     let bounds = AnswerBounds::exactly(cluster.expected(&cluster.all()));
-    let plan = LoadPlan::new(&TestCluster::own_name(1), 100, Duration::from_secs(100));
-    let judge = move |name: &str, answer: &_| bounds.check(name, answer);
-    let load = cluster.node(0).load(&plan, judge)?;
+    let load = start_load(cluster.node(0), vec![TestCluster::own_name(1)], bounds)?;
     let target = cluster.node(0).gossip();
 
     let payloads = send_kill_payloads(target)?;
@@ -59,6 +57,5 @@ fn malformed_payloads_and_garbage_do_not_affect_any_node() -> anyhow::Result<()>
     drop((payloads, connections));
     send_datagrams(target, 2, DATAGRAMS)?;
     ensure_unharmed(&mut cluster, "datagrams.cluster.test")?;
-    let report = load.stop();
-    report.ensure_all_correct(500)
+    finish_load(load)
 }

@@ -11,7 +11,7 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 use tempfile::TempDir;
 
-use super::fixture::{binary, on_hosts};
+use super::fixture::{LONG_HOLD, binary, on_hosts, with_dead_hold};
 use crate::publish::fixture::container;
 use crate::publish::mock::MockProviders;
 use crate::releases::{Release, with_each_release};
@@ -99,7 +99,7 @@ pub(super) fn with_old(
     count: usize,
     numbers: &[usize],
 ) -> anyhow::Result<(TestCluster, TempDir)> {
-    let mut cluster = on_hosts(count)?;
+    let mut cluster = with_dead_hold(on_hosts(count)?, LONG_HOLD);
     let programs = TempDir::new()?;
     for &number in numbers {
         let program = programs.path().join(number.to_string());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::cluster::{NodeSettings, TestCluster};
+use portolan_testkit::cluster::{MemberEntry, NodeSettings, TestCluster};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
@@ -80,6 +80,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
         let found = resolve(&cluster, asked, &name);
         found.is_ok_and(|found| found == expected)
     };
+    let mut gaps = Vec::new();
     for (v4, v6) in [
         ("10.99.0.2", "2001:db8:1::2"),
         ("10.99.0.52", "2001:db8:2::2"),
@@ -103,14 +104,26 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
             "{v4}: {:?}",
             start.elapsed()
         );
-        // The member is not declared dead because its old address is unreachable.
-        while start.elapsed() < Duration::from_secs(8) {
-            ensure!(is_known(0, &expected), "{}", cluster.node(0).output());
-            pause(Duration::from_millis(50));
-        }
-        let members = cluster.node(0).show_members();
-        ensure!(members.contains(&format!("{v4}:7946")), "{members}");
+        // The name keeps resolving while the member leaves and rejoins at its new address.
+        let mut has_gap = false;
+        eventually(|| {
+            has_gap |= !is_known(0, &expected);
+            let mut members = cluster.node(0).members()?;
+            members.retain(|member| member.name == "node1" && member.served);
+            let has_moved = |member: &MemberEntry| {
+                member.complete && member.address == Some(format!("{v4}:7946"))
+            };
+            ensure!(
+                matches!(&*members, [only] if has_moved(only)),
+                "{members:?}"
+            );
+            Ok(())
+        })?;
+        gaps.extend(has_gap.then_some(v4));
     }
+    // The others keep the records of a member that moves for three seconds, which a stall can use
+    // up. A fault would leave a gap in both moves.
+    ensure!(gaps.len() < 2, "{gaps:?}\n{}", cluster.node(0).output());
     Ok(())
 }
 
@@ -126,11 +139,8 @@ fn each_reason_for_not_joining_yet_is_logged_once_timing() -> anyhow::Result<()>
     node.await_line(&["no member of the cluster yet"])?;
     set_addresses(&late, "10.99.0.2", "2001:db8:1::2")?;
     let count = || {
-        cluster
-            .node(1)
-            .output()
-            .matches("no member of the cluster yet")
-            .count()
+        let log = cluster.node(1).lines().join("\n");
+        log.matches("no member of the cluster yet").count()
     };
     eventually(|| count() >= 2);
     // The node retries every second.

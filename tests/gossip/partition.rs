@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_testkit::cluster::{DurationSeries, TestCluster};
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
-use super::fixture::{on_hosts, report};
+use super::fixture::{LONG_HOLD, on_hosts, report, with_dead_hold};
 
 #[test]
 fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
@@ -30,7 +30,7 @@ fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
 
 #[test]
 fn nodes_without_a_direct_link_sync_through_others() -> anyhow::Result<()> {
-    let mut cluster = on_hosts(3)?;
+    let mut cluster = with_dead_hold(on_hosts(3)?, LONG_HOLD);
     cluster.start()?;
     let all = cluster.all();
     let mut series = DurationSeries::default();

@@ -1,7 +1,7 @@
 //! Tests of publishing in a cluster, where one elected member publishes for all.
 
 use anyhow::ensure;
-use portolan_testkit::cluster::{TestCluster, TestNode};
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
 use super::fixture::{on_hosts, on_loopback};
@@ -64,7 +64,9 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     cluster.node_mut(0).kill()?;
     mock.await_values(ACCOUNT, "all", "A 10.0.0.2 A 10.0.0.3")?;
     eprintln!("taken over after {:?}", begin.elapsed());
-    await_line(cluster.node(1), &["n1.example.org", "node1 is missing"])?;
+    cluster
+        .node(1)
+        .await_line(&["n1.example.org", "node1 is missing"])?;
     ensure!(mock.values(ACCOUNT, "n1")? == "A 10.0.0.1");
 
     cluster.node_mut(0).start()?;
@@ -89,10 +91,9 @@ fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow:
     let mut cluster = on_loopback(2)?;
     prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
     cluster.node_mut(0).start()?;
-    await_line(
-        cluster.node(0),
-        &["n2.example.org", "a seed has not been reached"],
-    )?;
+    cluster
+        .node(0)
+        .await_line(&["n2.example.org", "a seed has not been reached"])?;
     cluster.node_mut(1).stop_engine();
     cluster.node_mut(1).start()?;
     eventually(|| {
@@ -100,10 +101,9 @@ fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow:
         Ok(())
     })?;
     cluster.node(0).control().destroy("app");
-    await_line(
-        cluster.node(0),
-        &["n1.example.org", "node2 has not sent all"],
-    )?;
+    cluster
+        .node(0)
+        .await_line(&["n1.example.org", "node2 has not sent all"])?;
     cluster.node_mut(1).resume_engine()?;
     mock.await_values(ACCOUNT, "n1", "")?;
     ensure!(mock.control(ACCOUNT, "damage")?.is_empty());
@@ -148,7 +148,9 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
         ));
         await_values(label, "A 10.0.0.9")?;
     }
-    await_line(cluster.node(0), &["n3.example.org", "is missing"])?;
+    cluster
+        .node(0)
+        .await_line(&["n3.example.org", "is missing"])?;
     pause(soak_time(2));
     cluster.network()?.heal()?;
     await_active(&cluster, &[true, false, false])?;
@@ -173,7 +175,7 @@ fn foreign_record_is_not_adopted_while_a_member_is_missing() -> anyhow::Result<(
     let mut cluster = on_loopback(2)?;
     prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
     cluster.node_mut(0).start()?;
-    await_line(cluster.node(0), &["preflight check passed"])?;
+    cluster.node(0).await_line(&["preflight check passed"])?;
     ensure!(mock.values(ACCOUNT, "n1")? == "A 203.0.113.1");
     ensure!(mock.values(ACCOUNT, "_portolan-a.n1")?.is_empty());
     Ok(())
@@ -249,9 +251,4 @@ fn await_active(cluster: &TestCluster, wanted: &[bool]) -> anyhow::Result<()> {
         }
         Ok(())
     })
-}
-
-/// Waits for a log line of a node, for longer than failure detection takes.
-fn await_line(node: &TestNode, words: &[&str]) -> anyhow::Result<String> {
-    eventually(|| node.await_line(words))
 }

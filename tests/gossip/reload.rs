@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
+use portolan_testkit::client::{DnsClient, LoadGenerator};
 use portolan_testkit::cluster::{AnswerBounds, TestCluster};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause};
 use tempfile::TempDir;
 
-use super::fixture::on_loopback;
+use super::fixture::{LONG_HOLD, finish_load, on_loopback, start_load, with_dead_hold};
 
 const OLD_KEY: &str = "0123456789abcdef";
 
@@ -20,19 +20,14 @@ const NEW_KEY: &str = "a passphrase that came later";
 
 /// Starts a query load on node `number` for the initial names of `owners`, which must always
 /// resolve.
-fn start_load(
+fn query_own_names(
     cluster: &TestCluster,
     number: usize,
     owners: &[usize],
 ) -> anyhow::Result<LoadGenerator> {
     let bounds = AnswerBounds::exactly(cluster.expected(owners));
     let names = owners.iter().map(|owner| TestCluster::own_name(*owner));
-    let plan = LoadPlan {
-        names: names.collect(),
-        ..LoadPlan::new("", 100, Duration::from_secs(60))
-    };
-    let judge = move |name: &str, answer: &_| bounds.check(name, answer);
-    cluster.node(number).load(&plan, judge)
+    start_load(cluster.node(number), names.collect(), bounds)
 }
 
 /// Reloads a node and checks that the new configuration was accepted.
@@ -75,7 +70,7 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let file = |number: usize| directory.path().join(format!("secret{number}"));
     let write = |path: &Path, keys: &[&str]| fs::write(path, keys.join("\n"));
-    let mut cluster = on_loopback(4)?;
+    let mut cluster = with_dead_hold(on_loopback(4)?, LONG_HOLD);
     for number in cluster.all() {
         write(&file(number), &[OLD_KEY])?;
         let line = format!("cluster_secret_file {}", file(number).display());
@@ -86,7 +81,7 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
         cluster.node_mut(number).start()?;
     }
     cluster.settle(&friends, &cluster.expected(&friends), TEST_TIMEOUT)?;
-    let load = start_load(&cluster, 2, &friends)?;
+    let load = query_own_names(&cluster, 2, &friends)?;
     for (step, keys) in [&[OLD_KEY, NEW_KEY][..], &[NEW_KEY, OLD_KEY], &[NEW_KEY]]
         .into_iter()
         .enumerate()
@@ -100,7 +95,7 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
             cluster.settle(&friends, &cluster.expected(&friends), TEST_TIMEOUT)?;
         }
     }
-    load.stop().ensure_all_correct(50)?;
+    finish_load(load)?;
     // A node that starts with the new key joins; one with the old key does not.
     cluster.node_mut(1).stop()?;
     cluster.settle(&[0], &cluster.expected(&[0, 2]), TEST_TIMEOUT)?;
@@ -115,12 +110,12 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
 
 #[test]
 fn reload_that_requires_a_restart_is_refused_and_changes_nothing() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(2)?;
+    let mut cluster = with_dead_hold(on_loopback(2)?, LONG_HOLD);
     cluster.start()?;
     let all = cluster.all();
     let id = first_id(&cluster)?;
     let kept = cluster.node(0).settings.clone();
-    let load = start_load(&cluster, 1, &all)?;
+    let load = query_own_names(&cluster, 1, &all)?;
     for (change, line) in [
         "node_name other",
         "cluster_label other",
@@ -141,17 +136,16 @@ fn reload_that_requires_a_restart_is_refused_and_changes_nothing() -> anyhow::Re
         ensure!(ttl(&cluster, 0, &name)? == 60, "a part was taken");
         ensure!(first_id(&cluster)? == id, "{}", cluster.node(1).output());
     }
-    pause(Duration::from_secs(1));
-    load.stop().ensure_all_correct(50)
+    finish_load(load)
 }
 
 #[test]
 fn a_reload_keeps_the_member_and_shares_what_it_changes() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(2)?;
+    let mut cluster = with_dead_hold(on_loopback(2)?, LONG_HOLD);
     cluster.start()?;
     let all = cluster.all();
     let id = first_id(&cluster)?;
-    let load = start_load(&cluster, 1, &all)?;
+    let load = query_own_names(&cluster, 1, &all)?;
     let name = TestCluster::own_name(0);
     ensure!(ttl(&cluster, 1, &name)? == 60, "another TTL at first");
 
@@ -159,8 +153,7 @@ fn a_reload_keeps_the_member_and_shares_what_it_changes() -> anyhow::Result<()> 
     reload(&cluster, 0)?;
     let is_shared = || (ttl(&cluster, 1, &name).ok()? == 7).then_some(());
     eventually(is_shared).with_context(|| cluster.node(1).show_members())?;
-    pause(Duration::from_secs(1));
-    load.stop().ensure_all_correct(50)?;
+    finish_load(load)?;
 
     // Changing the label changes which names are shared.
     let other = FakeContainer::new("other", "test.name", "other.cluster.test");

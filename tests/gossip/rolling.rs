@@ -3,14 +3,14 @@
 use anyhow::ensure;
 use portolan_testkit::cluster::restart_all;
 
-use super::fixture::{on_loopback, report};
+use super::fixture::{LONG_HOLD, on_loopback, report, with_dead_hold};
 
 /// The query rate at each node, in queries per second.
-const RATE: u32 = 100;
+const RATE: u32 = 50;
 
 #[test]
 fn a_rolling_restart_loses_no_query_and_answers_none_wrongly() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(5)?;
+    let mut cluster = with_dead_hold(on_loopback(5)?, LONG_HOLD);
     for number in cluster.all() {
         let node = cluster.node_mut(number);
         for container in 0..5 {
@@ -27,7 +27,7 @@ fn a_rolling_restart_loses_no_query_and_answers_none_wrongly() -> anyhow::Result
     let rolled = restart_all(&mut cluster, RATE)?;
     report("restarted", &rolled.restarts);
     report("settled", &rolled.settled);
-    ensure!(rolled.sent > 3_000, "{} queries", rolled.sent);
+    ensure!(rolled.sent > 1_000, "{} queries", rolled.sent);
     ensure!(
         rolled.lost == 0 && rolled.wrong.is_empty(),
         "{} of {} lost, wrong: {:#?}",

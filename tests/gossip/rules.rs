@@ -132,10 +132,15 @@ fn without_a_secret_rules_stay_local_and_a_problem_says_so() -> anyhow::Result<(
 
 #[test]
 #[ignore = "needs the released versions: just old-member"]
-fn a_member_of_a_release_shares_container_names_and_the_rules_if_it_has_them() -> anyhow::Result<()> {
+fn a_member_of_a_release_shares_container_names_and_the_rules_if_it_has_them() -> anyhow::Result<()>
+{
     with_each_release(|release| {
         let (cluster, _programs) = with_old(release, 3, &[1])?;
-        let blocking: &[usize] = if release.has_rules { &[0, 1, 2] } else { &[0, 2] };
+        let blocking: &[usize] = if release.has_rules {
+            &[0, 1, 2]
+        } else {
+            &[0, 2]
+        };
         let mut site = BlockingCluster::with_blocking_on(cluster, blocking)?;
         site.cluster.start()?;
         site.block(0, &format!("deny {ADS}"))?;

@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::program::require;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
-use super::fixture::on_loopback;
+use super::fixture::{LONG_HOLD, on_loopback, with_dead_hold};
 use crate::publish::fixture::soak_time;
 use crate::support::dig;
 
@@ -26,7 +26,7 @@ struct IxfrSecondary {
 #[test]
 fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Result<()> {
     require(&["dig"])?;
-    let mut cluster = on_loopback(2)?;
+    let mut cluster = with_dead_hold(on_loopback(2)?, LONG_HOLD);
     for node in cluster.nodes_mut() {
         node.settings
             .directives

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::cluster::{DurationSeries, ExpectedRecords, TestCluster};
-use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause, time_limit};
+use portolan_testkit::cluster::{DurationSeries, ExpectedRecords, MemberEntry, TestCluster};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
 
-use super::fixture::{on_loopback, report};
+use super::fixture::{LONG_HOLD, on_loopback, report, with_dead_hold};
 
 /// The number of names on the node with many names.
 const MANY: usize = 10_000;
@@ -14,7 +14,7 @@ const MANY: usize = 10_000;
 /// Starts and stops a container on each node in turn, and checks that its name appears on all nodes
 /// and disappears again within `limit`.
 fn names_come_and_go(nodes: usize, rounds: usize, limit: Duration) -> anyhow::Result<()> {
-    let mut cluster = on_loopback(nodes)?;
+    let mut cluster = with_dead_hold(on_loopback(nodes)?, LONG_HOLD);
     let mut joined = DurationSeries::default();
     joined.add(cluster.start()?);
     report("joined", &joined);
@@ -58,7 +58,7 @@ fn a_name_comes_and_goes_at_30_nodes() -> anyhow::Result<()> {
 
 #[test]
 fn a_node_with_10000_names_shares_them_all() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(10)?;
+    let mut cluster = with_dead_hold(on_loopback(10)?, LONG_HOLD);
     cluster.start()?;
     let origin = cluster.node_mut(0);
     origin.stop_engine();
@@ -79,7 +79,15 @@ fn a_node_with_10000_names_shares_them_all() -> anyhow::Result<()> {
         "{series}"
     );
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+    cluster.settle(&[9], &cluster.expected(&all), TEST_TIMEOUT)?;
+    for node in cluster.nodes() {
+        eventually(|| {
+            let members = node.members()?;
+            let has_all = |member: &MemberEntry| member.served && member.records > MANY as u64;
+            ensure!(members.iter().any(has_all), "{members:?}");
+            Ok(())
+        })?;
+    }
     Ok(())
 }
 

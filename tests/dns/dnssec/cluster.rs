@@ -15,7 +15,8 @@ fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() 
     let member = |number: usize| {
         let docker = &format!(
             "cluster_enabled true\ncluster_bind_addr 127.0.0.1\nnode_name n{number}\n\
-             cluster_port {}\ndiscovery_port {}\ncluster_seeds 127.0.0.1:{}",
+             cluster_port {}\ndiscovery_port {}\ncluster_seeds 127.0.0.1:{}\n\
+             cluster_dead_hold 1m",
             ports[number],
             free_port(),
             ports[1 - number]
