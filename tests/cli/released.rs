@@ -7,6 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::http::{get, request};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::program::{require, require_root};
@@ -16,7 +17,6 @@ use serde_json::Value;
 use super::fixture::{BINARY, run, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
-use crate::observe::http::{get, request};
 use crate::observe::reference::documented;
 use crate::releases::with_each_release;
 use crate::server::{ServerPorts, TestServer};
