@@ -7,16 +7,15 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::netns;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::program::require_root;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::{clock, eventually, time_limit};
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
 use super::fake::{FakeEngine, container};
 use super::server::{addresses, launch_server};
-use crate::support::{needs, needs_root, portolan, skip};
+use crate::support::portolan;
 
 /// A Corefile without `host_ip`, whose upstream is a closed port.
 const COREFILE: &str = "\
@@ -33,21 +32,15 @@ const COREFILE: &str = "\
 /// The longest time that names may keep an old address.
 const UPDATE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Creates a network namespace with one unconfigured interface. Returns `None`, after printing a
-/// notice, if that is not possible here.
-fn bare_host() -> anyhow::Result<Option<NetworkNamespace>> {
-    if !needs(&["ip", "iptables-restore"]) || !needs_root() {
-        return Ok(None);
-    }
-    if let Err(reason) = netns::check() {
-        skip(&format!("needs networks: {reason:#}"));
-        return Ok(None);
-    }
+/// Creates a network namespace with one unconfigured interface.
+fn bare_host() -> anyhow::Result<NetworkNamespace> {
+    require_root()?;
+    require(&["ip"])?;
     let host = NetworkNamespace::new()?;
     let links = "link set lo up\nlink add eth0 type veth peer name router\n\
                  link set router up\nlink set eth0 up\n";
     host.run(&["ip", "-batch", "-"], links)?;
-    Ok(Some(host))
+    Ok(host)
 }
 
 /// Replaces the host's addresses and default routes.
@@ -68,9 +61,7 @@ fn set_addresses(host: &NetworkNamespace, addresses: &[&str]) -> anyhow::Result<
 
 #[test]
 fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result<()> {
-    let Some(host) = bare_host()? else {
-        return Ok(());
-    };
+    let host = bare_host()?;
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     engine.control().put(container("c1", "app.example.org"));
@@ -122,9 +113,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
 #[test]
 fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
     require_root()?;
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let container = engine.create(&[])?;
     for change in [["disconnect", "none"], ["connect", "bridge"]] {
         let [what, network] = change;
@@ -143,9 +132,7 @@ fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
 
 #[test]
 fn only_local_networks_may_recurse_and_refusals_are_logged_once() -> anyhow::Result<()> {
-    let Some(host) = bare_host()? else {
-        return Ok(());
-    };
+    let host = bare_host()?;
     let server = host.enter(|| {
         let corefile = ".:@dns {\n forward . 127.0.0.1:9 {\n max_fails 0\n }\n}\n";
         launch_server(portolan(), corefile)

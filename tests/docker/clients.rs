@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::program::require_root;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
@@ -15,7 +16,6 @@ use super::network::DockerNetwork;
 use crate::cli::fixture::{BINARY, run};
 use crate::observe::http;
 use crate::server::TestServer;
-use crate::support::needs_root;
 
 const HOST_COREFILE: &str = ".:@dns {
     clients
@@ -29,9 +29,8 @@ const HOST_COREFILE: &str = ".:@dns {
 
 #[test]
 fn a_container_on_a_bridge_network_is_listed_by_its_name() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()?.filter(|_| needs_root()) else {
-        return Ok(());
-    };
+    require_root()?;
+    let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "clients")?;
     let format = "{{(index .IPAM.Config 0).Gateway}}";
     let gateway = engine.docker(&["network", "inspect", "-f", format, &network.name])?;
@@ -72,9 +71,8 @@ fn a_container_on_a_bridge_network_is_listed_by_its_name() -> anyhow::Result<()>
 
 #[test]
 fn queries_that_all_come_from_dockers_gateway_are_a_problem() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()?.filter(|_| needs_root()) else {
-        return Ok(());
-    };
+    require_root()?;
+    let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "gateway")?;
     // The binary under test needs the machine's C library.
     let libraries = ["/lib", "/lib64"]

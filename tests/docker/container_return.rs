@@ -26,9 +26,7 @@ const PUBLIC: [u8; 4] = [203, 0, 113, 5];
 #[test]
 fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -> anyhow::Result<()>
 {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     require(&["dnsmasq"])?;
     // The public zone denies the first name, and has another address for the second.
     let names = ["denied", "public"].map(|it| format!("{it}-{}.ilude.com", std::process::id()));

@@ -64,16 +64,13 @@ impl Dockerd {
         )
     }
 
-    /// Starts an engine on a simulated host, with additional `arguments`. Returns `None`, after
-    /// printing a notice, if engines cannot run here.
+    /// Starts an engine on a simulated host, with additional `arguments`.
     pub(super) fn on_host(
         host: Arc<NetworkNamespace>,
         arguments: &[String],
-    ) -> anyhow::Result<Option<Self>> {
-        if !can_run_engines() || !needs(&["unshare", "mount", "iptables"]) {
-            return Ok(None);
-        }
-        Self::run("{}\n", host, true, arguments).map(Some)
+    ) -> anyhow::Result<Self> {
+        program::require(&["unshare", "mount", "iptables"])?;
+        Self::run("{}\n", host, true, arguments)
     }
 
     /// Starts an engine with `configuration` as its `daemon.json` and waits until it is ready.
@@ -147,7 +144,6 @@ impl Dockerd {
         }
         let mut command = program::command("unshare");
         command
-            .env("PATH", program::search_path())
             .args(["--mount", "--propagation", "private", "sh", "-c"])
             .arg("mount --bind \"$0\" /run && exec dockerd \"$@\"")
             .arg(self.directory.path().join("run"))

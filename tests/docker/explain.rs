@@ -51,9 +51,7 @@ fn await_cause(
 
 #[test]
 fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
     let web = engine.run_named("web.example.org both.example.org")?;
     await_cause(
@@ -106,9 +104,7 @@ fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> 
 
 #[test]
 fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
     let web = engine.run_named("ends.example.org")?;
     server.await_host("ends.example.org")?;
@@ -141,9 +137,7 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
 
 #[test]
 fn near_misses_are_explained() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let healthy = COREFILE.replace("linger", "healthy_only\n        linger");
     let server = start(&healthy)?;
     let label = names_label();
@@ -201,9 +195,7 @@ fn near_misses_are_explained() -> anyhow::Result<()> {
 
 #[test]
 fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let others = "sub.example.org:@dns {
     bind 127.0.0.1
     hosts hosts.txt {
@@ -226,9 +218,7 @@ fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::
 
 #[test]
 fn control_characters_in_labels_are_escaped() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
     let hostile = "http://evil.example.org/\u{1b}[31m<script>\u{202e}";
     let evil = engine.run_named(hostile)?;

@@ -28,9 +28,7 @@ struct EnginePair {
 
 #[test]
 fn containers_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
-    let Some(pair) = EnginePair::start()? else {
-        return Ok(());
-    };
+    let pair = EnginePair::start()?;
     let control = pair.fake.control();
     let agree = |step: &str| {
         let containers = pair.agreed(EngineReader::containers);
@@ -95,9 +93,7 @@ fn containers_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> 
 
 #[test]
 fn services_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
-    let Some(pair) = EnginePair::start()? else {
-        return Ok(());
-    };
+    let pair = EnginePair::start()?;
     let control = pair.fake.control();
     let address = pair.site.machines[0].address();
     pair.docker(&format!("swarm init --advertise-addr {address}"))?;
@@ -122,9 +118,7 @@ fn services_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
 
 #[test]
 fn version_and_errors_agree_with_a_real_engine() -> anyhow::Result<()> {
-    let Some(pair) = EnginePair::start()? else {
-        return Ok(());
-    };
+    let pair = EnginePair::start()?;
     let version = pair.agreed(EngineReader::version)?;
     ensure!(
         version == json!({ "ping": "OK", "has_version": true }),
@@ -164,22 +158,20 @@ fn a_state_of_podman_fails_the_whole_list_in_bollard_but_not_in_the_server() -> 
 }
 
 impl EnginePair {
-    /// Starts the engines. Returns `None`, after printing a notice, if a real one cannot run here.
-    fn start() -> anyhow::Result<Option<Self>> {
-        let Some(site) = SimulatedLan::start(1)? else {
-            return Ok(None);
-        };
+    /// Starts the engines.
+    fn start() -> anyhow::Result<Self> {
+        let site = SimulatedLan::start(1)?;
         let (real, fake) = (site.machines[0].engine(), FakeEngine::in_temp_dir()?);
         let readers = [
             EngineReader::connect(real.host())?,
             EngineReader::connect(&fake.host())?,
         ];
-        Ok(Some(Self {
+        Ok(Self {
             real,
             fake,
             readers,
             site,
-        }))
+        })
     }
 
     /// Waits until `read` gives the same result for both engines, and returns it.

@@ -25,9 +25,7 @@ const COREFILE: &str = "\
 
 #[test]
 fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start_server(COREFILE)?;
     let sick = run_checked(&engine, "sick.example.org")?;
     let _unchecked = engine.run_named("unchecked.example.org")?;
@@ -51,9 +49,7 @@ fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<
 
 #[test]
 fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let well = run_checked(&engine, "well.example.org")?;
     let sick = run_checked(&engine, "sick.example.org")?;
     well.exec(&["touch", "/healthy"])?;

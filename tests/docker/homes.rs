@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 
 use super::engine::DockerEngine;
 use super::project::ComposeProject;
@@ -115,9 +115,7 @@ fn own_addresses_on_a_bridge() -> anyhow::Result<()> {
 fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
     // Another run of this test may be using the same engine.
     let own_zone = |text: &str| text.replace(".test", &format!(".p{}.test", std::process::id()));
-    let Some(project) = ComposeProject::new(scenario.title, &own_zone(scenario.file))? else {
-        return Ok(());
-    };
+    let project = ComposeProject::new(scenario.title, &own_zone(scenario.file))?;
     let server = start_server(&COREFILE.replace("LINE", &own_zone(scenario.line)))?;
     project.compose(&["up", "-d"])?;
     let names = scenario.names.iter().map(|(name, service)| {
@@ -168,7 +166,7 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
 
 /// Returns the IP address of a service's container.
 fn own_address(project: &ComposeProject, service: &str) -> anyhow::Result<String> {
-    let engine = DockerEngine::local()?.context("there was one")?;
+    let engine = DockerEngine::connect()?;
     let id = project.compose(&["ps", "-q", service])?;
     let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
     engine.docker(&["inspect", "-f", format, id.trim()])

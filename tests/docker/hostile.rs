@@ -24,9 +24,7 @@ const COREFILE: &str = "\
 
 #[test]
 fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start_server(COREFILE)?;
     let long_label = "x".repeat(64);
     let name_of_256_octets = format!("{}.org", ["x".repeat(62).as_str(); 4].join("."));
@@ -104,9 +102,7 @@ fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
 
 #[test]
 fn ten_thousand_names_leave_room_for_others() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start_server(COREFILE)?;
     let mut many = String::new();
     for number in 0..10_000 {

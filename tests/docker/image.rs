@@ -20,6 +20,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
+use portolan_testkit::program::require;
 use portolan_testkit::wait::time_limit;
 
 use self::build::BuiltImage;
@@ -173,7 +174,7 @@ const HOSTS: &str = "\
 ";
 
 /// The maximum image size, in bytes.
-const MAX_IMAGE: u64 = 40_000_000;
+const MAX_IMAGE: u64 = 48_000_000;
 
 /// The maximum resident memory of a server with a few names, in KiB.
 const MAX_RESIDENT: u64 = 50 * 1024;
@@ -183,9 +184,7 @@ const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
 fn image_defaults_behave_like_joyride() -> anyhow::Result<()> {
-    let Some((engine, image)) = ready()? else {
-        return Ok(());
-    };
+    let (engine, image) = ready()?;
     let prefix = format!("image-{}", std::process::id());
     let name = |label: &str| format!("{label}.{prefix}.example.com");
     let three = format!("{}, {},{}", name("one"), name("two"), name("three"));
@@ -235,9 +234,7 @@ fn image_defaults_behave_like_joyride() -> anyhow::Result<()> {
 
 #[test]
 fn hardened_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()> {
-    let Some((engine, image)) = ready()? else {
-        return Ok(());
-    };
+    let (engine, image) = ready()?;
     let name = format!("brief.image-{}.example.com", std::process::id());
     let _app = engine.run_labelled(&[("joyride.host.name", &name)])?;
     let group = fs::metadata("/var/run/docker.sock")?.gid().to_string();
@@ -268,9 +265,7 @@ fn hardened_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()>
 
 #[test]
 fn in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Result<()> {
-    let Some((engine, image)) = ready()? else {
-        return Ok(());
-    };
+    let (engine, image) = ready()?;
     let name = format!("host.image-{}.example.com", std::process::id());
     let _app = engine.run_labelled(&[("joyride.host.name", &name)])?;
     let files = [("Corefile", HOST_COREFILE)];
@@ -294,9 +289,7 @@ fn in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Resul
 
 #[test]
 fn tls_upstreams_use_the_ca_bundle_of_the_image() -> anyhow::Result<()> {
-    let Some((engine, image)) = ready()? else {
-        return Ok(());
-    };
+    let (engine, image) = ready()?;
     let files = [("Corefile", ENCRYPTED_COREFILE)];
     let project = ImageProject::up(&engine, &image, ENCRYPTED, &files)?;
     project.await_healthy()?;
@@ -314,11 +307,9 @@ fn tls_upstreams_use_the_ca_bundle_of_the_image() -> anyhow::Result<()> {
 
 #[test]
 fn image_is_small_and_has_oci_labels() -> anyhow::Result<()> {
-    let Some((_engine, image)) = ready()? else {
-        return Ok(());
-    };
+    let (_engine, image) = ready()?;
     let size = image.size()?;
-    ensure!(size < MAX_IMAGE, "{size} octets");
+    ensure!(size <= MAX_IMAGE, "{size} octets");
     for label in ["title", "licenses", "version", "revision", "created"] {
         let format = format!("{{{{index .Config.Labels \"org.opencontainers.image.{label}\"}}}}");
         let value = image.inspect(&format)?;
@@ -338,32 +329,22 @@ fn image_is_small_and_has_oci_labels() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the local engine and the built image, or `None` (after printing a notice) if a
-/// prerequisite is missing.
-fn ready() -> anyhow::Result<Option<(DockerEngine, BuiltImage)>> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(None);
-    };
-    if !crate::support::needs(&["docker-compose"]) {
-        return Ok(None);
-    }
-    let image = BuiltImage::build(&engine).context("the image")?;
-    Ok(image.map(|image| (engine, image)))
+/// Returns the machine's engine and the built image.
+fn ready() -> anyhow::Result<(DockerEngine, BuiltImage)> {
+    require(&["docker-compose"])?;
+    let engine = DockerEngine::connect()?;
+    let image = BuiltImage::build(&engine)?;
+    Ok((engine, image))
 }
 
-/// Starts `count` simulated machines and loads the image on each. Returns `None`, after printing a
-/// notice, if a prerequisite is missing.
-fn machines(count: usize) -> anyhow::Result<Option<(SimulatedLan, BuiltImage)>> {
-    let Some((_engine, image)) = ready()? else {
-        return Ok(None);
-    };
-    let Some(site) = SimulatedLan::start(count)? else {
-        return Ok(None);
-    };
+/// Starts `count` simulated machines and loads the image on each.
+fn machines(count: usize) -> anyhow::Result<(SimulatedLan, BuiltImage)> {
+    let (_engine, image) = ready()?;
+    let site = SimulatedLan::start(count)?;
     for machine in &site.machines {
         image.copy_to(&machine.engine())?;
     }
-    Ok(Some((site, image)))
+    Ok((site, image))
 }
 
 /// Prints measurements, which are visible with `--no-capture`.

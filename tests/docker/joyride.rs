@@ -74,9 +74,7 @@ const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
 fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _new = engine.run_labelled(&[("coredns.host.name", "new.example.com")])?;
     let _old = engine.run_labelled(&[(
         "joyride.host.name",
@@ -110,9 +108,7 @@ fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
 
 #[test]
 fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
     let server = launch_server(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
@@ -153,9 +149,7 @@ fn environment_overrides_the_corefile() -> anyhow::Result<()> {
 
 #[test]
 fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
     let server = launch_server(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
@@ -180,9 +174,7 @@ fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
 
 #[test]
 fn dropped_query_leaves_the_connection_open() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
     let server = launch_server(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
@@ -196,11 +188,9 @@ fn dropped_query_leaves_the_connection_open() -> anyhow::Result<()> {
 
 #[test]
 fn dig_times_out_for_an_unknown_name() -> anyhow::Result<()> {
-    let Some(_engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
     require(&["dig"])?;
-    let server = launch_server(joyride(), COREFILE)?;
+    let engine = FakeEngine::in_temp_dir()?;
+    let server = launch_server(joyride().env("DOCKER_SOCKET", &engine.host()), COREFILE)?;
     let port = server.addr().port().to_string();
     let output = program::command("dig")
         .args(["@127.0.0.1", "-p", &port, "+time=1", "+tries=1"])

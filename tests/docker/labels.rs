@@ -23,9 +23,7 @@ const COREFILE: &str = "\
 
 #[test]
 fn names_come_in_many_spellings() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _app = engine.run_named(
         "plain.example.org dot.example.org.\tUPPER.example.org\n\
          under_score.example.org,, ,comma.example.org , bücher.example.org single",
@@ -50,9 +48,7 @@ fn names_come_in_many_spellings() -> anyhow::Result<()> {
 
 #[test]
 fn a_wildcard_answers_for_what_is_below_it() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _wild = engine.run_named("*.w.ilude.com")?;
     let _exact = engine.run_labelled(&[
         (&names_label(), "exact.w.ilude.com"),
@@ -74,9 +70,7 @@ fn a_wildcard_answers_for_what_is_below_it() -> anyhow::Result<()> {
 
 #[test]
 fn targets_and_ttls_can_be_chosen() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[
         (&names_label(), "app.example.org"),
         ("portolan.target", "192.0.2.7, 2001:db8::7"),
@@ -97,9 +91,7 @@ fn targets_and_ttls_can_be_chosen() -> anyhow::Result<()> {
 
 #[test]
 fn an_alias_leads_to_names_in_the_table_and_outside() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let alias = |name: &str, target: &str| {
         engine.run_labelled(&[(&names_label(), name), ("portolan.target", target)])
     };

@@ -70,9 +70,7 @@ fn a_start_is_answered_at_once_in_a_zone_timing() -> anyhow::Result<()> {
 
 #[test]
 fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let (first, second) = (
         DockerNetwork::new(&engine, "x")?,
         DockerNetwork::new(&engine, "y")?,
@@ -110,9 +108,7 @@ fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
 /// denied.
 #[expect(clippy::print_stderr, reason = "figures are for people")]
 fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start_server(corefile)?;
     let (mut started, mut died) = (Vec::new(), Vec::new());
     for number in 0..CONTAINERS {

@@ -8,12 +8,11 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::{NetworkNamespace, VirtualNetwork};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
-use portolan_testkit::{netns, program};
 
 use super::dockerd::Dockerd;
 use super::engine::DockerEngine;
-use crate::support::{needs, needs_root, skip};
 
 /// A simulated Docker host: a network namespace with its own engine.
 #[derive(Debug)]
@@ -97,39 +96,31 @@ impl SimulatedHost {
 }
 
 impl SimulatedLan {
-    /// Starts `count` machines. Returns `None`, after printing a notice, if that is not possible
-    /// here.
-    pub(super) fn start(count: usize) -> anyhow::Result<Option<Self>> {
+    /// Starts `count` machines.
+    pub(super) fn start(count: usize) -> anyhow::Result<Self> {
         Self::with(count, &[])
     }
 
     /// Starts `count` machines like `start`, passing `arguments` to each engine.
-    pub(super) fn with(count: usize, arguments: &[String]) -> anyhow::Result<Option<Self>> {
-        if !needs(&["ip", "iptables-restore", "docker-compose", "dig"]) || !needs_root() {
-            return Ok(None);
-        }
-        if let Err(reason) = netns::check() {
-            skip(&format!("needs networks: {reason:#}"));
-            return Ok(None);
-        }
+    pub(super) fn with(count: usize, arguments: &[String]) -> anyhow::Result<Self> {
+        program::require_root()?;
+        program::require(&["ip", "docker-compose", "dig"])?;
         let network = VirtualNetwork::start(count + 1)?;
         let mut machines = Vec::new();
         for number in 0..count {
             let namespace = network.namespace(number);
-            let Some(dockerd) = Dockerd::on_host(Arc::clone(&namespace), arguments)? else {
-                return Ok(None);
-            };
+            let dockerd = Dockerd::on_host(Arc::clone(&namespace), arguments)?;
             machines.push(SimulatedHost {
                 dockerd,
                 namespace,
                 address: network.address(number).to_string(),
             });
         }
-        Ok(Some(Self {
+        Ok(Self {
             machines,
             client: network.namespace(count),
             _network: network,
-        }))
+        })
     }
 
     /// Runs `work` in the client's network namespace.
@@ -171,7 +162,8 @@ impl SimulatedLan {
 
     /// Fetches a URL from the client host.
     pub(super) fn fetch(&self, url: &str) -> anyhow::Result<String> {
-        self.client.run(&["busybox", "wget", "-q", "-O-", url], "")
+        let busybox = program::find("busybox")?.display().to_string();
+        self.client.run(&[&busybox, "wget", "-q", "-O-", url], "")
     }
 }
 

@@ -56,30 +56,25 @@ struct SingleNodeFixture {
 }
 
 impl SingleNodeFixture {
-    /// Starts everything and waits until the names resolve. Returns `None` if Docker is
-    /// unavailable.
-    fn start() -> anyhow::Result<Option<Self>> {
-        let Some(engine) = DockerEngine::local()? else {
-            return Ok(None);
-        };
+    /// Starts everything and waits until the names resolve.
+    fn start() -> anyhow::Result<Self> {
+        let engine = DockerEngine::connect()?;
         let app = engine.run_labelled(&[("joyride.host.name", "app.ilude.com,api.ilude.com")])?;
         let upstream = PublicUpstream::start()?;
         let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
         let server = start_server(&corefile)?;
         server.await_host("app.ilude.com")?;
-        Ok(Some(Self {
+        Ok(Self {
             app,
             server,
             upstream,
-        }))
+        })
     }
 }
 
 #[test]
 fn names_in_labels_have_the_address_of_the_host() -> anyhow::Result<()> {
-    let Some(fixture) = SingleNodeFixture::start()? else {
-        return Ok(());
-    };
+    let fixture = SingleNodeFixture::start()?;
     let server = &fixture.server;
     for client in [server.udp(), server.tcp()] {
         for name in ["app.ilude.com", "api.ilude.com", "ApP.iLuDe.CoM"] {
@@ -100,9 +95,7 @@ fn names_in_labels_have_the_address_of_the_host() -> anyhow::Result<()> {
 
 #[test]
 fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
-    let Some(fixture) = SingleNodeFixture::start()? else {
-        return Ok(());
-    };
+    let fixture = SingleNodeFixture::start()?;
     for client in [fixture.server.udp(), fixture.server.tcp()] {
         for qtype in [
             RecordType::AAAA,
@@ -122,9 +115,7 @@ fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
 
 #[test]
 fn other_names_of_the_zone_come_from_the_upstream() -> anyhow::Result<()> {
-    let Some(fixture) = SingleNodeFixture::start()? else {
-        return Ok(());
-    };
+    let fixture = SingleNodeFixture::start()?;
     let server = &fixture.server;
     let mut asked = 0;
     for client in [server.udp(), server.tcp()] {
@@ -143,9 +134,7 @@ fn other_names_of_the_zone_come_from_the_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn a_removed_container_lingers_and_then_is_forwarded_timing() -> anyhow::Result<()> {
-    let Some(fixture) = SingleNodeFixture::start()? else {
-        return Ok(());
-    };
+    let fixture = SingleNodeFixture::start()?;
     let start = clock();
     fixture.app.remove()?;
     let removed = start.elapsed();

@@ -55,9 +55,7 @@ services:
 
 #[test]
 fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
-    let Some(project) = ComposeProject::new("a", COMPOSE_FILE)? else {
-        return Ok(());
-    };
+    let project = ComposeProject::new("a", COMPOSE_FILE)?;
     let server = start("{service}.{project}.lan *.{service}.{project}.lan")?;
     project.compose(&["up", "-d"])?;
     let name = format!("db.{}.lan", project.name());
@@ -76,13 +74,11 @@ fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
 
 #[test]
 fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
-    let Some(project) = ComposeProject::new("b", COMPOSE_FILE)? else {
-        return Ok(());
-    };
+    let project = ComposeProject::new("b", COMPOSE_FILE)?;
     let server = start("{service}.{project}.lan {container}.lan")?;
     project.compose(&["run", "-d", "--name", &format!("{}x", project.name()), "db"])?;
     // Once a later container is served, the first one has been processed.
-    let engine = DockerEngine::local()?.context("there was one")?;
+    let engine = DockerEngine::connect()?;
     let last = engine.run(&[])?;
     server.await_host(&format!("{}.lan", last.name()))?;
     for name in [
@@ -96,9 +92,7 @@ fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
 
 #[test]
 fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
-    let Some(project) = ComposeProject::new("c", COMPOSE_FILE)? else {
-        return Ok(());
-    };
+    let project = ComposeProject::new("c", COMPOSE_FILE)?;
     let server = start("{container}.lan\nlinger 60s")?;
     project.compose(&["up", "-d"])?;
     let name = format!("{}_db_1.lan", project.name());
@@ -123,9 +117,7 @@ fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
 
 #[test]
 fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start("{container}.lan")?;
     let container = engine.run(&[])?;
     let (before, after) = (
@@ -143,9 +135,7 @@ fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
 
 #[test]
 fn hostnames_and_network_aliases_become_names() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "d")?;
     let server = start("{hostname} {alias}.lan")?;
     let options = [
@@ -172,9 +162,7 @@ fn hostnames_and_network_aliases_become_names() -> anyhow::Result<()> {
 
 #[test]
 fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "e")?;
     let service = "--label=com.docker.compose.service=both";
     let shop = network.run(
@@ -199,9 +187,7 @@ fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Re
 
 #[test]
 fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start("{container}.lan\nlinger until-removed")?;
     let container = engine.run(&[])?;
     let name = format!("{}.lan", container.name());
@@ -219,9 +205,7 @@ fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result
 
 #[test]
 fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let container = engine.run(&["--hostname", "stopped"])?;
     container.stop()?;
     start("{hostname}.lan\nlinger until-removed")?.await_host("stopped.lan")
@@ -229,9 +213,7 @@ fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyho
 
 #[test]
 fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start("{service}.lan")?;
     let service = |name: &str, more: &[(&str, &str)]| {
         let service = [
@@ -263,9 +245,7 @@ fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
 
 #[test]
 fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let server = start("{container}.x\nnames_of nginx-proxy caddy traefik")?;
     let proxied = engine.run(&[
         "--env=VIRTUAL_HOST=a.lan, b.lan,,*.c.lan,~^d",
@@ -299,9 +279,7 @@ fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
 
 #[test]
 fn members_of_a_cluster_share_names_by_patterns() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let ports = [free_port(), free_port()];
     let member = |port: u16, lines: &str| {
         let cluster = format!(

@@ -89,9 +89,7 @@ fn engine_that_is_down_for_a_minute_loses_no_query_timing() -> anyhow::Result<()
 
 #[test]
 fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Result<()> {
-    let Some(mut dockerd) = Dockerd::start(false)? else {
-        return Ok(());
-    };
+    let mut dockerd = Dockerd::launch(false)?;
     let engine = dockerd.engine();
     let label = format!("--label={}=app.example.org", names_label());
     let _app = engine.run(&["--restart=always", "--stop-signal=KILL", &label])?;
@@ -113,9 +111,7 @@ fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Resul
 
 #[test]
 fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
-    let Some(dockerd) = Dockerd::start(true)? else {
-        return Ok(());
-    };
+    let dockerd = Dockerd::launch(true)?;
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
     let server = start_server(&COREFILE.replace("SOCKET", engine.host()))?;
@@ -134,9 +130,7 @@ fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
 /// Takes an engine down for `time`, and checks that names stay during the outage and are updated
 /// afterwards. Returns the catch-up time of each container that started after the outage.
 fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>> {
-    let Some(mut dockerd) = Dockerd::start(true)? else {
-        return Ok(Vec::new());
-    };
+    let mut dockerd = Dockerd::launch(true)?;
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
     let dies = engine.run_named("dies.example.org")?;

@@ -14,9 +14,7 @@ use super::server::{HOST_IP, start_server};
 
 #[test]
 fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let (first, second) = (
         DockerNetwork::new(&engine, "a")?,
         DockerNetwork::new(&engine, "b")?,
@@ -50,9 +48,7 @@ fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
 
 #[test]
 fn a_label_alone_can_point_names_to_the_container() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "c")?;
     let server = start("{container}.lan")?;
     let own = network.run("label", &["--label=portolan.target=container"])?;
@@ -61,9 +57,7 @@ fn a_label_alone_can_point_names_to_the_container() -> anyhow::Result<()> {
 
 #[test]
 fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     // Docker accepts `--ip` only in networks with an explicit subnet.
     let range = format!("--subnet={}.0/29", subnet());
     let network = DockerNetwork::with(&engine, "t", &[&range])?;
@@ -84,9 +78,7 @@ fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::R
 
 #[test]
 fn names_can_point_into_a_macvlan_network() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     require(&["ip"])?;
     require_root()?;
     let link = VethLink::new()?;

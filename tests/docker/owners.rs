@@ -26,9 +26,7 @@ const COREFILE: &str = "\
 
 #[test]
 fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let first = engine.run_named("both.example.org")?;
     let second = engine.run_named("both.example.org, second.example.org")?;
     let server = start_server(COREFILE)?;
@@ -51,9 +49,7 @@ fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
 
 #[test]
 fn targets_of_several_containers_are_rotated() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let run = |target: &str| {
         engine.run_labelled(&[
             (&names_label(), "both.example.org"),
@@ -80,9 +76,7 @@ fn targets_of_several_containers_are_rotated() -> anyhow::Result<()> {
 
 #[test]
 fn container_that_returns_within_the_linger_time_keeps_its_name() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let app = engine.run_named("app.example.org")?;
     let server = start_server(&COREFILE.replace("linger 1s", "linger 3s"))?;
     server.await_host("app.example.org")?;

@@ -8,7 +8,6 @@ use portolan_testkit::program;
 use tempfile::TempDir;
 
 use super::engine::{DockerEngine, IMAGE, test_label};
-use crate::support::needs;
 
 /// The override that replaces each service with an idle container.
 const SERVICE: &str = "
@@ -27,19 +26,18 @@ pub(super) struct ComposeProject {
     name: String,
     /// A free port, passed to the Compose file as `HTTP_PORT`.
     port: u16,
+    engine: DockerEngine,
 }
 
 impl ComposeProject {
     /// Creates a project from a Compose file without starting it. The file's images are not needed.
-    /// Returns `None` if Docker or Compose is unavailable.
-    pub(super) fn new(name: &str, file: &str) -> anyhow::Result<Option<Self>> {
-        if !needs(&["docker-compose"]) || DockerEngine::local()?.is_none() {
-            return Ok(None);
-        }
+    pub(super) fn new(name: &str, file: &str) -> anyhow::Result<Self> {
+        program::require(&["docker-compose"])?;
         let project = Self {
             directory: TempDir::new()?,
             name: format!("portolantest{}{name}", std::process::id()),
             port: free_port(),
+            engine: DockerEngine::connect()?,
         };
         let write =
             |name: &str, text: &str| std::fs::write(project.directory.path().join(name), text);
@@ -56,7 +54,7 @@ impl ComposeProject {
             "docker-compose.override.yml",
             &format!("services:\n{services}"),
         )?;
-        Ok(Some(project))
+        Ok(project)
     }
 
     pub(super) fn name(&self) -> &str {
@@ -88,10 +86,10 @@ impl ComposeProject {
 impl Drop for ComposeProject {
     fn drop(&mut self) {
         drop(self.compose(&["down", "-t", "0", "--remove-orphans"]));
-        let engine = DockerEngine::local();
         // A one-off container may be left over.
-        if let Ok(Some(engine)) = engine {
-            let _ = engine.docker(&["rm", "-f", &format!("{}x", self.name)]);
-        }
+        drop(
+            self.engine
+                .docker(&["rm", "-f", &format!("{}x", self.name)]),
+        );
     }
 }

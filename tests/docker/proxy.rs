@@ -106,9 +106,7 @@ impl Drop for SocketProxy {
 #[test]
 fn read_only_socket_proxy_is_sufficient() -> anyhow::Result<()> {
     require(&["haproxy"])?;
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let listed = engine.run_named("listed.example.org")?;
     let proxy = SocketProxy::start()?;
     let server = start_server(&COREFILE.replace("PROXY", &proxy.port.to_string()))?;

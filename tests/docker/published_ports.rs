@@ -17,9 +17,7 @@ const COREFILE: &str = ".:54 {\n hosts /dev/null {\n 192.0.2.10 app.example.org\
 
 #[test]
 fn other_containers_the_host_and_the_lan_get_answers_over_udp() -> anyhow::Result<()> {
-    let Some(site) = SimulatedLan::start(1)? else {
-        return Ok(());
-    };
+    let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
     let (engine, host) = (machine.engine(), machine.address());
     let neighbor = run_in_bridge(&engine, "neighbor", &[])?;

@@ -32,9 +32,7 @@ fn docker_variables_configure_a_tls_connection() -> anyhow::Result<()> {
         format!("--tlscert={}", path("server.pem")),
         format!("--tlskey={}", path("server-key.pem")),
     ];
-    let Some(site) = SimulatedLan::with(1, &arguments)? else {
-        return Ok(());
-    };
+    let site = SimulatedLan::with(1, &arguments)?;
     let machine = &site.machines[0];
     let _app = machine
         .engine()

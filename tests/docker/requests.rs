@@ -58,6 +58,7 @@ fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs the released versions: just old-member"]
 fn releases_send_the_same_requests_except_for_restarts() -> anyhow::Result<()> {
     with_each_release(compare_requests)
 }

@@ -73,9 +73,7 @@ fn under_load(
     duration: Duration,
     disturb: impl FnOnce(&DockerEngine, &TestContainer) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let app = engine.run_named("app.example.org")?;
     let upstream = PublicUpstream::start()?;
     let server = start_server(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;

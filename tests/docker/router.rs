@@ -104,9 +104,7 @@ fn router_that_also_queries_a_public_server_resolves_every_query_timing() -> any
 /// The router's cache is disabled, so every query reaches the server.
 #[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     require(&["dnsmasq"])?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

@@ -21,13 +21,9 @@ const APP: &str = "app.example.org";
 
 #[test]
 fn docker_host_reaches_a_real_engine_with_a_bounded_number_of_logins() -> anyhow::Result<()> {
-    let Some(dockerd) = Dockerd::start(false)? else {
-        return Ok(());
-    };
+    let dockerd = Dockerd::launch(false)?;
     let engine = dockerd.engine();
-    let Some(sshd) = Sshd::start(engine.host())? else {
-        return Ok(());
-    };
+    let sshd = Sshd::start(engine.host())?;
     // These names are in variables, so each container must be inspected.
     let run = |number| engine.run(&["--env", &format!("VIRTUAL_HOST=n{number}.example.org")]);
     let _early: Vec<_> = (0..4).map(run).collect::<anyhow::Result<_>>()?;
@@ -52,9 +48,7 @@ fn docker_host_reaches_a_real_engine_with_a_bounded_number_of_logins() -> anyhow
 #[test]
 fn a_path_in_the_url_selects_the_socket() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
-    let Some(sshd) = Sshd::start("unix:///nonexistent")? else {
-        return Ok(());
-    };
+    let sshd = Sshd::start("unix:///nonexistent")?;
     let socket = engine.host().replace("unix://", "");
     let property = format!("docker_socket {}{socket}", sshd.url());
     launch_server(sshd.portolan(), &corefile(&property))?.await_host(APP)
@@ -63,9 +57,7 @@ fn a_path_in_the_url_selects_the_socket() -> anyhow::Result<()> {
 #[test]
 fn ssh_runs_only_as_the_user_that_the_server_switches_to() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
-    let Some(sshd) = Sshd::start(&engine.host())? else {
-        return Ok(());
-    };
+    let sshd = Sshd::start(&engine.host())?;
     let user = format!("{NOBODY}:{NOBODY}");
     let launch = sshd.portolan().args(["--user", &user]);
     let server = launch_server(launch.env("DOCKER_HOST", &sshd.url()), &corefile(""))?;
@@ -78,9 +70,7 @@ fn ssh_runs_only_as_the_user_that_the_server_switches_to() -> anyhow::Result<()>
 #[test]
 fn ssh_is_restarted_if_it_dies_and_killed_if_it_hangs_at_a_reload() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
-    let Some(sshd) = Sshd::start(&engine.host())? else {
-        return Ok(());
-    };
+    let sshd = Sshd::start(&engine.host())?;
     let property = format!("docker_socket {}", sshd.url());
     let server = launch_server(sshd.portolan(), &corefile(&property))?;
     server.await_host(APP)?;
@@ -167,9 +157,7 @@ fn ensure_reported(
     [error, remedy]: [&str; 2],
 ) -> anyhow::Result<()> {
     let engine = engine_with_app()?;
-    let Some(sshd) = Sshd::start(&engine.host())? else {
-        return Ok(());
-    };
+    let sshd = Sshd::start(&engine.host())?;
     let original = fs::read_to_string(sshd.file(file))?;
     fs::write(sshd.file(file), change(&original))?;
     let launch = sshd.portolan().env("DOCKER_HOST", &sshd.url());

@@ -13,7 +13,7 @@ use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 use portolan_testkit::program;
 use tempfile::TempDir;
 
-use crate::support::{needs, needs_root, portolan};
+use crate::support::portolan;
 
 /// The user ID of `nobody`, who owns the client's key.
 pub(super) const NOBODY: u32 = 65534;
@@ -47,12 +47,12 @@ dns:*:0:0::DIR:/bin/sh
 const CLIENT: &str = "\
 #!/bin/sh
 echo $$ $(id -u) >> DIR/runs
-exec /usr/bin/ssh -F DIR/ssh_config \"$@\"
+exec CLIENT -F DIR/ssh_config \"$@\"
 ";
 
 const START: &str = "\
 mount --bind DIR/passwd /etc/passwd && mount -t tmpfs -o mode=755 none /run && mkdir -m 755 /run/sshd &&
-ln -s \"$0\" /run/docker.sock && exec /usr/sbin/sshd -D -e -f DIR/sshd_config
+ln -s \"$0\" /run/docker.sock && exec SERVER -D -e -f DIR/sshd_config
 ";
 
 /// A running OpenSSH server with the account `dns`.
@@ -71,16 +71,17 @@ pub(super) struct SshRun {
 
 impl Sshd {
     /// Starts a server on which the default Docker socket leads to `engine`, a `unix://` URL.
-    /// Returns `None`, after printing a notice, if that is not possible here.
-    pub(super) fn start(engine: &str) -> anyhow::Result<Option<Self>> {
-        if !needs(&["sshd", "ssh", "ssh-keygen", "docker", "unshare", "mount"]) || !needs_root() {
-            return Ok(None);
-        }
+    pub(super) fn start(engine: &str) -> anyhow::Result<Self> {
+        program::require_root()?;
+        program::require(&["ssh-keygen", "docker", "unshare", "mount"])?;
+        let (client, server) = (program::find("ssh")?, program::find("sshd")?);
         let (directory, port) = (TempDir::new()?, free_port());
         let path = |name: &str| directory.path().join(name);
         let fill = |text: &str| {
             text.replace("PORT", &port.to_string())
                 .replace("DIR", &directory.path().display().to_string())
+                .replace("CLIENT", &client.display().to_string())
+                .replace("SERVER", &server.display().to_string())
         };
         let public_key = |name: &str| {
             let mut keygen = program::command("ssh-keygen");
@@ -111,11 +112,11 @@ impl Sshd {
             .args([fill(START).as_str(), socket])
             .start()?;
         process.wait_for_line("Server listening")?;
-        Ok(Some(Self {
+        Ok(Self {
             process,
             port,
             directory,
-        }))
+        })
     }
 
     /// Returns the URL of the engine behind the server.
@@ -125,7 +126,11 @@ impl Sshd {
 
     /// Returns a command that starts Portolan with this server's `ssh` command in its `PATH`.
     pub(super) fn portolan(&self) -> ProcessBuilder {
-        let path = format!("{}:/usr/bin:/bin", self.directory.path().display());
+        let path = format!(
+            "{}:{}",
+            self.directory.path().display(),
+            program::search_path()
+        );
         portolan().env("PATH", &path)
     }
 

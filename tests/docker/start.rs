@@ -136,9 +136,7 @@ fn the_first_answers_are_right_however_late_the_engine_is_timing() -> anyhow::Re
 
 #[test]
 fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let _app = engine.run_named("app.example.org")?;
     let upstream = PublicUpstream::start()?;
     let corefile = COREFILE

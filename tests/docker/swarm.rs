@@ -16,15 +16,14 @@ fn service_name_resolves_on_all_nodes_and_follows_its_tasks() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs the released versions: just old-member"]
 fn members_of_a_release_resolve_service_names() -> anyhow::Result<()> {
     with_each_release(|release| follow_a_service(ProcessBuilder::new(&release.binary)))
 }
 
 /// Creates, moves and removes services in a swarm of three nodes, the last of which runs `last`.
 fn follow_a_service(last: ProcessBuilder) -> anyhow::Result<()> {
-    let Some(site) = SimulatedLan::start(3)? else {
-        return Ok(());
-    };
+    let site = SimulatedLan::start(3)?;
     let [manager, second, third] = [0, 1, 2].map(|number| &site.machines[number]);
     let leader = manager.address();
     docker(manager, &format!("swarm init --advertise-addr {leader}"))?;

@@ -4,9 +4,7 @@
 //! Each `sh` block starts with a comment that names its hosts. A `txt` block after it holds lines
 //! that the commands must print, and such commands are repeated until they do.
 
-use std::fs::{
-    File, {self},
-};
+use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
@@ -28,8 +26,6 @@ const HOSTS: [(&str, &str); 2] = [("host-a", "192.168.1.10"), ("host-b", "192.16
 /// The test's replacement for the block that builds a release and installs it.
 const INSTALL: &str = "ln -s \"$BINARY\" ~/portolan";
 
-const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-
 /// The start of each script. It continues in the directory where the host's last block ended.
 const PROLOGUE: &str = "set -e -o pipefail
 hostname \"$0\"
@@ -40,9 +36,7 @@ trap 'pwd > ~/directory' EXIT
 #[test]
 fn the_tutorial_works_from_start_to_end() -> anyhow::Result<()> {
     require(&["bash", "dnsmasq", "hostname"])?;
-    let Some(site) = SimulatedLan::start(HOSTS.len())? else {
-        return Ok(());
-    };
+    let site = SimulatedLan::start(HOSTS.len())?;
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/tutorial.md");
     let mut page = fs::read_to_string(path)?;
     let mut hosts = Vec::new();
@@ -138,7 +132,10 @@ impl<'a> HostShell<'a> {
             .args([&format!("{PROLOGUE}{commands}"), self.name])
             .env_clear()
             .env("HOME", home)
-            .env("PATH", format!("{}:{SYSTEM_PATH}", home.display()))
+            .env(
+                "PATH",
+                format!("{}:{}", home.display(), program::search_path()),
+            )
             .env("DOCKER_HOST", self.machine.engine().host())
             .env("BINARY", BINARY)
             // This shell exits. If the tests run in a container, the orphaned server would take

@@ -16,7 +16,6 @@ use super::{ready, report};
 use crate::blocklist::fixture::respond;
 use crate::blocklist::nginx::ListServer;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::support::needs;
 
 /// The limit and the hardening of the shipped Compose files, without swap. Host networking lets the
 /// server reach nginx and the upstream.
@@ -57,9 +56,7 @@ fn list(version: usize) -> anyhow::Result<String> {
 
 #[test]
 fn two_million_names_are_refreshed_in_128_megabytes_without_losing_a_query() -> anyhow::Result<()> {
-    let Some((engine, image)) = ready()?.filter(|_| needs(&["nginx"])) else {
-        return Ok(());
-    };
+    let (engine, image) = ready()?;
     let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);
     lists.put("ads.txt", list(0)?)?;
     let addr = SocketAddr::from((Ipv4Addr::new(127, 86, 4, 1), free_port()));

@@ -8,7 +8,6 @@ use portolan_testkit::program;
 use tempfile::TempDir;
 
 use super::super::engine::DockerEngine;
-use crate::support::skip;
 
 /// A locally built Portolan image that is removed on drop.
 #[derive(Clone, Debug)]
@@ -18,15 +17,14 @@ pub(super) struct BuiltImage {
 }
 
 impl BuiltImage {
-    /// Builds the Dockerfile's `prebuilt` target. Returns `None`, after printing a notice, if
-    /// `dist/portolan` does not exist.
-    pub(super) fn build(engine: &DockerEngine) -> anyhow::Result<Option<Self>> {
+    /// Builds the Dockerfile's `prebuilt` target.
+    pub(super) fn build(engine: &DockerEngine) -> anyhow::Result<Self> {
         let source = Path::new(env!("CARGO_MANIFEST_DIR"));
         let binary = source.join("dist/portolan");
-        if !binary.exists() {
-            skip("needs dist/portolan: just dist");
-            return Ok(None);
-        }
+        ensure!(
+            binary.exists(),
+            "dist/portolan is missing: `just dist` builds it"
+        );
         let base = import_base(engine)?;
         let context = TempDir::new()?;
         fs::create_dir(context.path().join("dist"))?;
@@ -59,10 +57,10 @@ impl BuiltImage {
             "portolan.test",
             directory,
         ])?;
-        Ok(Some(Self {
+        Ok(Self {
             name,
             engine: engine.clone(),
-        }))
+        })
     }
 
     pub(super) fn name(&self) -> &str {

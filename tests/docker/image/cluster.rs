@@ -70,9 +70,7 @@ const UPSTREAMS: [&str; 2] = ["8.8.8.8", "1.1.1.1"];
 
 #[test]
 fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
-    let Some(fixture) = ClusterFixture::start()? else {
-        return Ok(());
-    };
+    let fixture = ClusterFixture::start()?;
     let [one, two] = fixture.up(|text| text.to_owned())?;
     fixture.ensure_shared()?;
     for host in HOSTS {
@@ -105,9 +103,7 @@ fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
 
 #[test]
 fn two_hosts_that_were_given_no_node_name_share_names() -> anyhow::Result<()> {
-    let Some(fixture) = ClusterFixture::start()? else {
-        return Ok(());
-    };
+    let fixture = ClusterFixture::start()?;
     let projects = fixture.up(without_name)?;
     fixture.ensure_shared()?;
     projects.iter().try_for_each(MachineProject::down)
@@ -118,9 +114,7 @@ fn two_hosts_that_were_given_no_node_name_share_names() -> anyhow::Result<()> {
 /// packets to it.
 #[test]
 fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Result<()> {
-    let Some(fixture) = ClusterFixture::start()? else {
-        return Ok(());
-    };
+    let fixture = ClusterFixture::start()?;
     let projects = fixture.up(|text| in_host_network(&without_name(text)))?;
     fixture.ensure_shared()?;
     for project in &projects {
@@ -154,12 +148,9 @@ struct MachineProject<'a> {
 }
 
 impl ClusterFixture {
-    /// Sets up the hosts and upstreams. Returns `None`, after printing a notice, if a prerequisite
-    /// is missing.
-    fn start() -> anyhow::Result<Option<Self>> {
-        let Some((site, image)) = super::machines(HOSTS.len())? else {
-            return Ok(None);
-        };
+    /// Sets up the hosts and upstreams.
+    fn start() -> anyhow::Result<Self> {
+        let (site, image) = super::machines(HOSTS.len())?;
         for (machine, host) in site.machines.iter().zip(HOSTS) {
             machine.enter(|| {
                 ip(&format!("addr add {host}/24 brd + dev eth0"))?;
@@ -174,11 +165,11 @@ impl ClusterFixture {
             };
             UPSTREAMS.into_iter().map(upstream).collect()
         })?;
-        Ok(Some(Self {
+        Ok(Self {
             _upstreams: upstreams,
             site,
             image,
-        }))
+        })
     }
 
     /// Starts the project on both hosts, with `change` applied to its files, and waits until the
@@ -310,10 +301,7 @@ fn outside() -> String {
 
 /// Runs `ip` in the current thread's network namespace.
 fn ip(arguments: &str) -> anyhow::Result<()> {
-    let output = program::command("ip")
-        .args(arguments.split(' '))
-        .env("PATH", program::search_path())
-        .output()?;
+    let output = program::command("ip").args(arguments.split(' ')).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "ip {arguments}: {stderr}");
     Ok(())

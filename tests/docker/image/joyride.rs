@@ -150,9 +150,7 @@ const COREFILE: &str = "\
 
 #[test]
 fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> {
-    let Some((site, image)) = super::machines(1)? else {
-        return Ok(());
-    };
+    let (site, image) = super::machines(1)?;
     let (machine, host) = (&site.machines[0], site.machines[0].address());
     let files = JoyrideFiles::new(&image, SINGLE)?;
     machine.compose(files.path(), &[("HOSTIP", host)], &["up", "--detach"])?;
@@ -203,9 +201,7 @@ fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> 
 
 #[test]
 fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Result<()> {
-    let Some((site, image)) = super::machines(2)? else {
-        return Ok(());
-    };
+    let (site, image) = super::machines(2)?;
     let files = JoyrideFiles::new(&image, HOST)?;
     let mut apps = Vec::new();
     for (machine, label) in site.machines.iter().zip(["one", "two"]) {
@@ -247,9 +243,7 @@ fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Res
 
 #[test]
 fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Result<()> {
-    let Some((site, image)) = super::machines(1)? else {
-        return Ok(());
-    };
+    let (site, image) = super::machines(1)?;
     let machine = &site.machines[0];
     let files = JoyrideFiles::new(&image, CLUSTER)?;
     let nodes = ["coredns-node1", "coredns-node2", "coredns-node3"];

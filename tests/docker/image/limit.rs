@@ -88,9 +88,7 @@ fn respond(query: &ReceivedQuery) -> UpstreamAction {
 
 #[test]
 fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
-    let Some((engine, image)) = ready()? else {
-        return Ok(());
-    };
+    let (engine, image) = ready()?;
     let runtime = Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::start(respond))?;
     let addr = SocketAddr::from((Ipv4Addr::new(127, 86, 3, 1), free_port()));

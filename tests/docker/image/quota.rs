@@ -35,9 +35,7 @@ const COREFILE: &str = "\
 
 #[test]
 fn a_quota_of_cores_decides_the_number_of_sockets() -> anyhow::Result<()> {
-    let Some((engine, image)) = ready()? else {
-        return Ok(());
-    };
+    let (engine, image) = ready()?;
     let cores = std::thread::available_parallelism()?.get();
     // The quota is rounded down, but to at least one core.
     for (quota, expected) in [("0.5", 1), ("1", 1), ("1.9", 1), ("2", 2)] {

@@ -25,9 +25,7 @@ const OWN_NAME: &str = "registry.example.org/portolan:1";
 
 #[test]
 fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<()> {
-    let Some((site, directory)) = ready(1)? else {
-        return Ok(());
-    };
+    let (site, directory) = ready(1)?;
     let machine = &site.machines[0];
     let host = machine.address();
     let _app = named(machine, "app.example.org")?;
@@ -59,9 +57,7 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
 
 #[test]
 fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow::Result<()> {
-    let Some((site, directory)) = ready(2)? else {
-        return Ok(());
-    };
+    let (site, directory) = ready(2)?;
     let [one, two] = [&site.machines[0], &site.machines[1]];
     let seeds = format!("{},{}", one.address(), two.address());
     let settings = |machine: &SimulatedHost, name: &str| -> anyhow::Result<Vec<(String, String)>> {
@@ -105,9 +101,7 @@ pub(super) fn ensure_writable_state(machine: &SimulatedHost) -> anyhow::Result<(
 
 #[test]
 fn the_compose_file_for_blocking_applies_a_rule_on_both_hosts() -> anyhow::Result<()> {
-    let Some((site, directory)) = ready(2)? else {
-        return Ok(());
-    };
+    let (site, directory) = ready(2)?;
     let (directory, [one, two]) = (directory.path(), [&site.machines[0], &site.machines[1]]);
     let token = directory.join("console.token");
     fs::write(&token, "0123456789abcdef0123456789abcdef\n")?;
@@ -158,12 +152,9 @@ fn the_compose_file_for_blocking_applies_a_rule_on_both_hosts() -> anyhow::Resul
     Ok(())
 }
 
-/// Starts `count` machines with the image and copies the Compose files. Returns `None`, after
-/// printing a notice, if a prerequisite is missing.
-fn ready(count: usize) -> anyhow::Result<Option<(SimulatedLan, TempDir)>> {
-    let Some((site, image)) = super::machines(count)? else {
-        return Ok(None);
-    };
+/// Starts `count` machines with the image and copies the Compose files.
+fn ready(count: usize) -> anyhow::Result<(SimulatedLan, TempDir)> {
+    let (site, image) = super::machines(count)?;
     for machine in &site.machines {
         for name in NAMES {
             machine.engine().docker(&["tag", image.name(), name])?;
@@ -183,7 +174,7 @@ fn ready(count: usize) -> anyhow::Result<Option<(SimulatedLan, TempDir)>> {
         .arg(directory.path())
         .status()?;
     ensure!(open.success(), "chmod: {open}");
-    Ok(Some((site, directory)))
+    Ok((site, directory))
 }
 
 /// Returns the variables that every Compose file requires.

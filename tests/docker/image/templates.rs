@@ -27,9 +27,7 @@ const UPSTREAM: &str = ".:5300 {\n erratic {\n drop 0\n }\n}\n";
 
 #[test]
 fn each_template_keeps_to_its_format_and_gives_a_working_server() -> anyhow::Result<()> {
-    let Some((site, image)) = super::machines(1)? else {
-        return Ok(());
-    };
+    let (site, image) = super::machines(1)?;
     let machine = &site.machines[0];
     let engine = machine.engine();
     engine.docker(&["tag", image.name(), IMAGE])?;
