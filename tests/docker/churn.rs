@@ -8,13 +8,14 @@ use hickory_proto::op::ResponseCode;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::docker::EngineControl;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
-use tempfile::TempDir;
 
 use super::fake::{FakeEngine, container};
-use super::restart::points_to_host;
+use super::restart::{await_more_queries, points_to_host};
 use super::server::start_server;
+use crate::server::TestServer;
 
-/// A Corefile with a short linger time and NXDOMAIN for unknown names.
+/// A Corefile with a short linger time and NXDOMAIN for unknown names. The containers that restart
+/// have an engine and a server block of their own, with a linger time that outlasts any stall.
 const COREFILE: &str = "\
 .:@dns {
     docker-cluster {
@@ -26,9 +27,18 @@ const COREFILE: &str = "\
     }
     prometheus :@metrics
 }
+pair.example.org:@dns {
+    docker-cluster {
+        docker_socket PAIR
+        host_ip 192.168.16.61
+        label NAMES_LABEL
+        linger 10m
+        unknown_action nxdomain
+    }
+}
 ";
 
-/// The `linger` value in `COREFILE`.
+/// The short `linger` value in `COREFILE`.
 const LINGER: Duration = Duration::from_millis(300);
 
 const CHANGE_INTERVAL: Duration = Duration::from_millis(10);
@@ -50,15 +60,16 @@ type GenerationStartTimes = Vec<Instant>;
 
 #[test]
 fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
-    let directory = TempDir::new()?;
-    let engine = FakeEngine::start(&directory)?;
+    let (engine, pair) = (FakeEngine::in_temp_dir()?, FakeEngine::in_temp_dir()?);
     let control = engine.control();
     for (id, target) in [("pair-1", "192.0.2.1"), ("pair-2", "192.0.2.2")] {
-        control.run(container(id, "pair.example.org").with("portolan.target", target));
+        pair.control()
+            .run(container(id, "pair.example.org").with("portolan.target", target));
     }
     control.run(container("steady", "steady.example.org"));
     let mut generations = vec![swing(&control, 0)];
-    let server = start_server(&COREFILE.replace("SOCKET", &engine.host()))?;
+    let corefile = COREFILE.replace("SOCKET", &engine.host());
+    let server = start_server(&corefile.replace("PAIR", &pair.host()))?;
     server.await_addresses("pair.example.org", &["192.0.2.1", "192.0.2.2"])?;
     server.await_addresses("swing.example.org", &["10.0.0.0"])?;
     let changes = server.metric_with("portolan_table_changes_total", &[])?;
@@ -70,24 +81,12 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
     ];
     let plan = LoadPlan {
         names: names.map(str::to_owned).to_vec(),
-        ..LoadPlan::new("", RATE, 2 * TEST_TIMEOUT)
+        ..LoadPlan::new("", RATE, 4 * TEST_TIMEOUT)
     };
     let resident = server.process.resident_kib()?;
     let load = LoadGenerator::start(server.addr(), &plan, check_answer)?;
-    churn(&control, &mut generations);
-    // Keep the load running until it has seen the last generation.
-    let has_last = |found: Vec<IpAddr>| {
-        found.iter().filter_map(generation).max() == Some(generations.len() - 1)
-    };
-    ensure!(
-        eventually(|| server.addresses("swing.example.org").is_ok_and(has_last)),
-        "the last change is not served"
-    );
-    let sent = load.sent();
-    ensure!(
-        eventually(|| load.sent() > sent + names.len()),
-        "the load has ended"
-    );
+    churn(&server, &control, &pair.control(), &mut generations)?;
+    await_more_queries(&load)?;
     let report = load.stop();
     let growth = server.process.resident_kib()?.saturating_sub(resident);
 
@@ -114,10 +113,14 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
 
 /// Creates and destroys containers at a steady rate. Every ten changes, both `pair` containers
 /// restart and `swing.example.org` moves to a new container.
-fn churn(control: &EngineControl, generations: &mut GenerationStartTimes) {
-    let start = clock();
+fn churn(
+    server: &TestServer,
+    control: &EngineControl,
+    pair: &EngineControl,
+    generations: &mut GenerationStartTimes,
+) -> anyhow::Result<()> {
     for change in 0..CHANGES {
-        pause((CHANGE_INTERVAL * change).saturating_sub(start.elapsed()));
+        pause(CHANGE_INTERVAL);
         let id = format!("noise-{}", change % 50 / 2);
         if change % 2 == 0 {
             control.run(container(&id, &format!("{id}.example.org")));
@@ -125,13 +128,29 @@ fn churn(control: &EngineControl, generations: &mut GenerationStartTimes) {
             control.destroy(&id);
         }
         match change % 10 {
-            0 => control.restart("pair-1"),
-            5 => control.restart("pair-2"),
+            0 => pair.restart("pair-1"),
+            5 => pair.restart("pair-2"),
             7 => generations.push(swing(control, generations.len())),
             8 => control.destroy(&format!("swing-{}", generations.len() - 2)),
+            // Generations that piled up during a stall would not fit into one answer.
+            9 => await_generation(server, generations.len() - 1)?,
             _ => {}
         }
     }
+    Ok(())
+}
+
+/// Waits until `newest` is the newest generation that is served.
+fn await_generation(server: &TestServer, newest: usize) -> anyhow::Result<()> {
+    eventually(|| {
+        let found = server.addresses("swing.example.org")?;
+        let served = found.iter().filter_map(generation).max();
+        ensure!(
+            served == Some(newest),
+            "generation {served:?}, not {newest}"
+        );
+        Ok(())
+    })
 }
 
 /// Starts a container for `swing.example.org` whose address encodes `generation`, and returns the

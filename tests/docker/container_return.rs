@@ -4,19 +4,19 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::program::require;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{clock, pause, time_limit};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 
-use super::engine::DockerEngine;
+use super::fake::{FakeEngine, container};
 use super::server::{HOST_IP, addresses, start_server};
 use crate::dns::router::DnsmasqRouter;
 use crate::dns::upstream::ScriptedUpstream;
 
-const NEGATIVE_TTL: Duration = Duration::from_secs(10);
+const NEGATIVE_TTL: Duration = Duration::from_secs(2);
 
 /// dnsmasq counts TTLs in whole seconds, and the client queries at intervals.
 const ROUNDING: Duration = Duration::from_millis(1_500);
@@ -24,12 +24,9 @@ const ROUNDING: Duration = Duration::from_millis(1_500);
 const PUBLIC: [u8; 4] = [203, 0, 113, 5];
 
 #[test]
-fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -> anyhow::Result<()>
-{
-    let engine = DockerEngine::connect()?;
-    require(&["dnsmasq"])?;
+fn a_container_that_returns_is_back_within_the_negative_ttl() -> anyhow::Result<()> {
     // The public zone denies the first name, and has another address for the second.
-    let names = ["denied", "public"].map(|it| format!("{it}-{}.ilude.com", std::process::id()));
+    let names = ["denied.ilude.com", "public.ilude.com"];
     let public =
         ScriptedUpstream::start(
             |query| match query.qname.to_string().starts_with("public") {
@@ -40,13 +37,16 @@ fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -
                     .send(),
             },
         )?;
-    let container = engine.run_named(&names.join(","))?;
+    let engine = FakeEngine::in_temp_dir()?;
+    engine.control().put(container("c1", &names.join(",")));
     let server = start_server(&format!(
         ".:@dns {{
     docker-cluster {{
+        {}
         host_ip {HOST_IP}
         label NAMES_LABEL
-        ttl 5
+        linger 0s
+        ttl 1
         negative_ttl {}
         fallthrough
     }}
@@ -54,38 +54,40 @@ fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -
     cache 300
 }}
 ",
+        engine.property(),
         NEGATIVE_TTL.as_secs(),
         public.addr(),
     ))?;
-    server.await_host(&names[1])?;
+    server.await_host(names[1])?;
     let router = DnsmasqRouter::start(server.addr(), public.addr(), &[])?;
-    let query = || -> anyhow::Result<Vec<Vec<IpAddr>>> {
-        pause(Duration::from_millis(200));
-        let client = DnsClient::udp(router.addr());
-        let responses = names.iter().map(|name| client.query(name, RecordType::A));
-        responses
-            .map(|response| Ok(addresses(&response?)))
-            .collect()
+    let await_answers = |expected: &[Vec<IpAddr>]| {
+        eventually(|| {
+            for (name, expected) in names.iter().zip(expected) {
+                let response = DnsClient::udp(router.addr()).query(name, RecordType::A)?;
+                let is_final = response.metadata.response_code != ResponseCode::ServFail;
+                ensure!(
+                    is_final && addresses(&response) == *expected,
+                    "{response:?}"
+                );
+            }
+            Ok(())
+        })
+        .with_context(|| router.output())
     };
     let local = vec![vec![IpAddr::from(HOST_IP)]; 2];
-    ensure!(query()? == local, "{}", router.output());
+    await_answers(&local)?;
 
-    container.stop()?;
-    let (stopped, mut last) = (clock(), None);
-    while stopped.elapsed() < Duration::from_secs(60) {
-        last = Some(query()?);
-    }
-    let last = last.context("no query")?;
-    ensure!(last == [vec![], vec![IpAddr::from(PUBLIC)]], "{last:?}");
+    engine.control().stop("c1");
+    await_answers(&[vec![], vec![IpAddr::from(PUBLIC)]])?;
 
-    container.start()?;
+    // With the upstream's TTL, the router would keep these answers for minutes.
+    engine.control().start("c1");
     let started = clock();
-    while query()? != local {
-        let waited = started.elapsed();
-        ensure!(
-            waited < NEGATIVE_TTL + time_limit(ROUNDING),
-            "not back after {waited:?}"
-        );
-    }
+    await_answers(&local)?;
+    let waited = started.elapsed();
+    ensure!(
+        waited < NEGATIVE_TTL + time_limit(ROUNDING),
+        "back after {waited:?}"
+    );
     Ok(())
 }

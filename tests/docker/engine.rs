@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::program;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -241,7 +242,7 @@ impl TestContainer {
     /// the Unix epoch.
     pub(super) fn event(&self, action: &str, since: Duration) -> anyhow::Result<Duration> {
         let about = format!("container={}", self.name);
-        self.engine.event(&about, action, since)
+        eventually(|| self.engine.event(&about, action, since))
     }
 
     /// Runs a `docker` command with the container's name as the last argument.

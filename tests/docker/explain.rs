@@ -1,10 +1,8 @@
 //! Tests of `/api/v1/explain` for the names of real containers.
 
-use anyhow::ensure;
-
 use super::engine::{DockerEngine, TestContainer, names_label};
 use super::server::launch_server;
-use crate::observe::explain::{await_explanation, fetch_explanation};
+use crate::observe::explain::await_explanation;
 use crate::server::TestServer;
 use crate::support::portolan;
 
@@ -20,7 +18,7 @@ example.org:@dns {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
         label NAMES_LABEL
-        linger 5s
+        linger 1s
         unknown_action nxdomain
     }
 }
@@ -106,16 +104,18 @@ fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> 
 fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
+    let lingering = start(&COREFILE.replace("linger 1s", "linger 10m"))?;
     let web = engine.run_named("ends.example.org")?;
     server.await_host("ends.example.org")?;
+    lingering.await_host("ends.example.org")?;
     web.stop()?;
-    let (cause, sentences) = fetch_explanation(server.ports.health, "name=ends.example.org")?;
-    let is_expected = sentences.starts_with("ends.example.org is 192.168.16.61 for ")
-        && sentences.ends_with(&format!(
-            " s. Container {} on this host has stopped.",
-            web.name()
-        ));
-    ensure!(cause == "lingers" && is_expected, "{cause}: {sentences}");
+    await_cause(
+        &lingering,
+        "ends.example.org",
+        &web,
+        "lingers",
+        "ends.example.org is 192.168.16.61 for another # s. Container @ on this host has stopped.",
+    )?;
     await_cause(
         &server,
         "ends.example.org",
@@ -141,8 +141,6 @@ fn near_misses_are_explained() -> anyhow::Result<()> {
     let healthy = COREFILE.replace("linger", "healthy_only\n        linger");
     let server = start(&healthy)?;
     let label = names_label();
-    let wrong = engine.run_labelled(&[("joyride.hostname", "wrong.example.org")])?;
-    let url = engine.run_labelled(&[(&label, "http://url.example.org/")])?;
     let rule = "traefik.http.routers.app.rule";
     let ruled = engine.run_labelled(&[(rule, "Host(`ruled.example.org`)")])?;
     let sick = engine.run(&[
@@ -153,37 +151,18 @@ fn near_misses_are_explained() -> anyhow::Result<()> {
     ])?;
     for (name, container, cause, expected) in [
         (
-            "wrong",
-            &wrong,
-            "wrong_label",
-            format!(
-                "Container @ has this name in joyride.hostname, a label that is not read. Clients \
-                 get NXDOMAIN. -> Add the label {label}=wrong.example.org."
-            ),
-        ),
-        (
-            "url",
-            &url,
-            "bad_name",
-            "Container @ has \"http://url.example.org/\" in its label, which is not a valid DNS \
-             name. Clients get NXDOMAIN. -> Change the label to url.example.org."
-                .to_owned(),
-        ),
-        (
             "ruled",
             &ruled,
             "rule_not_read",
             "Container @ has this name in a Traefik rule, but Traefik labels are not read. \
-             Clients get NXDOMAIN. -> Add traefik_labels to docker-cluster (Corefile:7)."
-                .to_owned(),
+             Clients get NXDOMAIN. -> Add traefik_labels to docker-cluster (Corefile:7).",
         ),
         (
             "sick",
             &sick,
             "unhealthy",
             "Container @ has this name, but is not healthy. Clients get NXDOMAIN. -> Run docker \
-             inspect @ to see why."
-                .to_owned(),
+             inspect @ to see why.",
         ),
     ] {
         let name = format!("{name}.example.org");

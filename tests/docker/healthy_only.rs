@@ -1,7 +1,5 @@
 //! Tests of `healthy_only` with containers that have a health check.
 
-use std::time::Duration;
-
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::wait::eventually;
@@ -30,7 +28,6 @@ fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<
     let sick = run_checked(&engine, "sick.example.org")?;
     let _unchecked = engine.run_named("unchecked.example.org")?;
     server.await_host("unchecked.example.org")?;
-    // The first health check runs only after a second.
     ensure!(
         server.addresses("sick.example.org")?.is_empty(),
         "not healthy yet"
@@ -65,7 +62,7 @@ fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
     }
     let server = start_server(COREFILE)?;
     server.await_host("well.example.org")?;
-    portolan_testkit::wait::pause(Duration::from_millis(300));
+    server.process.wait_for_line("connected to Docker daemon")?;
     ensure!(
         server.addresses("sick.example.org")?.is_empty(),
         "it is not healthy"

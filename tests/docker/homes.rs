@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::ensure;
+use portolan_testkit::wait::pause;
 
 use super::engine::DockerEngine;
 use super::project::ComposeProject;
@@ -16,7 +18,7 @@ const COREFILE: &str = "\
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
-        linger 1m
+        linger 10m
         unknown_action nxdomain
         LINE
     }
@@ -150,6 +152,7 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
                     wrong.get_or_insert_with(|| format!("{name}: {found:?}"));
                 }
             }
+            pause(Duration::from_millis(10));
         }
         ensure!(wrong.is_none(), "{wrong:?}\n{}", server.output());
         ensure!(recreated.wait()?.success(), "docker-compose up");

@@ -9,6 +9,7 @@ use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::program::{self, require};
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
@@ -164,12 +165,14 @@ fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
         }
     }
 
-    let counted = dropped()? - before;
-    ensure!(
-        (counted - 6.0).abs() < 0.5,
-        "{counted} queries dropped, not 6"
-    );
-    Ok(())
+    eventually(|| {
+        let counted = dropped()? - before;
+        ensure!(
+            (counted - 6.0).abs() < 0.5,
+            "{counted} queries dropped, not 6"
+        );
+        Ok(())
+    })
 }
 
 #[test]

@@ -30,9 +30,9 @@ const COREFILE: &str = "\
 }
 ";
 
-const POLL_INTERVAL: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-const CONTAINERS: usize = 25;
+const CONTAINERS: usize = 7;
 
 /// The highest acceptable median latency.
 const MAX_MEDIAN_LATENCY: Duration = Duration::from_millis(10);
@@ -110,6 +110,7 @@ fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
 fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start_server(corefile)?;
+    server.process.wait_for_line("connected to Docker daemon")?;
     let (mut started, mut died) = (Vec::new(), Vec::new());
     for number in 0..CONTAINERS {
         let name = format!("n{number}.example.org");

@@ -49,7 +49,7 @@ const COREFILE: &str = "\
 
 /// A labeled container, the server under test and its upstream.
 struct SingleNodeFixture {
-    /// The container with the names `app.ilude.com` and `api.ilude.com`.
+    /// The container with the names `app` and `api` of [`own_name`].
     app: TestContainer,
     server: TestServer,
     upstream: PublicUpstream,
@@ -59,11 +59,14 @@ impl SingleNodeFixture {
     /// Starts everything and waits until the names resolve.
     fn start() -> anyhow::Result<Self> {
         let engine = DockerEngine::connect()?;
-        let app = engine.run_labelled(&[("joyride.host.name", "app.ilude.com,api.ilude.com")])?;
+        let names = format!("{},{}", own_name("app"), own_name("api"));
+        let app = engine.run_labelled(&[("joyride.host.name", &names)])?;
         let upstream = PublicUpstream::start()?;
         let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
         let server = start_server(&corefile)?;
-        server.await_host("app.ilude.com")?;
+        // Queries for a name that is not known yet would be forwarded.
+        server.process.wait_for_line("connected to Docker daemon")?;
+        server.await_host(&own_name("app"))?;
         Ok(Self {
             app,
             server,
@@ -72,12 +75,17 @@ impl SingleNodeFixture {
     }
 }
 
+/// Returns a name that no container of another test has, since all tests share the engine.
+fn own_name(label: &str) -> String {
+    format!("{label}-{}.ilude.com", std::process::id())
+}
+
 #[test]
 fn names_in_labels_have_the_address_of_the_host() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     let server = &fixture.server;
     for client in [server.udp(), server.tcp()] {
-        for name in ["app.ilude.com", "api.ilude.com", "ApP.iLuDe.CoM"] {
+        for name in &["app", "api", "ApP"].map(own_name) {
             let response = client.query(name, RecordType::A)?;
             ensure!(
                 addresses(&response) == [IpAddr::V4(HOST_IP)],
@@ -106,7 +114,7 @@ fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
             RecordType::SRV,
             RecordType::CNAME,
         ] {
-            ensure_no_data(&client.query("app.ilude.com", qtype)?)?;
+            ensure_no_data(&client.query(&own_name("app"), qtype)?)?;
         }
     }
     ensure!(fixture.upstream.count() == 0, "the upstream was asked");
@@ -140,7 +148,7 @@ fn a_removed_container_lingers_and_then_is_forwarded_timing() -> anyhow::Result<
     let removed = start.elapsed();
     fixture
         .server
-        .await_addresses("app.ilude.com", &[&OUTSIDE.to_string()])?;
+        .await_addresses(&own_name("app"), &[&OUTSIDE.to_string()])?;
     let gone = start.elapsed();
     let linger = Duration::from_secs(5);
     ensure!(gone >= linger, "gone after {gone:?}");
@@ -150,6 +158,6 @@ fn a_removed_container_lingers_and_then_is_forwarded_timing() -> anyhow::Result<
     );
     fixture
         .server
-        .await_addresses("api.ilude.com", &[&OUTSIDE.to_string()])?;
+        .await_addresses(&own_name("api"), &[&OUTSIDE.to_string()])?;
     Ok(())
 }

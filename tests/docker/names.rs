@@ -93,7 +93,9 @@ fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
 #[test]
 fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
     let project = ComposeProject::new("c", COMPOSE_FILE)?;
-    let server = start("{container}.lan\nlinger 60s")?;
+    let server = start("{container}.lan\nlinger 10m")?;
+    // A container of the first list would not be logged as started.
+    server.process.wait_for_line("connected to Docker daemon")?;
     project.compose(&["up", "-d"])?;
     let name = format!("{}_db_1.lan", project.name());
     server.await_host(&name)?;
@@ -106,12 +108,14 @@ fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
             "a gap:\n{}",
             server.output()
         );
+        pause(Duration::from_millis(10));
     }
     ensure!(recreated.wait()?.success(), "docker-compose up");
     server.await_host(&name)?;
+    server.await_count("started with hostnames", 2)?;
     let started = server.count("started with hostnames");
     let of_this = server.count(&format!("[{name}]"));
-    ensure!(started > 1 && of_this >= started, "{}", server.output());
+    ensure!(of_this >= started, "{}", server.output());
     Ok(())
 }
 
@@ -119,15 +123,17 @@ fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
 fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{container}.lan")?;
+    let lingering = start("{container}.lan\nlinger 10m")?;
     let container = engine.run(&[])?;
     let (before, after) = (
         container.name().to_owned(),
         format!("{}-b", container.name()),
     );
     server.await_host(&format!("{before}.lan"))?;
+    lingering.await_host(&format!("{before}.lan"))?;
     engine.docker(&["rename", &before, &after])?;
-    server.await_host(&format!("{after}.lan"))?;
-    server.await_host(&format!("{before}.lan"))?;
+    lingering.await_host(&format!("{after}.lan"))?;
+    lingering.await_host(&format!("{before}.lan"))?;
     server.await_rcode(&format!("{before}.lan"), ResponseCode::NXDomain)?;
     server.await_host(&format!("{after}.lan"))?;
     engine.docker(&["rename", &after, &before]).map(drop)
@@ -257,7 +263,10 @@ fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
     }
     let _caddy = engine.run_labelled(&[("caddy", "https://site.lan:8443 {$X}")])?;
     server.await_host("site.lan")?;
-    ensure!(server.count("has variables that cannot be used, ignoring: VIRTUAL_HOST = ") > 0);
+    server.await_count(
+        "has variables that cannot be used, ignoring: VIRTUAL_HOST = ",
+        1,
+    )?;
     let _off = engine.run(&["--env=VIRTUAL_HOST=off.lan", "--label=portolan.names=off"])?;
     let rule = ("traefik.http.routers.r.rule", "Host(`rule.lan`)");
     let _rule = engine.run_labelled(&[rule])?;
@@ -284,7 +293,7 @@ fn members_of_a_cluster_share_names_by_patterns() -> anyhow::Result<()> {
     let member = |port: u16, lines: &str| {
         let cluster = format!(
             "{lines}\ncluster_enabled true\ncluster_bind_addr 127.0.0.1\ncluster_port {port}\n\
-             cluster_seeds 127.0.0.1:{} 127.0.0.1:{}\nnode_name n{port}",
+             cluster_seeds 127.0.0.1:{} 127.0.0.1:{}\nnode_name n{port}\ncluster_dead_hold 10m",
             ports[0], ports[1]
         );
         let corefile = COREFILE.replace("names PATTERNS", &cluster);
@@ -321,7 +330,7 @@ fn name_collision_between_projects_on_two_hosts_is_logged() -> anyhow::Result<()
             ".:@dns {{\n docker-cluster {{\n docker_socket {}\n host_ip 192.168.16.{last}\n \
              names {{service}}.lan\n cluster_enabled true\n cluster_bind_addr 127.0.0.1\n \
              cluster_port {port}\n cluster_seeds 127.0.0.1:{} 127.0.0.1:{}\n node_name {project}\n \
-             }}\n}}\n",
+             cluster_dead_hold 10m\n }}\n}}\n",
             engine.host(),
             ports[0],
             ports[1]

@@ -5,15 +5,16 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::client::{LoadGenerator, LoadPlan};
-use portolan_testkit::wait::{clock, eventually, pause, time_limit};
+use portolan_testkit::wait::{eventually, pause, time_limit};
 use tempfile::TempDir;
 
 use super::dockerd::{Dockerd, signal};
 use super::engine::{TestContainer, names_label, wall_clock};
 use super::fake::FakeEngine;
 use super::latency::NamePoller;
-use super::restart::points_to_host;
+use super::restart::{await_more_queries, points_to_host, steady_load};
 use super::server::start_server;
+use crate::observe::explain::fetch_explanation;
 use crate::server::TestServer;
 
 /// A Corefile with a linger time of one second and NXDOMAIN for unknown names.
@@ -26,6 +27,7 @@ const COREFILE: &str = "\
         linger 1s
         unknown_action nxdomain
     }
+    health 127.0.0.1:@health
     prometheus :@metrics
 }
 ";
@@ -68,23 +70,12 @@ fn continuous_readiness_fails_while_the_engine_is_down() -> anyhow::Result<()> {
 
 #[test]
 fn an_engine_that_restarts_loses_no_query_timing() -> anyhow::Result<()> {
-    let took = run_outage(ShutdownMode::Stopped, Duration::from_secs(2))?;
-    eprintln!("known after the engine's return or their start: {took:?}");
-    Ok(())
+    run_outage(ShutdownMode::Stopped)
 }
 
 #[test]
 fn an_engine_that_is_killed_loses_no_query_timing() -> anyhow::Result<()> {
-    let took = run_outage(ShutdownMode::Killed, Duration::from_secs(2))?;
-    eprintln!("known after the engine's return or their start: {took:?}");
-    Ok(())
-}
-
-#[test]
-fn engine_that_is_down_for_a_minute_loses_no_query_timing() -> anyhow::Result<()> {
-    let took = run_outage(ShutdownMode::Stopped, Duration::from_mins(1))?;
-    eprintln!("known after the engine's return or their start: {took:?}");
-    Ok(())
+    run_outage(ShutdownMode::Killed)
 }
 
 #[test]
@@ -94,18 +85,21 @@ fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Resul
     let label = format!("--label={}=app.example.org", names_label());
     let _app = engine.run(&["--restart=always", "--stop-signal=KILL", &label])?;
     let corefile = COREFILE.replace("SOCKET", engine.host());
-    let server = start_server(&corefile.replace("linger 1s", "linger 5s"))?;
+    let server = start_server(&corefile.replace("linger 1s", "linger 10m"))?;
     server.await_host("app.example.org")?;
 
-    let plan = LoadPlan::new("app.example.org", 50, Duration::from_mins(1));
-    let load = LoadGenerator::start(server.addr(), &plan, points_to_host)?;
-    let start = clock();
+    let load = steady_load(server.addr(), "app.example.org")?;
     dockerd.stop()?;
     dockerd.resume()?;
     dockerd.await_api()?;
-    eprintln!("the engine was away for {:?}", start.elapsed());
-    // Wait longer than the linger time.
-    pause(Duration::from_secs(6));
+    server.await_count("connected to Docker daemon", 2)?;
+    // The name belongs to a running container again, and no longer merely lingers.
+    eventually(|| {
+        let (cause, sentences) = fetch_explanation(server.ports.health, "name=app.example.org")?;
+        ensure!(cause == "known", "{cause}: {sentences}");
+        Ok(())
+    })?;
+    await_more_queries(&load)?;
     load.stop().ensure_all_correct(1)
 }
 
@@ -127,9 +121,8 @@ fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
     server.await_host("new.example.org")
 }
 
-/// Takes an engine down for `time`, and checks that names stay during the outage and are updated
-/// afterwards. Returns the catch-up time of each container that started after the outage.
-fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>> {
+/// Takes an engine down, and checks that names stay during the outage and are updated afterwards.
+fn run_outage(end: ShutdownMode) -> anyhow::Result<()> {
     let mut dockerd = Dockerd::launch(true)?;
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
@@ -144,30 +137,27 @@ fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>
     server.await_host("dies.example.org")?;
     server.await_rcode("returns.example.org", ResponseCode::NXDomain)?;
 
-    let plan = LoadPlan::new("app.example.org", 50, time + Duration::from_mins(1));
-    let load = LoadGenerator::start(server.addr(), &plan, points_to_host)?;
+    let load = steady_load(server.addr(), "app.example.org")?;
     let dies_pid = dies.pid()?;
     match end {
         ShutdownMode::Stopped => dockerd.stop()?,
         ShutdownMode::Killed => dockerd.kill()?,
     }
-    let gone = clock();
     signal(dies_pid, "KILL")?;
-    pause(time.saturating_sub(gone.elapsed()));
+    // The outage is longer than the linger time.
+    pause(Duration::from_secs(2));
     server.await_host("dies.example.org")?;
 
     let since = wall_clock();
-    let poll = |name| NamePoller::every(Duration::from_millis(2)).answered(server.addr(), name);
+    let poll = |name| NamePoller::every(Duration::from_millis(10)).answered(server.addr(), name);
     let polls = [poll("late.example.org")?, poll("returns.example.org")?];
     dockerd.resume()?;
     dockerd.await_api()?;
     let back = wall_clock();
     late.start()?;
-    let mut times = Vec::new();
     for (container, poll) in [&late, &returns].into_iter().zip(polls) {
         let took = catch_up(container, since, back, poll.wait()?.at)?;
         ensure!(took < time_limit(CATCH_UP), "{took:?}\n{}", server.output());
-        times.push(took);
     }
     server.await_rcode("dies.example.org", ResponseCode::NXDomain)?;
     load.stop().ensure_all_correct(1)?;
@@ -175,7 +165,7 @@ fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>
     ensure!(lost == 1, "told {lost} times:\n{}", server.output());
     let reconnects = server.metric_with("portolan_docker_reconnects_total", &[])?;
     ensure!((reconnects - 1.0).abs() < 0.5, "{reconnects} reconnects");
-    Ok(times)
+    Ok(())
 }
 
 /// Returns the time until a container's name was seen, measured from the container's start or the

@@ -116,6 +116,7 @@ fn missing_container_address_is_logged_once() -> anyhow::Result<()> {
     server.await_host("name-c1.lan")?;
     for id in ["c1", "c2"] {
         let warning = format!("knows no address of container name-{id},");
+        server.process.wait_for_line(&warning)?;
         ensure!(server.count(&warning) == 1, "{}", server.output());
     }
     Ok(())

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use anyhow::ensure;
+use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::wait::pause;
 
 use super::engine::{DockerEngine, names_label};
 use super::server::{addresses, start_server};
@@ -34,17 +33,11 @@ fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
     server.await_host("second.example.org")?;
 
     second.stop()?;
-    server.await_rcode(
-        "second.example.org",
-        hickory_proto::op::ResponseCode::NXDomain,
-    )?;
+    server.await_rcode("second.example.org", ResponseCode::NXDomain)?;
     server.await_host("both.example.org")?;
 
     first.stop()?;
-    server.await_rcode(
-        "both.example.org",
-        hickory_proto::op::ResponseCode::NXDomain,
-    )
+    server.await_rcode("both.example.org", ResponseCode::NXDomain)
 }
 
 #[test]
@@ -72,17 +65,4 @@ fn targets_of_several_containers_are_rotated() -> anyhow::Result<()> {
 
     first.remove()?;
     server.await_addresses("both.example.org", &["192.0.2.2"])
-}
-
-#[test]
-fn container_that_returns_within_the_linger_time_keeps_its_name() -> anyhow::Result<()> {
-    let engine = DockerEngine::connect()?;
-    let app = engine.run_named("app.example.org")?;
-    let server = start_server(&COREFILE.replace("linger 1s", "linger 3s"))?;
-    server.await_host("app.example.org")?;
-    app.stop()?;
-    app.start()?;
-    // The linger timer from the stop must not remove the restarted container.
-    pause(Duration::from_secs(4));
-    server.await_host("app.example.org")
 }

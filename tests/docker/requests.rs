@@ -1,12 +1,11 @@
 //! Tests that the server sends no unnecessary requests to the engine, however containers are named.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::wait::pause;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::fake::{FakeEngine, container};
@@ -40,18 +39,22 @@ const EXPECTED_PATHS: [&str; 7] = [
     "/version",
 ];
 
+/// The containers that are inspected, in the order of their events.
+const INSPECTED: [&str; 3] = ["unnamed", "named", "last"];
+
 #[test]
 fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
-    let plain = record_requests(portolan(), "")?;
+    let plain = record_requests(portolan(), "", &INSPECTED)?;
     let paths: Vec<&str> = plain.iter().filter_map(|it| it.split(' ').next()).collect();
     ensure!(paths == EXPECTED_PATHS, "{plain:#?}");
     // With patterns, containers without labels have names and need no inspection.
-    let named = record_requests(portolan(), "names {service}.{project}.lan {container}.lan")?;
+    let patterns = "names {service}.{project}.lan {container}.lan";
+    let named = record_requests(portolan(), patterns, &INSPECTED[1..])?;
     let is_unnamed = |question: &&String| question.contains("unnamed");
     let expected: Vec<&String> = plain.iter().filter(|it| !is_unnamed(it)).collect();
     ensure!(named.iter().collect::<Vec<_>>() == expected, "{named:#?}");
     for lines in ["names_of traefik caddy", "only a=b", "target host"] {
-        let found = record_requests(portolan(), lines)?;
+        let found = record_requests(portolan(), lines, &INSPECTED)?;
         ensure!(found == plain, "{lines}: {found:#?}");
     }
     Ok(())
@@ -64,8 +67,13 @@ fn releases_send_the_same_requests_except_for_restarts() -> anyhow::Result<()> {
 }
 
 fn compare_requests(release: &Release) -> anyhow::Result<()> {
-    let old = record_requests(ProcessBuilder::new(&release.binary), "")?;
-    let mut new = record_requests(portolan(), "")?;
+    let inspected = if release.is_first {
+        &INSPECTED[..1]
+    } else {
+        &INSPECTED[..]
+    };
+    let old = record_requests(ProcessBuilder::new(&release.binary), "", inspected)?;
+    let mut new = record_requests(portolan(), "", &INSPECTED)?;
     if release.is_first {
         // The first release does not check whether a container is restarting.
         new.retain(|question| !question.contains("/named/") && !question.contains("/last/"));
@@ -89,8 +97,12 @@ fn compare_requests(release: &Release) -> anyhow::Result<()> {
 }
 
 /// Runs a server with the properties `more` while containers change, and returns the distinct
-/// requests that it sent to the engine.
-fn record_requests(server: ProcessBuilder, more: &str) -> anyhow::Result<BTreeSet<String>> {
+/// requests that it sent to the engine. Fails unless it inspects the containers `inspected`.
+fn record_requests(
+    server: ProcessBuilder,
+    more: &str,
+    inspected: &[&str],
+) -> anyhow::Result<BTreeSet<String>> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     let control = engine.control();
@@ -109,7 +121,16 @@ fn record_requests(server: ProcessBuilder, more: &str) -> anyhow::Result<BTreeSe
     control.run(container("last", "last.example.org"));
     server.await_host("last.example.org")?;
     control.stop("last");
-    pause(Duration::from_millis(500));
+    // Once a later container is served, all earlier events have been handled.
+    control.run(container("marker", "marker.example.org"));
+    server.await_host("marker.example.org")?;
+    for id in inspected {
+        let path = format!("/containers/{id}/json");
+        ensure!(
+            eventually(|| engine.request_log().contains(&path)),
+            "no request for {path}"
+        );
+    }
     // The number of repetitions depends on timing, so return a set.
     Ok(engine.request_log().into_iter().collect())
 }

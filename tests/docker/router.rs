@@ -1,32 +1,33 @@
 //! Tests with dnsmasq in front of the server, as on an EdgeRouter. Every name must resolve while
 //! containers restart.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
-use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
-use portolan_testkit::program::require;
-use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::pause;
+use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan, LoadResponse};
+use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
+use portolan_testkit::wait::eventually;
 
-use super::engine::{DockerEngine, TestContainer};
-use super::server::{HOST_IP, launch_server};
+use super::fake::{FakeEngine, container};
+use super::restart::{UNTIL_STOPPED, await_more_queries};
+use super::server::{HOST_IP, addresses, launch_server};
 use crate::dns::router::DnsmasqRouter;
+use crate::dns::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
 /// A Corefile that forwards all names other than those of containers.
 const FORWARDS: &str = "\
 .:@dns {
     docker-cluster {
-        docker_socket unix:///var/run/docker.sock
+        docker_socket SOCKET
         host_ip 192.168.16.61
         label NAMES_LABEL
         ttl 60
+        linger 10m
         fallthrough
     }
     forward . PUBLIC
@@ -35,18 +36,19 @@ const FORWARDS: &str = "\
 }
 ";
 
-/// Joyride's default Corefile with other ports and paths. It drops queries for unknown names, so
-/// the router must query other servers in parallel.
+/// Joyride's default Corefile with other ports and paths and a long linger time. It drops queries
+/// for unknown names, so the router must query other servers in parallel.
 const JOYRIDE: &str = "\
 .:@dns {
     hosts hosts.d/hosts {
         fallthrough
     }
     docker-cluster {
-        docker_socket unix:///var/run/docker.sock
+        docker_socket SOCKET
         host_ip 0.0.0.0
         label NAMES_LABEL
         ttl 60
+        linger 10m
     }
     traefik-externals {
         directory external-enabled
@@ -66,18 +68,16 @@ const WWW: &str = "www.ilude.com";
 /// The public address of `WWW`.
 const PAGES: Ipv4Addr = Ipv4Addr::new(185, 199, 108, 153);
 
-/// The number of queries for `WWW`, and also the number for container names.
-const QUERIES: u32 = 1000;
+/// The IDs of the containers, which are also the first labels of their names.
+const CONTAINERS: [&str; 4] = ["c0", "c1", "c2", "c3"];
 
 /// The query rate, in queries per second.
 const RATE: u32 = 200;
 
-/// The minimum number of container restarts during the load.
-const MIN_RESTARTS: usize = 5;
+const RESTARTS: usize = 20;
 
-/// The latency of the public upstream. It exceeds the scheduling delays on a machine that is busy
-/// with containers.
-const PUBLIC_LATENCY: Duration = Duration::from_millis(500);
+/// The latency of the public upstream, which lets a wrong denial by the server arrive first.
+const PUBLIC_LATENCY: Duration = Duration::from_millis(50);
 
 #[test]
 fn router_resolves_every_query_timing() -> anyhow::Result<()> {
@@ -102,23 +102,17 @@ fn router_that_also_queries_a_public_server_resolves_every_query_timing() -> any
 
 /// Queries a router for a public name and for container names while the containers keep restarting.
 /// The router's cache is disabled, so every query reaches the server.
-#[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::Result<()> {
-    let engine = DockerEngine::connect()?;
-    require(&["dnsmasq"])?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()?;
-    let public = runtime.block_on(FakeUpstream::start(move |query| answer(query, delay)))?;
-    let names: Vec<String> = (0..4)
-        .map(|number| format!("s{number}-{}.ilude.com", std::process::id()))
-        .collect();
-    let containers: Vec<TestContainer> = names
-        .iter()
-        .map(|name| engine.run_named(name))
-        .collect::<anyhow::Result<_>>()?;
-    let corefile = corefile.replace("PUBLIC", &public.addr().to_string());
+    let engine = FakeEngine::in_temp_dir()?;
+    let control = engine.control();
+    let public = ScriptedUpstream::start(move |query| answer(query, delay))?;
+    let names = CONTAINERS.map(|id| format!("{id}.ilude.com"));
+    for (id, name) in CONTAINERS.iter().zip(&names) {
+        control.put(container(id, name));
+    }
+    let corefile = corefile
+        .replace("PUBLIC", &public.addr().to_string())
+        .replace("SOCKET", &engine.host());
     let launch = portolan()
         .env("HOSTIP", &HOST_IP.to_string())
         .file("hosts.d/hosts", "")
@@ -135,34 +129,26 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
     options.push("--cache-size=0");
     let router = DnsmasqRouter::start(server.addr(), public.addr(), &options)?;
 
-    let (report, restarted) = restarting(&containers, || run_load(router.addr(), &names))?;
+    eventually(|| {
+        let response = DnsClient::udp(router.addr()).query(WWW, RecordType::A)?;
+        ensure!(addresses(&response) == [PAGES], "{response:?}");
+        Ok(())
+    })?;
 
-    let of_www = report.samples.iter().filter(|sample| sample.name == WWW);
-    let (sent, of_www) = (report.sent, of_www.count());
-    ensure!((sent, of_www) == (2000, 1000), "{of_www} of {sent}");
-    ensure!(
-        report.lost == 0 && report.wrong.is_empty(),
-        "{further:?}: of {sent} queries {} are lost, {} answers wrong: {:?}\n{}\n{}",
-        report.lost,
-        report.wrong.len(),
-        report.wrong.first(),
-        router.output(),
-        server.output(),
-    );
-    ensure!(restarted >= MIN_RESTARTS, "only {restarted} restarts");
-    eprintln!("{sent} of {sent} resolved, {restarted} restarts, {further:?}");
-    Ok(())
-}
-
-/// Runs a load that alternates between [`WWW`] and the container names.
-fn run_load(router: SocketAddr, names: &[String]) -> anyhow::Result<LoadReport> {
-    let time = Duration::from_secs(u64::from(2 * QUERIES / RATE));
-    let mut plan = LoadPlan::new(WWW, RATE, time);
+    let mut plan = LoadPlan::new(WWW, RATE, UNTIL_STOPPED);
     plan.names = names
         .iter()
         .flat_map(|name| [WWW.to_owned(), name.clone()])
         .collect();
-    Ok(LoadGenerator::start(router, &plan, check_answer)?.wait())
+    let load = LoadGenerator::start(router.addr(), &plan, check_answer)?;
+    for id in CONTAINERS.iter().cycle().take(RESTARTS) {
+        control.stop(id);
+        await_more_queries(&load)?;
+        control.start(id);
+        await_more_queries(&load)?;
+    }
+    let outcome = load.stop().ensure_all_correct(1);
+    outcome.with_context(|| format!("{further:?}\n{}\n{}", router.output(), server.output()))
 }
 
 /// Checks that an answer has the expected address for `name`.
@@ -174,43 +160,15 @@ fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
     }
 }
 
-/// Runs `work` while restarting the containers in turn. Returns its result and the number of
-/// restarts.
-fn restarting<T>(
-    containers: &[TestContainer],
-    work: impl FnOnce() -> anyhow::Result<T>,
-) -> anyhow::Result<(T, usize)> {
-    let done = AtomicBool::new(false);
-    thread::scope(|scope| {
-        let restarts = scope.spawn(|| -> anyhow::Result<usize> {
-            let mut count = 0;
-            for container in containers.iter().cycle() {
-                if done.load(Ordering::Relaxed) {
-                    break;
-                }
-                container.restart()?;
-                count += 1;
-                // Leave some CPU time for other processes.
-                pause(Duration::from_millis(20));
-            }
-            Ok(count)
-        });
-        let result = work();
-        done.store(true, Ordering::Relaxed);
-        let restarts = restarts.join().ok().context("the restarts ended")??;
-        Ok((result?, restarts))
-    })
-}
-
-/// The public upstream's script: it resolves `WWW` and denies all other names.
+/// The public upstream's script: it resolves `WWW`, and denies names outside the zone. It leaves
+/// the names of containers unanswered, because a router takes the first response, and a denial
+/// could overtake a server that stalls.
 fn answer(query: &ReceivedQuery, delay: Duration) -> UpstreamAction {
     let reply = ReplyBuilder::to(query);
     let reply = match (query.qname.to_string().as_str(), query.qtype) {
-        ("www.ilude.com.", Rtype::A) => reply.a(PAGES.octets(), 60),
+        ("www.ilude.com.", Rtype::A) => reply.a(PAGES.octets(), 3_600),
+        (name, _) if name.ends_with(".ilude.com.") => return UpstreamAction::Drop,
         _ => reply.rcode(Rcode::NXDOMAIN).soa(60, 60),
     };
-    match reply.send() {
-        at_once if delay.is_zero() => at_once,
-        later => UpstreamAction::After(delay, Box::new(later)),
-    }
+    UpstreamAction::After(delay, Box::new(reply.send()))
 }

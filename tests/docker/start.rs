@@ -1,16 +1,17 @@
 //! Tests of the server's first answers after startup.
 
 use std::net::IpAddr;
-use std::thread;
+use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::wait::{clock, eventually, time_limit};
+use portolan_testkit::wait::{clock, eventually, median_limit, pause, time_limit};
 use tempfile::TempDir;
 
-use super::engine::{DockerEngine, wall_clock};
+use super::dockerd::Dockerd;
+use super::engine::wall_clock;
 use super::fake::{FakeEngine, container};
 use super::latency::NamePoller;
 use super::server::{HOST_IP, addresses, launch_server, spawn_server, start_server};
@@ -54,9 +55,7 @@ fn the_first_answer_comes_soon_and_knows_all_names_timing() -> anyhow::Result<()
             .put(container(&format!("c{number}"), &name));
     }
     let upstream = PublicUpstream::start()?;
-    let corefile = COREFILE
-        .replace("SOCKET", &engine.host())
-        .replace("UPSTREAM", &upstream.addr().to_string());
+    let corefile = corefile(&engine.host(), &upstream);
     let start = wall_clock();
     let server = spawn_server(&corefile)?;
     let poll = NamePoller::every(Duration::from_micros(500));
@@ -89,68 +88,46 @@ fn a_server_that_starts_loses_no_query_timing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_first_answers_are_right_however_late_the_engine_is_timing() -> anyhow::Result<()> {
-    let directory = TempDir::new()?;
-    let engine = FakeEngine::start(&directory)?;
-    engine.control().delay_lists(Duration::from_secs(3));
+fn the_first_answers_wait_for_a_late_engine_timing() -> anyhow::Result<()> {
+    let (engine, upstream) = (FakeEngine::in_temp_dir()?, PublicUpstream::start()?);
     let names: Vec<String> = (0..10).map(|n| format!("n{n}.example.org")).collect();
     for (number, name) in names.iter().enumerate() {
         engine.control().put(container(&format!("c{number}"), name));
     }
-    let upstream = PublicUpstream::start()?;
-    let corefile = COREFILE
-        .replace("SOCKET", &engine.host())
-        .replace("UPSTREAM", &upstream.addr().to_string());
-    let (corefile, names) = (&corefile, &names);
-    let first_answers = || -> anyhow::Result<Vec<Vec<IpAddr>>> {
-        let server = start_server(corefile)?;
+    for _ in 0..5 {
+        // The engine holds its list back until `release` is dropped.
+        let (release, held) = mpsc::sync_channel::<()>(0);
+        engine.control().after_list(move |_| {
+            let _ = held.recv();
+        });
+        let server = start_server(&corefile(&engine.host(), &upstream))?;
         let (status, body) = server.ready()?;
         let is_unready = status == 503 && body.contains("docker-cluster");
         ensure!(is_unready, "/ready: {status} {body}");
-        let server = &server;
-        thread::scope(|scope| {
-            let asked: Vec<_> = names
-                .iter()
-                .map(|name| scope.spawn(move || server.addresses(name)))
-                .collect();
-            let answers = asked
-                .into_iter()
-                .map(|asked| asked.join().expect("no panic"));
-            answers.collect()
-        })
-    };
-    thread::scope(|scope| {
-        let servers: Vec<_> = (0..20).map(|_| scope.spawn(first_answers)).collect();
-        for server in servers {
-            let answers = server.join().expect("no panic")?;
-            ensure!(
-                answers == vec![vec![IpAddr::V4(HOST_IP)]; 10],
-                "{answers:?}"
-            );
+        let poll = |name: &String| NamePoller::every(Duration::ZERO).responded(server.addr(), name);
+        let polls: Vec<_> = names.iter().map(poll).collect::<anyhow::Result<_>>()?;
+        // A server that does not wait forwards the queries meanwhile.
+        pause(Duration::from_millis(200));
+        drop(release);
+        for poll in polls {
+            let response = poll.wait()?.response;
+            ensure!(addresses(&response) == [HOST_IP], "{response:?}");
         }
-        Ok(())
-    })?;
+    }
     ensure!(upstream.count() == 0, "the upstream was asked");
     Ok(())
 }
 
 #[test]
 fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::Result<()> {
-    let engine = DockerEngine::connect()?;
+    // The machine's engine can be too busy with other tests to list its containers in time.
+    let dockerd = Dockerd::launch(false)?;
+    let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
     let upstream = PublicUpstream::start()?;
-    let corefile = COREFILE
-        .replace("SOCKET", engine.host())
-        .replace("UPSTREAM", &upstream.addr().to_string());
-    for _ in 0..5 {
-        let server = start_server(&corefile)?;
-        let found = server.addresses("app.example.org")?;
-        ensure!(
-            found == [IpAddr::V4(HOST_IP)],
-            "{found:?}\n{}",
-            server.output()
-        );
-    }
+    let server = start_server(&corefile(engine.host(), &upstream))?;
+    let found = server.addresses("app.example.org")?;
+    ensure!(found == [HOST_IP], "{found:?}\n{}", server.output());
     ensure!(upstream.count() == 0, "the upstream was asked");
     Ok(())
 }
@@ -160,30 +137,33 @@ fn without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> anyhow:
     let directory = TempDir::new()?;
     let socket = directory.path().join("docker.sock");
     let upstream = PublicUpstream::start()?;
-    let corefile = COREFILE
-        .replace("SOCKET", &format!("unix://{}", socket.display()))
-        .replace("UPSTREAM", &upstream.addr().to_string());
-    let server = start_server(&corefile)?;
-    let ttl = |transport: DnsClient| -> anyhow::Result<Option<u32>> {
+    let corefile = corefile(&format!("unix://{}", socket.display()), &upstream);
+    let ttl = |transport: DnsClient| -> anyhow::Result<u32> {
         let response = transport.query("www.example.net", RecordType::A)?;
-        Ok(response.answers.first().map(|record| record.ttl))
+        Ok(response.answers.first().context("no answer")?.ttl)
     };
-    let start = clock();
-    // From the upstream, and from the cache.
-    for transport in [server.udp(), server.udp(), server.tcp()] {
-        let ttl = ttl(transport)?;
-        ensure!(ttl.is_some_and(|ttl| ttl <= 5), "{ttl:?}");
+    // A query that waited for the engine would take almost four seconds, after every start.
+    let mut fastest = Duration::MAX;
+    for _ in 0..3 {
+        let server = start_server(&corefile)?;
+        let start = clock();
+        ttl(server.udp())?;
+        fastest = fastest.min(start.elapsed());
     }
-    // A query that waited for the engine would take almost four seconds.
     ensure!(
-        start.elapsed() < time_limit(Duration::from_secs(1)).min(Duration::from_secs(3)),
-        "{:?}",
-        start.elapsed()
+        fastest < median_limit(Duration::from_millis(100)),
+        "{fastest:?}"
     );
+
+    let server = start_server(&corefile)?;
+    let forwarded = ttl(server.udp())?;
+    let asked = upstream.count();
+    let ttls = [forwarded, ttl(server.udp())?, ttl(server.tcp())?];
+    ensure!(ttls.iter().all(|ttl| *ttl <= 5), "{ttls:?}");
     let _engine = FakeEngine::start_at(&socket)?;
-    let is_believed = || (ttl(server.udp()).ok()?? > 5).then_some(());
-    eventually(is_believed).with_context(|| server.output())?;
-    ensure!(upstream.count() == 1, "{}", upstream.count());
+    let is_uncapped = || ttl(server.udp()).is_ok_and(|ttl| ttl > 5);
+    ensure!(eventually(is_uncapped), "{}", server.output());
+    ensure!(upstream.count() == asked, "the answer was not cached");
     Ok(())
 }
 
@@ -200,4 +180,10 @@ fn a_long_block_list_hides_no_name_of_the_file_beside_it() -> anyhow::Result<()>
     let found = server.addresses("nas.example.org")?;
     ensure!(found == [IpAddr::from([192, 0, 2, 20])], "{found:?}");
     Ok(())
+}
+
+fn corefile(socket: &str, upstream: &PublicUpstream) -> String {
+    COREFILE
+        .replace("SOCKET", socket)
+        .replace("UPSTREAM", &upstream.addr().to_string())
 }

@@ -55,14 +55,16 @@ fn follow_a_service(last: ProcessBuilder) -> anyhow::Result<()> {
     create("agent", "--network host --mode global")?;
     await_everywhere(&site, "web.lan", &[second])?;
     await_everywhere(&site, "agent.lan", &[manager, second, third])?;
-    let explanation = site.fetch(&format!(
+    let url = format!(
         "http://{}:8090/api/v1/explain?name=web.lan",
         second.address()
-    ))?;
-    ensure!(
-        explanation.contains("service web in the swarm of node-"),
-        "{explanation}"
     );
+    eventually(|| {
+        let explanation = site.fetch(&url)?;
+        let is_attributed = explanation.contains("service web in the swarm of node-");
+        ensure!(is_attributed, "{explanation}");
+        Ok(())
+    })?;
 
     let moved =
         format!("--constraint-rm node.id=={second_id} --constraint-add node.id=={third_id}");

@@ -29,7 +29,7 @@ services:
     cap_add: [NET_BIND_SERVICE, SETUID, SETGID]
     read_only: true
     environment:
-      - COREDNS_VERSION_PORT=127.86.4.1:8081
+      - COREDNS_VERSION_PORT=127.86.5.1:8081
     volumes:
       - .:/etc/coredns:ro
       - /var/lib/portolan
@@ -59,7 +59,7 @@ fn two_million_names_are_refreshed_in_128_megabytes_without_losing_a_query() -> 
     let (engine, image) = ready()?;
     let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);
     lists.put("ads.txt", list(0)?)?;
-    let addr = SocketAddr::from((Ipv4Addr::new(127, 86, 4, 1), free_port()));
+    let addr = SocketAddr::from((Ipv4Addr::new(127, 86, 5, 1), free_port()));
     // Without compression, the whole text passes through the container's page cache as well.
     let corefile = format!(
         ".:{} {{\nbind {}\nblocklist {} {{\nrefresh 1s\n}}\ncache\nforward . {}\n}}\n",

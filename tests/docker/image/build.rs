@@ -1,6 +1,6 @@
 //! Builds the container image without a registry.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
@@ -25,6 +25,7 @@ impl BuiltImage {
             binary.exists(),
             "dist/portolan is missing: `just dist` builds it"
         );
+        let _lock = lock_images()?;
         let base = import_base(engine)?;
         let context = TempDir::new()?;
         fs::create_dir(context.path().join("dist"))?;
@@ -97,8 +98,17 @@ impl BuiltImage {
 
 impl Drop for BuiltImage {
     fn drop(&mut self) {
+        let _lock = lock_images();
         drop(self.engine.docker(&["image", "rm", "--force", &self.name]));
     }
+}
+
+/// Excludes other tests from building or removing an image until the result is dropped. All builds
+/// share their layers, so a removal could delete those that a build is using.
+fn lock_images() -> anyhow::Result<File> {
+    let file = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join("Dockerfile"))?;
+    file.lock()?;
+    Ok(file)
 }
 
 /// Imports a substitute for the base images, made of the machine's static busybox and CA bundle.

@@ -87,8 +87,11 @@ fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
             "+short",
             "elsewhere.example.org",
         ];
-        let output = String::from_utf8(fixture.site.dig(&query)?.stdout)?;
-        ensure!(output.trim() == outside(), "{host}: {output}");
+        eventually(|| {
+            let output = String::from_utf8(fixture.site.dig(&query)?.stdout)?;
+            ensure!(output.trim() == outside(), "{host}: {output}");
+            Ok(())
+        })?;
     }
     // Shutting a host down withdraws only its own names.
     let _first = fixture.named(0, "first.example.org")?;

@@ -268,16 +268,16 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
         };
         eventually(knows_all).with_context(|| format!("{server}: {:?}", logs(machine, &nodes)))?;
     }
-    let mut replies = Vec::new();
-    for server in servers {
-        let answer = ask(server, "app-from-node1.example.com")?;
-        ensure!(!answer.is_empty(), "{server} does not have the record");
-        replies.push(answer);
-    }
-    ensure!(
-        replies.iter().all(|answer| *answer == replies[0]),
-        "{replies:?}"
-    );
+    // Every round queries each server once, so that they rotate their answers in step.
+    eventually(|| {
+        let replies = servers.map(|server| ask(server, "app-from-node1.example.com"));
+        let replies = replies
+            .into_iter()
+            .collect::<anyhow::Result<Vec<String>>>()?;
+        let agrees = |answer: &String| !answer.is_empty() && *answer == replies[0];
+        ensure!(replies.iter().all(agrees), "{replies:?}");
+        Ok(())
+    })?;
     for server in servers {
         let query = unknown(server, "unknown.example.com", "+notcp");
         ensure_silence(&machine.dig(&query)?)?;

@@ -177,7 +177,7 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
 
 /// Repeatedly connects, requests many large answers and does not read them.
 fn run_stalled_client(addr: SocketAddr, number: usize, done: &AtomicBool) {
-    for round in 0.. {
+    for round in (0..).take_while(|_| !done.load(Ordering::Relaxed)) {
         let Ok(mut stream) = TcpStream::connect(addr) else {
             pause(Duration::from_millis(100));
             continue;

@@ -112,8 +112,11 @@ fn ensure_serving(site: &SimulatedLan, app: &Value, data: &Path) -> anyhow::Resu
     await_answer(site, "www.example.net", "192.0.2.53")?;
     fs::write(data.join("hosts"), HOSTS)?;
     await_answer(site, "nas.example.org", "192.0.2.20")?;
-    let status: Value = serde_json::from_str(&fetch(site, app, "api/v1/status")?)?;
-    ensure!(status["state"] == "healthy", "{status}");
+    eventually(|| {
+        let status: Value = serde_json::from_str(&fetch(site, app, "api/v1/status")?)?;
+        ensure!(status["state"] == "healthy", "{status}");
+        Ok(())
+    })?;
     let script = "portolan health && busybox cat /proc/1/status";
     let process = site.machines[0]
         .engine()
