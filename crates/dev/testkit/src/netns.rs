@@ -6,8 +6,8 @@
 //! namespace, whichever thread uses them later.
 //!
 //! A [`VirtualNetwork`] can simulate unplugged cables, packet loss and partitions. Packets can be
-//! recorded ([`PacketCapture`]), and delayed or corrupted ([`PacketImpairment`]). This requires
-//! root, `ip` and `iptables`.
+//! recorded ([`PacketCapture`]), and dropped, delayed or corrupted ([`PacketImpairment`]). This
+//! requires root, `ip` and `iptables`.
 
 mod capture;
 mod filter;
@@ -20,7 +20,7 @@ use std::fs::File;
 use std::io::Write as _;
 use std::os::fd::AsRawFd as _;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::{panic, thread};
 
 use anyhow::{Context as _, ensure};
@@ -28,6 +28,8 @@ pub use capture::{CapturedPacket, PacketCapture};
 pub use impairment::{PacketAction, PacketImpairment};
 pub use network::VirtualNetwork;
 use nix::sched::{CloneFlags, setns, unshare};
+
+use crate::program::{command, require, require_root};
 
 /// A Linux network namespace, which exists as long as a handle to it is open or a process runs in
 /// it.
@@ -44,6 +46,7 @@ impl NetworkNamespace {
     ///
     /// Fails if the process lacks the privilege.
     pub fn new() -> anyhow::Result<Self> {
+        require_root()?;
         let file = on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET).context("a network namespace")?;
             Ok(File::open("/proc/thread-self/ns/net")?)
@@ -116,9 +119,9 @@ fn on_new_thread<T: Send>(work: impl FnOnce() -> anyhow::Result<T> + Send) -> an
 /// Runs a program with `input` on stdin, and returns its stdout.
 fn run(program: &[&str], input: &str) -> anyhow::Result<String> {
     let (name, arguments) = program.split_first().context("no program")?;
-    let mut child = Command::new(name)
+    require(&[name])?;
+    let mut child = command(name)
         .args(arguments)
-        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -1,4 +1,4 @@
-//! Delays, reorders and corrupts packets.
+//! Drops, delays, reorders and corrupts packets.
 //!
 //! iptables rules divert packets to a kernel queue (`-j NFQUEUE`). This module reads them from the
 //! queue and reinjects each as the test decides.
@@ -32,6 +32,8 @@ pub struct PacketImpairment {
 pub enum PacketAction {
     /// Deliver the packet unchanged.
     Pass,
+    /// Discard the packet.
+    Drop,
     /// Deliver the packet after this delay.
     Delay(Duration),
     /// Deliver these bytes instead.
@@ -94,6 +96,7 @@ impl PacketImpairment {
                     .map_or(PacketAction::Pass, |p| decide(&p));
                 match action {
                     PacketAction::Pass => {}
+                    PacketAction::Drop => message.set_verdict(Verdict::Drop),
                     PacketAction::Replace(octets) => message.set_payload(octets),
                     PacketAction::Delay(by) => {
                         late.insert((clock() + by, number), message);
@@ -122,4 +125,4 @@ impl Drop for PacketImpairment {
 const QUEUE: u16 = 0;
 
 /// The time to sleep when the queue is empty.
-const POLL_INTERVAL: Duration = Duration::from_micros(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);

@@ -1,26 +1,17 @@
-//! Tests of virtual networks, using datagrams between their hosts. They are skipped with a message
-//! if networks cannot be created.
+//! Tests of virtual networks, using datagrams between their hosts.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 
-use super::{NetworkNamespace, VirtualNetwork, check};
+use super::{NetworkNamespace, VirtualNetwork};
+use crate::program;
 
 const PORT: u16 = 4000;
 
-/// Creates a network of `count` hosts with a UDP socket on each. Returns `None` if the test must be
-/// skipped.
-fn network(count: usize) -> Option<(VirtualNetwork, Vec<UdpSocket>)> {
-    if let Err(reason) = check() {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "must run here: {reason:#}"
-        );
-        eprintln!("skipped: {reason:#}");
-        return None;
-    }
+/// Creates a network of `count` hosts with a UDP socket on each.
+fn network(count: usize) -> (VirtualNetwork, Vec<UdpSocket>) {
     let network = VirtualNetwork::start(count).unwrap();
     let open = |host| {
         let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, PORT));
@@ -32,7 +23,7 @@ fn network(count: usize) -> Option<(VirtualNetwork, Vec<UdpSocket>)> {
         socket
     };
     let sockets = (0..count).map(open).collect();
-    Some((network, sockets))
+    (network, sockets)
 }
 
 /// Returns whether one of three datagrams gets from one host to another.
@@ -59,9 +50,7 @@ fn reaches(network: &VirtualNetwork, sockets: &[UdpSocket], from: usize, to: usi
 
 #[test]
 fn hosts_reach_each_other_and_nothing_of_the_machine() {
-    let Some((network, sockets)) = network(3) else {
-        return;
-    };
+    let (network, sockets) = network(3);
     assert_eq!(network.len(), 3);
     assert!(reaches(&network, &sockets, 0, 2));
     assert!(reaches(&network, &sockets, 2, 1));
@@ -70,16 +59,18 @@ fn hosts_reach_each_other_and_nothing_of_the_machine() {
         .run(&["ip", "-br", "link"], "")
         .unwrap();
     assert_eq!(interfaces.lines().count(), 2, "{interfaces}");
-    let links = Command::new("ip").args(["-br", "link"]).output().unwrap();
+    let links = program::command("ip")
+        .args(["-br", "link"])
+        .output()
+        .unwrap();
     let links = String::from_utf8_lossy(&links.stdout).into_owned();
-    assert!(!links.contains("br0") && !links.contains("p0"), "{links}");
+    let is_ours = |line: &str| line.starts_with("br0 ") || line.starts_with("p0@");
+    assert!(!links.lines().any(is_ours), "{links}");
 }
 
 #[test]
 fn a_broadcast_reaches_every_host() {
-    let Some((_network, sockets)) = network(3) else {
-        return;
-    };
+    let (_network, sockets) = network(3);
     let broadcast = SocketAddr::from((Ipv4Addr::BROADCAST, PORT));
     sockets[0].send_to(b"all", broadcast).unwrap();
     for socket in &sockets[1..] {
@@ -91,9 +82,7 @@ fn a_broadcast_reaches_every_host() {
 
 #[test]
 fn cables_can_be_pulled_and_plugged_in_again() {
-    let Some((network, sockets)) = network(3) else {
-        return;
-    };
+    let (network, sockets) = network(3);
     network.unplug(1).unwrap();
     assert!(!reaches(&network, &sockets, 0, 1));
     assert!(!reaches(&network, &sockets, 1, 2));
@@ -105,9 +94,7 @@ fn cables_can_be_pulled_and_plugged_in_again() {
 
 #[test]
 fn a_direction_a_pair_and_a_side_can_be_cut() {
-    let Some((mut network, sockets)) = network(4) else {
-        return;
-    };
+    let (mut network, sockets) = network(4);
     network.block(0, 1).unwrap();
     assert!(!reaches(&network, &sockets, 0, 1));
     assert!(reaches(&network, &sockets, 1, 0));
@@ -131,9 +118,7 @@ fn a_direction_a_pair_and_a_side_can_be_cut() {
 
 #[test]
 fn packets_are_lost_at_about_the_configured_rate() {
-    let Some((mut network, sockets)) = network(2) else {
-        return;
-    };
+    let (mut network, sockets) = network(2);
     network.lose(0.2).unwrap();
     let target = SocketAddr::from((network.address(1), PORT));
     sockets[1]
@@ -157,10 +142,8 @@ fn packets_are_lost_at_about_the_configured_rate() {
 
 #[test]
 fn the_namespace_of_a_process_can_be_opened() {
-    let Some((network, _sockets)) = network(1) else {
-        return;
-    };
-    let spawn = || Ok(Command::new("sleep").arg("10").spawn()?);
+    let (network, _sockets) = network(1);
+    let spawn = || Ok(Command::new("sleep").arg("60").spawn()?);
     let mut child = network.namespace(0).enter(spawn).unwrap();
     let seen = NetworkNamespace::of_process(child.id()).unwrap();
     let addresses = seen.run(&["ip", "-br", "addr"], "").unwrap();
