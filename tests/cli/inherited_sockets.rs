@@ -92,10 +92,7 @@ fn corefile(port: u16, more: &str) -> String {
 }
 
 fn load(server: SocketAddr, name: &str, rate: u32) -> anyhow::Result<LoadGenerator> {
-    let plan = LoadPlan {
-        timeout: PATIENCE,
-        ..LoadPlan::new(name, rate, Duration::from_mins(2))
-    };
+    let plan = LoadPlan::new(name, rate, Duration::from_mins(2));
     LoadGenerator::start(server, &plan, |_, response| {
         let is_right = response.addresses == [ADDRESS];
         is_right

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
+use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan, LoadResponse};
+use portolan_testkit::http;
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::wait::{eventually, pause};
 
 use super::fixture::BINARY;
-use crate::observe::http;
 use crate::server::{ServerPorts, TestServer};
 
 /// A Corefile that is checked for changes every two seconds.
@@ -239,17 +239,8 @@ fn debug_and_logs_follow_a_reload() -> anyhow::Result<()> {
 #[test]
 fn timing_nine_reloads_under_load_lose_nothing() -> anyhow::Result<()> {
     let server = TestServer::start(PLAIN)?;
-    let plan = LoadPlan {
-        names: vec!["a.example".to_owned()],
-        qtype: RecordType::A,
-        rate: 500,
-        duration: Duration::from_secs(10),
-        timeout: Duration::from_secs(5),
-    };
-    let validator = |_: &str, answer: &portolan_testkit::client::LoadResponse| match answer
-        .addresses
-        .as_slice()
-    {
+    let plan = LoadPlan::new("a.example", 500, Duration::from_mins(4));
+    let validator = |_: &str, answer: &LoadResponse| match answer.addresses.as_slice() {
         [one] if one.to_string().starts_with("192.0.2.") => Ok(()),
         other => Err(format!("{other:?}")),
     };
@@ -259,21 +250,18 @@ fn timing_nine_reloads_under_load_lose_nothing() -> anyhow::Result<()> {
         server.process.signal(Signal::SIGUSR1)?;
         server.await_count("Reloading complete", number)?;
         server.ports.await_address("a.example", [192, 0, 2, last])?;
-        pause(Duration::from_millis(900));
+        let enough = load.sent() + 100;
+        ensure!(
+            eventually(|| load.sent() >= enough),
+            "the load stands still"
+        );
     }
     let report = load.stop();
     println!(
         "{} sent, p50 {:?}, p99 {:?}, max {:?}",
         report.sent, report.p50, report.p99, report.max
     );
-    ensure!(report.sent > 4000, "{}", report.sent);
-    ensure!(
-        report.lost == 0 && report.wrong.is_empty(),
-        "{} {:?}",
-        report.lost,
-        report.wrong
-    );
-    Ok(())
+    report.ensure_all_correct(900)
 }
 
 /// Waits until a server answers.

@@ -4,7 +4,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
-use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadResponse};
 use portolan_testkit::etcd::EtcdCluster;
@@ -120,10 +119,7 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     ];
     let plan = LoadPlan {
         names: names.iter().map(|name| format!("{name}.example")).collect(),
-        qtype: RecordType::A,
-        rate: 200,
-        duration: Duration::from_secs(240),
-        timeout: Duration::from_secs(5),
+        ..LoadPlan::new("", 200, Duration::from_mins(4))
     };
     let validator = |_: &str, answer: &LoadResponse| match answer.addresses.as_slice() {
         [one] if one.to_string().starts_with("192.0.2.") => Ok(()),
@@ -139,12 +135,5 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
         "{} sent, p50 {:?}, p99 {:?}, max {:?}",
         report.sent, report.p50, report.p99, report.max
     );
-    ensure!(report.sent > RELOAD_COUNT, "{}", report.sent);
-    let wrong: Vec<_> = report.wrong.iter().take(5).collect();
-    ensure!(
-        report.lost == 0 && wrong.is_empty(),
-        "{} {wrong:?}",
-        report.lost
-    );
-    Ok(())
+    report.ensure_all_correct(RELOAD_COUNT)
 }

@@ -1,69 +1,29 @@
 //! Tests of upstreams that accept connections but send nothing, or only part of a response.
+//!
+//! The tests of `portolan-forward` bound the delays that they cause, in simulated time.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::thread;
-use std::time::Duration;
 
+use anyhow::Context as _;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::{LoadGenerator, LoadPlan, Query};
+use portolan_testkit::client::Query;
 use portolan_testkit::tls::{CertificateValidity, TlsFront};
-use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::{clock, time_limit};
+use portolan_testkit::upstream::INCOMPLETE_RESPONSES;
+use portolan_testkit::wait::TEST_TIMEOUT;
 use tokio::runtime::Runtime;
 
 use super::answer::{NETWORK_ERROR, NO_REACHABLE_AUTHORITY, ede, rcode};
 use super::encrypted::{NAME, TestCa};
-use super::faults::{expect_one_address, print_report};
+use super::faults::{plan, print_report, start_load};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 
-/// The highest acceptable latency with TCP and TLS upstreams.
-const MAX_LATENCY: Duration = Duration::from_millis(1500);
-
-/// Ignores the query.
-fn silent(_: &ReceivedQuery) -> UpstreamAction {
-    UpstreamAction::Drop
-}
-
-/// Sends half of a response and closes the connection.
-fn half(query: &ReceivedQuery) -> UpstreamAction {
-    let message = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).build();
-    let length = u16::try_from(message.len()).expect("a short message");
-    let half = [&length.to_be_bytes(), &message[..message.len() / 2]].concat();
-    UpstreamAction::Each(vec![UpstreamAction::Octets(half), UpstreamAction::Close])
-}
-
-/// Sends half of a response and leaves the connection open.
-fn stuck(query: &ReceivedQuery) -> UpstreamAction {
-    match half(query) {
-        UpstreamAction::Each(mut steps) => {
-            steps.truncate(1);
-            UpstreamAction::Each(steps)
-        }
-        other => other,
-    }
-}
-
-/// Sends one byte of the length prefix and closes the connection.
-fn octet(_: &ReceivedQuery) -> UpstreamAction {
-    UpstreamAction::Each(vec![UpstreamAction::Octets(vec![0]), UpstreamAction::Close])
-}
-
-/// A label and the script of a misbehaving upstream.
-type FailureMode = (&'static str, fn(&ReceivedQuery) -> UpstreamAction);
-
-const FAILURE_MODES: [FailureMode; 4] = [
-    ("silent", silent),
-    ("half", half),
-    ("stuck", stuck),
-    ("octet", octet),
-];
-
 #[test]
 fn timing_fault_one_tcp_upstream_sends_incomplete_responses() -> anyhow::Result<()> {
-    for (way, script) in FAILURE_MODES {
+    for (way, script) in INCOMPLETE_RESPONSES {
         let (broken, sound) = (
             ScriptedUpstream::start(script)?,
             ScriptedUpstream::answering(60)?,
@@ -94,7 +54,7 @@ fn timing_fault_one_tls_upstream_sends_incomplete_responses() -> anyhow::Result<
             trust.path().display()
         ))
     };
-    for (way, script) in FAILURE_MODES {
+    for (way, script) in INCOMPLETE_RESPONSES {
         let broken = ScriptedUpstream::start(script)?;
         let front = runtime.block_on(TlsFront::start(&identity, broken.addr()))?;
         assert_clients_unaffected(&serve(front.addr())?, &format!("TLS, one of two: {way}"))?;
@@ -113,25 +73,20 @@ fn timing_fault_one_tls_upstream_sends_incomplete_responses() -> anyhow::Result<
 
 #[test]
 fn timing_fault_only_upstream_sends_incomplete_responses() -> anyhow::Result<()> {
-    for (way, script) in FAILURE_MODES {
+    for (way, script) in INCOMPLETE_RESPONSES {
         let broken = ScriptedUpstream::start(script)?;
         let server = TestServer::start(&format!(
             ".:@dns {{\n hosts {{\n  192.0.2.7 local.test\n  fallthrough\n }}\n \
              forward . {} {{\n force_tcp\n }}\n}}\n",
             broken.addr()
         ))?;
-        let start = clock();
         let query = Query::new("n.outside", RecordType::A).edns(1232);
-        let response = server.udp().send_query(&query)?;
+        let response = server.udp().timeout(TEST_TIMEOUT).send_query(&query)?;
         assert_eq!(rcode(&response), ResponseCode::ServFail, "{way}");
         let error_code = ede(&response);
         assert!(
             [Some(NO_REACHABLE_AUTHORITY), Some(NETWORK_ERROR)].contains(&error_code),
             "{way}: {error_code:?}"
-        );
-        assert!(
-            start.elapsed() <= time_limit(Duration::from_secs(3)),
-            "{way}"
         );
         let local = server.udp().query("local.test", RecordType::A)?;
         assert_eq!(rcode(&local), ResponseCode::NoError, "{way}");
@@ -145,28 +100,11 @@ fn timing_fault_only_upstream_sends_incomplete_responses() -> anyhow::Result<()>
     Ok(())
 }
 
-/// Sends 50 queries/s for two seconds and checks that each is answered correctly and in time.
+/// Sends 50 queries/s for two seconds and checks that each is answered correctly.
 fn assert_clients_unaffected(server: &TestServer, what: &str) -> anyhow::Result<()> {
-    let plan = LoadPlan {
-        names: (0..100).map(|n| format!("n{n}.outside")).collect(),
-        timeout: Duration::from_secs(4),
-        ..LoadPlan::new("", 50, Duration::from_secs(2))
-    };
-    let report =
-        LoadGenerator::start(server.addr(), &plan, |_, answer| expect_one_address(answer))?.wait();
+    let report = start_load(server, &plan(2))?.wait();
     print_report(what, &report);
-    assert_eq!(
-        (report.lost, report.wrong.len()),
-        (0, 0),
-        "{what}: {:?}",
-        report.wrong
-    );
-    assert!(
-        report.max <= time_limit(MAX_LATENCY),
-        "{what}: {:?}",
-        report.max
-    );
-    Ok(())
+    report.ensure_all_correct(100).context(what.to_owned())
 }
 
 /// Starts a TCP listener that reads and never replies or, if `first` is set, sends those bytes and

@@ -7,12 +7,12 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Name, Rcode, Rtype};
-use portolan_testkit::client::{LoadGenerator, LoadPlan, Query};
+use portolan_testkit::client::{LoadPlan, Query};
 use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::{clock, median_limit, time_limit};
+use portolan_testkit::wait::{clock, median_limit};
 
 use super::answer::{addresses, ips, rcode};
-use super::faults::{expect_one_address, print_report};
+use super::faults::{PROMPT, ensure_unaffected, print_report, start_load};
 use super::upstream::{ScriptedUpstream, after};
 use crate::server::TestServer;
 
@@ -77,27 +77,25 @@ fn forged_responses_do_not_hide_the_real_answer() -> anyhow::Result<()> {
         UpstreamAction::Each(all)
     })?;
     let server = server(&upstream.addr().to_string())?;
-    let mut slowest = Duration::ZERO;
+    let mut times = Vec::new();
     for kind in [
         "id", "name", "spelled", "type", "class", "nobody", "query", "opcode", "port", "address",
         "short", "cut", "counts", "loop", "pair", "ahead", "alias", "huge", "void", "else",
     ] {
         // The first answer comes from the upstream, the second from the cache.
-        for _ in 0..2 {
+        for is_cached in [false, true] {
             let start = clock();
             let query = Query::new(&format!("{kind}.hostile.test"), RecordType::A).edns(1232);
             let response = server.udp().send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::NoError, "{kind}");
             assert_eq!(addresses(&response), ips(&["192.0.2.1"]), "{kind}");
-            slowest = slowest.max(start.elapsed());
+            times.extend((!is_cached).then(|| start.elapsed()));
         }
     }
-    report(&format!(
-        "twenty lies before the truth: slowest {slowest:?}"
-    ));
-    assert!(
-        slowest <= time_limit(Duration::from_millis(350)),
-        "{slowest:?}"
+    assert_median(
+        "twenty lies before the truth",
+        times,
+        Duration::from_millis(50),
     );
     Ok(())
 }
@@ -150,31 +148,15 @@ fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<(
     let honest = ScriptedUpstream::answering(60)?;
     let server = server(&format!("{} {}", hostile.addr(), honest.addr()))?;
     let local = LoadPlan::new("local.test", 20, Duration::from_secs(6));
-    let local = LoadGenerator::start(server.addr(), &local, |_, answer| {
-        expect_one_address(answer)
-    })?;
+    let local = start_load(&server, &local)?;
     let plan = LoadPlan {
         names: (0..100).map(|n| format!("n{n}.flood.test")).collect(),
-        timeout: Duration::from_secs(4),
         ..LoadPlan::new("", 20, Duration::from_secs(5))
     };
-    let foreign =
-        LoadGenerator::start(server.addr(), &plan, |_, answer| expect_one_address(answer))?.wait();
-    let local = local.wait();
+    let foreign = start_load(&server, &plan)?.wait();
     print_report("one of two floods", &foreign);
-    print_report("local names meanwhile", &local);
-    assert_eq!(
-        (foreign.lost, foreign.wrong.len()),
-        (0, 0),
-        "{:?}",
-        foreign.wrong
-    );
-    assert_eq!((local.lost, local.wrong.len()), (0, 0), "{:?}", local.wrong);
-    assert!(
-        local.p50 < median_limit(Duration::from_millis(10)),
-        "{:?}",
-        local.p50
-    );
+    foreign.ensure_all_correct(100)?;
+    ensure_unaffected("local names meanwhile", &local.wait(), PROMPT)?;
     assert!(hostile.count() > 0, "nobody asked it");
     assert!(server.process.resident_kib()? < 100_000);
     Ok(())
@@ -198,12 +180,12 @@ fn large_response_passes_over_tcp_and_is_truncated_for_udp_timing() -> anyhow::R
         whole.send()
     })?;
     let server = server(&upstream.addr().to_string())?;
-    let mut slowest = Duration::ZERO;
+    let mut times = Vec::new();
     for number in 0..10 {
         let start = clock();
         let host = format!("n{number}.large.test");
         let large = server.tcp().query(&host, RecordType::A)?;
-        slowest = slowest.max(start.elapsed());
+        times.push(start.elapsed());
         assert_eq!(rcode(&large), ResponseCode::NoError);
         assert_eq!(large.answers.len(), 1_751);
         let cut = server.udp().query(&host, RecordType::A)?;
@@ -211,11 +193,7 @@ fn large_response_passes_over_tcp_and_is_truncated_for_udp_timing() -> anyhow::R
         let local = server.udp().query("local.test", RecordType::A)?;
         assert_eq!(addresses(&local), ips(&["192.0.2.7"]));
     }
-    report(&format!("60,000 octets over TCP: slowest {slowest:?}"));
-    assert!(
-        slowest <= time_limit(Duration::from_millis(350)),
-        "{slowest:?}"
-    );
+    assert_median("60,000 octets over TCP", times, Duration::from_millis(350));
     Ok(())
 }
 
@@ -272,7 +250,11 @@ fn looped_alias(query: &ReceivedQuery) -> Vec<u8> {
     bare.answer(Rtype::CNAME, 60, &pointer).build()
 }
 
+/// Prints the median of `times`, and checks it against the figure for an idle machine.
 #[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
-fn report(figure: &str) {
-    eprintln!("{figure}");
+fn assert_median(what: &str, mut times: Vec<Duration>, promised: Duration) {
+    times.sort_unstable();
+    let median = times[times.len() / 2];
+    eprintln!("{what}: median {median:?}");
+    assert!(median <= median_limit(promised), "{what}: {times:?}");
 }

@@ -1,6 +1,7 @@
 //! Tests with delayed, reordered and corrupted packets between the server and its upstreams. Every
 //! name has its own address, so an answer to the wrong query is detected.
 
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -8,20 +9,68 @@ use hickory_proto::op::ResponseCode;
 use portolan_proto::Rtype;
 use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::netns::{CapturedPacket, NetworkNamespace, PacketAction, PacketImpairment};
+use portolan_testkit::random::SeededRng;
 use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::time_limit;
 
-use super::faults::print_report;
+use super::faults::{PROMPT, ensure_unaffected, plan, print_report};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root, skip};
 
-const QUERY_COUNT: usize = 400;
+/// The length of a load in seconds.
+const SECONDS: u32 = 6;
 
-/// The query rate per second.
-const RATE: u32 = 50;
+/// The most packets of one query that [`PacketLottery`] hits. The server has more attempts.
+const MAX_HITS: usize = 3;
 
-const RUN_DURATION: Duration = Duration::from_secs(8);
+/// The number of packets of a connection that [`PacketLottery`] spares after a hit.
+const SPARED_PACKETS: usize = 3;
+
+/// A seeded choice of the packets to drop or damage.
+///
+/// The order of the packets varies between runs, so a seed alone cannot rule out that all attempts
+/// of a query are hit. Such streaks are therefore cut short.
+pub(super) struct PacketLottery {
+    rng: SeededRng,
+    /// The number of datagrams that were hit, by query name.
+    hits: HashMap<Vec<u8>, usize>,
+    /// The number of packets that are still to be spared, by the ports of their connection.
+    spared: HashMap<(u16, u16), usize>,
+}
+
+impl PacketLottery {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            rng: SeededRng::new(seed),
+            hits: HashMap::new(),
+            spared: HashMap::new(),
+        }
+    }
+
+    /// Returns whether this packet is among the `percent` percent that are hit.
+    pub(super) fn hits(&mut self, packet: &CapturedPacket, percent: usize) -> bool {
+        let is_drawn = self.rng.chance(percent);
+        if packet.is_tcp {
+            let ports = (packet.from.min(packet.to), packet.from.max(packet.to));
+            let spared = self.spared.entry(ports).or_default();
+            let is_hit = is_drawn && *spared == 0;
+            *spared = if is_hit {
+                SPARED_PACKETS
+            } else {
+                spared.saturating_sub(1)
+            };
+            return is_hit;
+        }
+        let question = packet.octets.iter().skip(payload_start(packet) + 12);
+        let name: Vec<u8> = question.copied().take_while(|&octet| octet != 0).collect();
+        // Health checks all ask for the root, and no client waits for them.
+        if name.is_empty() {
+            return is_drawn;
+        }
+        let hits = self.hits.entry(name).or_default();
+        *hits += usize::from(is_drawn);
+        is_drawn && *hits <= MAX_HITS
+    }
+}
 
 /// Returns the address that encodes the number in a name.
 fn address(name: &str) -> Option<[u8; 4]> {
@@ -49,18 +98,14 @@ fn check_own_address(name: &str, answer: &LoadResponse) -> Result<(), String> {
 }
 
 /// Runs a query load while `decide` impairs the packets between the server and its two upstreams.
-/// Returns `None` if the test must be skipped.
 fn run_impaired(
-    what: &str,
+    plan: &LoadPlan,
     settings: &str,
     decide: impl FnMut(&CapturedPacket) -> PacketAction + Send + 'static,
-) -> anyhow::Result<Option<LoadReport>> {
-    if !needs_root() || !needs(&["ip", "iptables-restore"]) {
-        return Ok(None);
-    }
+) -> anyhow::Result<LoadReport> {
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
-    let report = namespace.enter(|| {
+    namespace.enter(|| {
         let upstreams = [
             ScriptedUpstream::start(respond)?,
             ScriptedUpstream::start(respond)?,
@@ -70,64 +115,37 @@ fn run_impaired(
             ".:@dns {{\n forward . {first} {second} {{\n{settings} }}\n}}\n"
         ))?;
         let ports = [first.port(), second.port()];
-        let impairment = match PacketImpairment::start(&namespace, &ports, decide) {
-            Ok(impairment) => impairment,
-            Err(error) => {
-                skip(&format!("needs NFQUEUE: {error:#}"));
-                return Ok(None);
-            }
-        };
-        let plan = LoadPlan {
-            names: (0..QUERY_COUNT).map(|n| format!("n{n}.outside")).collect(),
-            timeout: Duration::from_secs(4),
-            ..LoadPlan::new("", RATE, RUN_DURATION)
-        };
-        let report = LoadGenerator::start(server.addr(), &plan, check_own_address)?.wait();
+        let impairment = PacketImpairment::start(&namespace, &ports, decide)?;
+        let report = LoadGenerator::start(server.addr(), plan, check_own_address)?.wait();
         assert!(impairment.seen() > report.sent, "packets went past");
         assert!(!server.output().contains("panic"), "{}", server.output());
-        Ok(Some(report))
-    })?;
-    if let Some(report) = &report {
-        print_report(what, report);
-    }
-    Ok(report)
+        Ok(report)
+    })
 }
 
 #[test]
 fn timing_fault_all_packets_are_delayed() -> anyhow::Result<()> {
-    let mut rng = LcgRng(1);
-    let decide =
-        move |_: &CapturedPacket| PacketAction::Delay(Duration::from_millis(20 + rng.below(40)));
-    let Some(report) = run_impaired("40 ms late, 20 more or less", "", decide)? else {
-        return Ok(());
+    let mut rng = SeededRng::new(1);
+    let decide = move |_: &CapturedPacket| {
+        PacketAction::Delay(Duration::from_millis(20 + rng.next_u64() % 40))
     };
-    report.ensure_all_correct(QUERY_COUNT)?;
-    assert!(
-        report.p99 <= time_limit(Duration::from_millis(500)),
-        "{:?}",
-        report.p99
-    );
-    Ok(())
+    let report = run_impaired(&plan(SECONDS), "", decide)?;
+    let median = Duration::from_millis(100);
+    ensure_unaffected("40 ms late, 20 more or less", &report, median)
 }
 
 #[test]
 fn timing_fault_answers_overtake_each_other() -> anyhow::Result<()> {
     for (what, settings) in [("UDP", ""), ("TCP", "  force_tcp\n")] {
-        let mut rng = LcgRng(2);
+        let mut rng = SeededRng::new(2);
         // Delay every third packet until several others have passed.
         let decide = move |_: &CapturedPacket| match rng.below(3) {
             0 => PacketAction::Delay(Duration::from_millis(60)),
             _ => PacketAction::Pass,
         };
-        let Some(report) = run_impaired(&format!("out of order, {what}"), settings, decide)? else {
-            return Ok(());
-        };
-        report.ensure_all_correct(QUERY_COUNT)?;
-        assert!(
-            report.p99 <= time_limit(Duration::from_secs(1)),
-            "{:?}",
-            report.p99
-        );
+        let report = run_impaired(&plan(SECONDS), settings, decide)?;
+        let median = Duration::from_millis(100);
+        ensure_unaffected(&format!("out of order, {what}"), &report, median)?;
     }
     Ok(())
 }
@@ -135,62 +153,49 @@ fn timing_fault_answers_overtake_each_other() -> anyhow::Result<()> {
 #[test]
 fn timing_fault_one_packet_in_twenty_is_damaged() -> anyhow::Result<()> {
     for (what, settings) in [("UDP", ""), ("TCP", "  force_tcp\n")] {
-        let mut rng = LcgRng(3);
+        let mut lottery = PacketLottery::new(3);
         // The kernel detects the damage by the checksum.
-        let decide = move |packet: &CapturedPacket| match rng.below(20) {
-            0 => PacketAction::Replace(damaged(packet, &mut rng, usize::MAX)),
-            _ => PacketAction::Pass,
+        let decide = move |packet: &CapturedPacket| match lottery.hits(packet, 5) {
+            true => PacketAction::Replace(damaged(packet, &mut lottery.rng, usize::MAX)),
+            false => PacketAction::Pass,
         };
-        let Some(report) = run_impaired(&format!("5 % damaged, {what}"), settings, decide)? else {
-            return Ok(());
-        };
-        report.ensure_all_correct(QUERY_COUNT)?;
-        assert!(
-            report.p99 <= time_limit(Duration::from_secs(1)),
-            "{:?}",
-            report.p99
-        );
+        let report = run_impaired(&plan(SECONDS), settings, decide)?;
+        ensure_unaffected(&format!("5 % damaged, {what}"), &report, PROMPT)?;
     }
     Ok(())
 }
 
 #[test]
 fn timing_fault_damage_that_the_checksum_misses_causes_no_wrong_answers() -> anyhow::Result<()> {
-    let mut rng = LcgRng(4);
+    let mut lottery = PacketLottery::new(4);
     // One packet in ten gets a different ID or question.
-    let decide = move |packet: &CapturedPacket| match rng.below(10) {
-        0 if !packet.is_tcp => {
-            PacketAction::Replace(without_checksum(damaged(packet, &mut rng, 24)))
+    let decide = move |packet: &CapturedPacket| {
+        if packet.is_tcp || !lottery.hits(packet, 10) {
+            return PacketAction::Pass;
         }
-        _ => PacketAction::Pass,
+        PacketAction::Replace(without_checksum(damaged(packet, &mut lottery.rng, 24)))
     };
-    let Some(report) = run_impaired("10 % damaged in id or question", "", decide)? else {
-        return Ok(());
-    };
-    assert_eq!(report.lost, 0);
-    // All attempts of a query may be hit by chance, which results in SERVFAIL. No other wrong
-    // answer is allowed.
-    let failures = report
-        .wrong
-        .iter()
-        .filter(|wrong| wrong.reason.contains("ServFail"));
-    assert_eq!(failures.count(), report.wrong.len(), "{:?}", report.wrong);
-    assert!(report.wrong.len() <= 2, "{:?}", report.wrong);
-    Ok(())
+    let report = run_impaired(&plan(SECONDS), "", decide)?;
+    print_report("10 % damaged in id or question", &report);
+    report.ensure_all_correct(1)
 }
 
 #[test]
 fn timing_fault_damage_anywhere_breaks_nothing() -> anyhow::Result<()> {
-    let mut rng = LcgRng(5);
+    let mut rng = SeededRng::new(5);
     let decide = move |packet: &CapturedPacket| match rng.below(5) {
         0 if !packet.is_tcp => {
             PacketAction::Replace(without_checksum(damaged(packet, &mut rng, usize::MAX)))
         }
         _ => PacketAction::Pass,
     };
-    let Some(report) = run_impaired("20 % damaged anywhere", "", decide)? else {
-        return Ok(());
+    // The load waits out its timeout for a query whose response is unreadable.
+    let plan = LoadPlan {
+        timeout: Duration::from_secs(7),
+        ..plan(SECONDS)
     };
+    let report = run_impaired(&plan, "", decide)?;
+    print_report("20 % damaged anywhere", &report);
     // Damage to an address, code or type is undetectable, so some responses may be wrong or
     // unreadable. All others must arrive.
     let spoiled = report.lost.max(report.wrong.len());
@@ -200,15 +205,9 @@ fn timing_fault_damage_anywhere_breaks_nothing() -> anyhow::Result<()> {
 
 /// Flips one bit in the first `limit` bytes of a packet's payload. If there is a limit, the DNS
 /// header is spared except for the ID.
-fn damaged(packet: &CapturedPacket, rng: &mut LcgRng, limit: usize) -> Vec<u8> {
+fn damaged(packet: &CapturedPacket, rng: &mut SeededRng, limit: usize) -> Vec<u8> {
     let mut octets = packet.octets.clone();
-    let header = usize::from(octets[0] & 0x0f) * 4;
-    let data = header
-        + if packet.is_tcp {
-            usize::from(octets[header + 12] >> 4) * 4
-        } else {
-            8
-        };
+    let data = payload_start(packet);
     let (length, limited) = (
         octets.len().saturating_sub(data).min(limit),
         limit != usize::MAX,
@@ -216,7 +215,7 @@ fn damaged(packet: &CapturedPacket, rng: &mut LcgRng, limit: usize) -> Vec<u8> {
     if length == 0 {
         return octets;
     }
-    let mut at = usize::try_from(rng.below(length as u64)).unwrap_or_default();
+    let mut at = rng.below(length);
     if limited && (2..12).contains(&at) {
         // Damage to flags and counts is undetectable, so hit the question instead.
         at = 12.min(length - 1);
@@ -232,16 +231,11 @@ fn without_checksum(mut octets: Vec<u8>) -> Vec<u8> {
     octets
 }
 
-/// A deterministic linear congruential generator.
-struct LcgRng(u64);
-
-impl LcgRng {
-    /// Returns a number below `bound`.
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound.max(1)
+/// Returns the offset of the data after the IP header and the UDP or TCP header.
+fn payload_start(packet: &CapturedPacket) -> usize {
+    let header = usize::from(packet.octets[0] & 0x0f) * 4;
+    match packet.is_tcp {
+        true => header + usize::from(packet.octets[header + 12] >> 4) * 4,
+        false => header + 8,
     }
 }

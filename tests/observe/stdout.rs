@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
-use portolan_testkit::program;
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::http;
 use crate::cli::fixture::BINARY;
 use crate::server::ServerPorts;
 
@@ -58,13 +59,7 @@ impl UncapturedServer {
 
     /// Sends `rate` queries per second for `seconds`, and checks that none is lost.
     fn run_load(&self, rate: u32, seconds: u64) -> anyhow::Result<()> {
-        let plan = LoadPlan {
-            names: vec![long_name()],
-            qtype: RecordType::A,
-            rate,
-            duration: Duration::from_secs(seconds),
-            timeout: Duration::from_secs(5),
-        };
+        let plan = LoadPlan::new(&long_name(), rate, Duration::from_secs(seconds));
         let report = LoadGenerator::start(self.ports.server(), &plan, |_, _| Ok(()))?.wait();
         ensure!(report.lost == 0, "{} of {} lost", report.lost, report.sent);
         Ok(())
@@ -80,14 +75,7 @@ impl UncapturedServer {
 
     /// Sends SIGTERM and checks that the server still exits cleanly.
     fn end(&mut self) -> anyhow::Result<()> {
-        let pid = self.child.id().to_string();
-        ensure!(
-            program::command("kill")
-                .args(["-TERM", &pid])
-                .status()?
-                .success(),
-            "gone already"
-        );
+        kill(Pid::from_raw(self.child.id().try_into()?), Signal::SIGTERM)?;
         let status = eventually(|| self.child.try_wait().ok().flatten()).context("does not end")?;
         ensure!(status.code() == Some(0), "{status}");
         Ok(())

@@ -3,6 +3,7 @@
 //! A closure maps each query to an [`UpstreamAction`]: one reply, several, delayed ones or none.
 //! Every query is recorded before the closure is called.
 
+mod incomplete;
 mod reply;
 
 use std::net::SocketAddr;
@@ -10,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context as _;
+pub use incomplete::{INCOMPLETE_RESPONSES, LabeledScript};
 use portolan_proto::{Flags, OPTION_TCP_KEEPALIVE, Qname, Query, Rtype};
 pub use reply::ReplyBuilder;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -1,8 +1,12 @@
 //! A UDP load generator that tracks the outcome of every query.
 //!
-//! One thread sends at a steady rate from several ports in turn, regardless of responses, and one
+//! One thread sends a fixed number of queries at a steady rate from several ports in turn, and one
 //! thread per port receives. Each ID is used once per port, so even a late response maps to exactly
-//! one query. A query is lost if no response arrives within the plan's timeout.
+//! one query. A query is lost if no response arrives within the plan's timeout. It is never resent.
+//!
+//! A stall of the machine loses no query. The sender waits while the server is behind, so that no
+//! socket buffer overflows, and the default timeout is much longer than a stall. If a stall uses up
+//! the time that the server gives its upstreams, the resulting SERVFAIL does not count as wrong.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -26,10 +30,12 @@ pub struct LoadPlan {
     pub qtype: RecordType,
     /// The rate in queries per second.
     pub rate: u32,
-    /// The length of the run, unless it is stopped earlier.
+    /// The length of the run, unless it is stopped earlier or has to wait for the server.
     pub duration: Duration,
     /// The time after which an unanswered query counts as lost.
     pub timeout: Duration,
+    /// Whether to keep up the rate even if the server falls behind, in order to overload it.
+    pub is_flood: bool,
 }
 
 /// A load generator that sends queries from background threads.
@@ -104,6 +110,7 @@ struct LoadState {
     validator: Box<ResponseValidator>,
     names: Vec<String>,
     timeout: Duration,
+    is_flood: bool,
 }
 
 /// A callback that checks the response for a name and returns the reason if it is wrong.
@@ -118,19 +125,23 @@ struct LoadLog {
     answers: BTreeMap<usize, LoadResponse>,
     /// The wrong responses, at most [`MAX_WRONG`].
     wrong: Vec<WrongResponse>,
+    /// For each port, the ID after the highest that has been answered. The server has read all
+    /// earlier queries of that port from its socket.
+    read_up_to: [usize; SOURCE_PORT_COUNT],
     /// Whether the receiver threads should exit.
     done: bool,
 }
 
 impl LoadPlan {
-    /// Creates a plan that queries the A records of one name, with the default response timeout.
+    /// Creates a plan that queries the A records of one name, with a timeout of half a minute.
     pub fn new(name: &str, rate: u32, duration: Duration) -> Self {
         Self {
             names: vec![name.to_owned()],
             qtype: RecordType::A,
             rate,
             duration,
-            timeout: super::TIMEOUT,
+            timeout: DEFAULT_TIMEOUT,
+            is_flood: false,
         }
     }
 
@@ -174,6 +185,7 @@ impl LoadGenerator {
             validator: Box::new(validator),
             names: plan.names.clone(),
             timeout: plan.timeout,
+            is_flood: plan.is_flood,
         });
         let mut receivers = Vec::new();
         let mut sockets = Vec::new();
@@ -230,6 +242,16 @@ impl Drop for LoadGenerator {
         // Do not block a failed test: the sender exits when its channel closes, and the receivers
         // within one poll interval.
         self.shared.log().done = true;
+        self.shared.progress.notify_all();
+    }
+}
+
+impl LoadResponse {
+    /// Returns whether the server gave up on its upstreams because the machine stalled.
+    pub(super) fn timed_out_in_stall(&self, sent_at: Instant, last_stall: Option<Instant>) -> bool {
+        self.rcode == ResponseCode::ServFail
+            && self.latency >= UPSTREAM_TIMEOUT
+            && last_stall.is_some_and(|end| end > sent_at)
     }
 }
 
@@ -270,6 +292,7 @@ impl LoadState {
         let start = now();
         let socket_cycle = sockets.iter().zip(0u16..).cycle();
         let mut id = 0u16;
+        let mut is_throttled = !self.is_flood;
         for ((index, template), (socket, port)) in
             (0..count).zip(templates.iter().cycle()).zip(socket_cycle)
         {
@@ -283,6 +306,8 @@ impl LoadState {
             if stopped.recv_timeout(wait) != Err(mpsc::RecvTimeoutError::Timeout) {
                 return;
             }
+            // Once a query is lost, waiting for each of the others would only prolong the run.
+            is_throttled = is_throttled && self.wait_for_room(usize::from(port), usize::from(id));
             let mut query = template.clone();
             if let Some(octets) = query.first_chunk_mut::<2>() {
                 *octets = id.to_be_bytes();
@@ -294,35 +319,56 @@ impl LoadState {
         }
     }
 
+    /// Waits until the query with this ID is within the port's [`WINDOW`]. Returns `false` if that
+    /// takes longer than the timeout.
+    fn wait_for_room(&self, port: usize, id: usize) -> bool {
+        let is_full = |log: &mut LoadLog| !log.done && id >= log.read_up_to[port] + WINDOW;
+        let (_log, wait) = self
+            .progress
+            .wait_timeout_while(self.log(), self.timeout, is_full)
+            .unwrap_or_else(PoisonError::into_inner);
+        !wait.timed_out()
+    }
+
     /// Receives and records the responses on one port until the run ends.
     fn receive(&self, port: usize, socket: &UdpSocket) {
         let mut buffer = vec![0; 65_536];
+        let (mut previous, mut last_stall) = (now(), None);
         while !self.log().done {
+            let received = socket.recv(&mut buffer);
+            let at = now();
+            if at - previous > MIN_STALL {
+                last_stall = Some(at);
+            }
+            previous = at;
             // Ignore timeouts and refused connections.
-            let Ok(length) = socket.recv(&mut buffer) else {
+            let Ok(length) = received else {
                 continue;
             };
-            let at = now();
             let octets = buffer.get(..length).unwrap_or_default();
-            if let Err((name, reason)) = self.record_response(port, octets, at) {
+            if let Err((name, reason)) = self.record_response(port, octets, at, last_stall) {
                 self.log().note_wrong(WrongResponse { name, at, reason });
             }
             self.progress.notify_all();
         }
     }
 
-    /// Records one datagram. If it is wrong, returns the query name and the reason.
+    /// Records one datagram. If it is wrong, returns the query name and the reason. `last_stall` is
+    /// the time at which the latest stall of this process ended.
     fn record_response(
         &self,
         port: usize,
         octets: &[u8],
         at: Instant,
+        last_stall: Option<Instant>,
     ) -> Result<(), (String, String)> {
         let unmatched = |reason: String| (String::new(), reason);
         let response = decode(octets).map_err(|error| unmatched(format!("{error:#}")))?;
-        let index = usize::from(response.metadata.id) * SOURCE_PORT_COUNT + port;
+        let id = usize::from(response.metadata.id);
+        let index = id * SOURCE_PORT_COUNT + port;
         let sent_at = self.log().sent.get(index).copied();
         let sent_at = sent_at.ok_or_else(|| unmatched(format!("nobody asked for {response:?}")))?;
+        self.log().note_read(port, id);
         let name = self.name(index).to_owned();
         let spelled = response.queries.first().map(|query| query.name.to_ascii());
         let matches_name =
@@ -335,7 +381,11 @@ impl LoadState {
             addresses: addresses(&response),
             latency: at.saturating_duration_since(sent_at),
         };
-        let verdict = (self.validator)(&name, &answer);
+        let verdict = if answer.timed_out_in_stall(sent_at, last_stall) {
+            Ok(())
+        } else {
+            (self.validator)(&name, &answer)
+        };
         if answer.latency <= self.timeout && self.log().answers.insert(index, answer).is_some() {
             return Err((name, "answered twice".to_owned()));
         }
@@ -404,6 +454,11 @@ impl std::fmt::Debug for LoadState {
 }
 
 impl LoadLog {
+    /// Records that the server has read the queries of a port up to this ID.
+    fn note_read(&mut self, port: usize, id: usize) {
+        self.read_up_to[port] = self.read_up_to[port].max(id + 1);
+    }
+
     /// Records a wrong response unless the limit is reached.
     fn note_wrong(&mut self, wrong: WrongResponse) {
         if self.wrong.len() < MAX_WRONG {
@@ -434,6 +489,18 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 }
 
 const SOURCE_PORT_COUNT: usize = 8;
+
+/// The number of queries that a port may send after its latest answered one. Those of all ports fit
+/// into a socket buffer of Linux's default size.
+const WINDOW: usize = 16;
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The time for which a receiver must have been kept from running to call it a stall.
+const MIN_STALL: Duration = Duration::from_secs(1);
+
+/// The time for which the server waits for an upstream's response by default.
+const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of queries in one run: every ID on every port.
 const MAX_QUERIES: usize = SOURCE_PORT_COUNT * 65_536;

@@ -10,7 +10,8 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 
-use super::{DnsClient, LoadGenerator, LoadPlan, Query};
+use super::{DnsClient, LoadGenerator, LoadPlan, LoadResponse, Query};
+use crate::wait::{eventually, pause};
 
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
@@ -126,7 +127,7 @@ fn a_load_accounts_for_every_query() {
         names: ["good.example.org", "silent.example.org", "bad.example.org"]
             .map(str::to_owned)
             .to_vec(),
-        timeout: Duration::from_secs(3),
+        timeout: Duration::from_secs(5),
         ..LoadPlan::new("", 600, Duration::from_millis(500))
     };
     let start = super::now();
@@ -176,6 +177,54 @@ fn a_load_can_be_stopped_and_counts_queries_to_a_closed_port_as_lost() {
 }
 
 #[test]
+fn a_load_waits_for_a_stalled_server_and_loses_nothing() {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    // These are more queries than the socket's buffer holds.
+    let plan = LoadPlan::new("a.example.org", 20_000, Duration::from_millis(50));
+    let load = LoadGenerator::start(socket.local_addr().unwrap(), &plan, |_, _| Ok(())).unwrap();
+    assert!(eventually(|| load.sent() >= 128));
+    pause(Duration::from_millis(200));
+    assert_eq!(load.sent(), 128);
+
+    serve_udp(socket);
+
+    load.wait().ensure_all_correct(1_000).unwrap();
+}
+
+#[test]
+fn a_flood_does_not_wait_for_the_server() {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let plan = LoadPlan {
+        timeout: Duration::from_mins(10),
+        is_flood: true,
+        ..LoadPlan::new("a.example.org", 20_000, Duration::from_millis(50))
+    };
+    let load = LoadGenerator::start(socket.local_addr().unwrap(), &plan, |_, _| Ok(())).unwrap();
+    assert!(eventually(|| load.sent() == 1_000));
+}
+
+#[test]
+fn a_stall_excuses_only_a_late_servfail_that_it_overlaps() {
+    let (earlier, second) = (super::now(), Duration::from_secs(1));
+    let (sent_at, later) = (earlier + second, earlier + 3 * second);
+    for (rcode, seconds, last_stall, expected) in [
+        (ResponseCode::ServFail, 3, Some(later), true),
+        (ResponseCode::ServFail, 3, Some(earlier), false),
+        (ResponseCode::ServFail, 3, None, false),
+        (ResponseCode::ServFail, 1, Some(later), false),
+        (ResponseCode::NXDomain, 3, Some(later), false),
+    ] {
+        let response = LoadResponse {
+            rcode,
+            addresses: Vec::new(),
+            latency: seconds * second,
+        };
+        let is_excused = response.timed_out_in_stall(sent_at, last_stall);
+        assert_eq!(is_excused, expected, "{response:?} {last_stall:?}");
+    }
+}
+
+#[test]
 fn a_load_too_large_for_its_ids_is_refused() {
     let plan = LoadPlan::new("a", 1_000_000, Duration::from_secs(1));
     assert!(LoadGenerator::start("127.0.0.1:9".parse().unwrap(), &plan, |_, _| Ok(())).is_err());
@@ -185,6 +234,11 @@ fn a_load_too_large_for_its_ids_is_refused() {
 fn udp_server() -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = socket.local_addr().unwrap();
+    serve_udp(socket);
+    addr
+}
+
+fn serve_udp(socket: UdpSocket) {
     thread::spawn(move || {
         let mut buffer = [0; 2048];
         while let Ok((length, client)) = socket.recv_from(&mut buffer) {
@@ -193,7 +247,6 @@ fn udp_server() -> SocketAddr {
             }
         }
     });
-    addr
 }
 
 /// Starts a TCP server that answers queries in pairs, the second one first. A single query is
