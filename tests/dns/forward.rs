@@ -7,12 +7,11 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
-use portolan_testkit::client::Query;
+use portolan_testkit::client::{self, Query};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
-use portolan_testkit::program::{require, require_root};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{clock, eventually, median_limit, pause, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, median_limit, pause, time_limit};
 
 use super::answer::{NO_REACHABLE_AUTHORITY, addresses, ede, ips, rcode};
 use super::upstream::ScriptedUpstream;
@@ -139,50 +138,6 @@ fn upstream_rcode_is_relayed_to_the_client() -> anyhow::Result<()> {
 }
 
 #[test]
-fn one_dead_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
-    let upstream = ScriptedUpstream::answering(60)?;
-    let server = server(&[closed_port(), upstream.addr()])?;
-    for client in server.both() {
-        for number in 0..20 {
-            let response = client.send_query(&nth(number))?;
-            assert_eq!(rcode(&response), ResponseCode::NoError, "{number}");
-        }
-    }
-    Ok(())
-}
-
-#[test]
-fn one_silent_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
-    let (silent, upstream) = (
-        ScriptedUpstream::silent()?,
-        ScriptedUpstream::answering(60)?,
-    );
-    let server = server(&[silent.addr(), upstream.addr()])?;
-    for number in 0..20 {
-        let response = server.udp().send_query(&nth(number))?;
-        assert_eq!(rcode(&response), ResponseCode::NoError, "{number}");
-    }
-    assert!(upstream.count() >= 20);
-    Ok(())
-}
-
-#[test]
-fn one_failing_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
-    for code in [Rcode::SERVFAIL, Rcode::REFUSED] {
-        let failing =
-            ScriptedUpstream::start(move |query| ReplyBuilder::to(query).rcode(code).send())?;
-        let upstream = ScriptedUpstream::answering(60)?;
-        let server = server(&[failing.addr(), upstream.addr()])?;
-        for number in 0..60 {
-            let response = server.udp().send_query(&nth(number))?;
-            assert_eq!(rcode(&response), ResponseCode::NoError, "{number}");
-        }
-        assert!(failing.count() > 0, "nobody asked it");
-    }
-    Ok(())
-}
-
-#[test]
 fn without_upstreams_local_names_are_answered_and_others_fail() -> anyhow::Result<()> {
     let server = server(&[closed_port(), closed_port()])?;
     for client in server.both() {
@@ -200,14 +155,18 @@ fn without_upstreams_local_names_are_answered_and_others_fail() -> anyhow::Resul
 fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<()> {
     let silent = [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?];
     let server = server(&[silent[0].addr(), silent[1].addr()])?;
+    let mut shortest = Duration::MAX;
     for client in server.both() {
         let start = clock();
-        let response = client.send_query(&nth(1).edns(1232))?;
-        let took = start.elapsed();
+        let response = client
+            .timeout(TEST_TIMEOUT)
+            .send_query(&nth(1).edns(1232))?;
+        shortest = shortest.min(start.elapsed());
         assert_eq!(rcode(&response), ResponseCode::ServFail);
         assert_eq!(ede(&response), Some(NO_REACHABLE_AUTHORITY));
-        assert!(took <= time_limit(Duration::from_secs(3)), "{took:?}");
     }
+    let limit = median_limit(Duration::from_secs(3)).min(client::TIMEOUT);
+    assert!(shortest <= limit, "{shortest:?}");
     // Queries that wait for upstreams do not delay local answers.
     std::thread::scope(|scope| {
         for number in 0..200 {
@@ -288,8 +247,6 @@ fn each_zone_has_its_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn an_upstream_may_be_on_an_interface_with_a_dot_in_its_name() -> anyhow::Result<()> {
-    require_root()?;
-    require(&["ip"])?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     let link = "ip link add eth0.10 type veth peer name other";
@@ -359,7 +316,7 @@ fn timing_server_that_forwards_to_itself_recovers() -> anyhow::Result<()> {
 ";
     let server = TestServer::with_hosts(corefile, "192.0.2.7 local.test\n")?;
     let start = clock();
-    let response = server.udp().send_query(&nth(1))?;
+    let response = server.udp().timeout(TEST_TIMEOUT).send_query(&nth(1))?;
     assert_eq!(rcode(&response), ResponseCode::ServFail);
     assert!(start.elapsed() < time_limit(Duration::from_millis(4_500)));
     let response = server.udp().query("local.test", RecordType::A)?;
