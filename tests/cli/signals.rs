@@ -12,7 +12,7 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process::{Signal, free_port};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
-use portolan_testkit::wait::{clock, eventually, pause, time_limit};
+use portolan_testkit::wait::{clock, eventually, time_limit};
 
 use super::fixture::ensure_rcode;
 use crate::server::TestServer;
@@ -35,9 +35,6 @@ const WITH_LAMEDUCK: &str = ".:@dns {
 /// The time for which a stopping server waits for busy connections.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time for which a reload waits for a new source.
-const RELOAD_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// A server without a lame-duck time.
 const PLAIN: &str = ".:@dns {
     bind 127.0.0.1
@@ -50,13 +47,12 @@ const PLAIN: &str = ".:@dns {
 #[test]
 fn after_sigterm_the_server_is_unready_but_answers_during_the_lame_duck_time() -> anyhow::Result<()>
 {
-    let mut server = TestServer::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "3s"))?;
+    let server = TestServer::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "2m"))?;
     ensure!(
         server.ready()? == (200, "OK".to_owned()),
         "{:?}",
         server.ready()
     );
-    let start = clock();
 
     server.process.signal(Signal::SIGTERM)?;
 
@@ -65,7 +61,7 @@ fn after_sigterm_the_server_is_unready_but_answers_during_the_lame_duck_time() -
         .wait_for_line("[INFO] SIGTERM: Shutting down servers then terminating")?;
     server
         .process
-        .wait_for_line("[INFO] plugin/health: Going into lameduck mode for 3s")?;
+        .wait_for_line("[INFO] plugin/health: Going into lameduck mode for 2m0s")?;
     ensure!(
         server.ready()? == (503, "Shutting down".to_owned()),
         "{:?}",
@@ -80,10 +76,18 @@ fn after_sigterm_the_server_is_unready_but_answers_during_the_lame_duck_time() -
     let tcp = DnsClient::tcp(server.ports.server()).query("a.example", RecordType::A)?;
     ensure!(tcp.answers.len() == 1, "{tcp:?}");
     ensure!(server.metric("coredns_panics_total")? == 0.0, "it panicked");
+    Ok(())
+}
+
+#[test]
+fn the_server_ends_after_the_lame_duck_time() -> anyhow::Result<()> {
+    let mut server = TestServer::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "1s"))?;
+    let start = clock();
+    server.process.signal(Signal::SIGTERM)?;
     let status = server.process.wait()?;
     ensure!(status.code() == Some(0), "{status}\n{}", server.output());
     ensure!(
-        start.elapsed() >= Duration::from_secs(3),
+        start.elapsed() >= Duration::from_secs(1),
         "{:?}",
         start.elapsed()
     );
@@ -231,28 +235,18 @@ async fn timing_a_blocked_reload_does_not_delay_shutdown() -> anyhow::Result<()>
          192.0.2.1\n fallthrough\n }}\n hosts {{\n 192.0.2.1 a.example\n }}\n}}\n",
         docker.path().display()
     ))?;
-    let reload_start = clock();
     server.process.signal(Signal::SIGUSR1)?;
     eventually(|| (!docker.requests().is_empty()).then_some(())).context("Docker is not asked")?;
-    pause(Duration::from_millis(100));
     // The old configuration keeps serving in the meantime.
     server.ports.await_address("a.example", [192, 0, 2, 1])?;
-    ensure!(
-        server.line("Reloading complete").is_none(),
-        "it did not wait"
-    );
 
-    let start = clock();
     server.process.signal(Signal::SIGTERM)?;
     let status = server.process.wait()?;
 
     ensure!(status.code() == Some(0), "{status}\n{}", server.output());
-    ensure!(
-        start.elapsed() < time_limit(Duration::from_secs(3))
-            && reload_start.elapsed() < RELOAD_LOAD_TIMEOUT,
-        "{:?}",
-        start.elapsed()
-    );
+    // The reload would complete once it has waited five seconds for Docker.
+    let completed = server.line("Reloading complete");
+    ensure!(completed.is_none(), "{}", server.output());
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::{ProcessBuilder, free_port};
-use portolan_testkit::wait::{clock, eventually_within, pause};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually_within, pause};
 
 use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;
@@ -41,7 +41,9 @@ fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
         })
         .collect();
     assert!(open.len() >= 200, "{}", open.len());
-    pause(Duration::from_millis(200));
+    // Connections are accepted in order, so the server has seen all others when it answers this one.
+    let patient = server.tcp().timeout(TEST_TIMEOUT);
+    patient.query("local.test", RecordType::A)?;
     let (start, used) = (clock(), server.cpu_seconds()?);
     for round in 0..40 {
         let local = server.udp().query("local.test", RecordType::A)?;
@@ -56,7 +58,7 @@ fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
             server.output()
         );
         if round % 10 == 0 {
-            let response = server.tcp().query("local.test", RecordType::A)?;
+            let response = patient.query("local.test", RecordType::A)?;
             assert_eq!(rcode(&response), ResponseCode::NoError);
         }
         pause(Duration::from_millis(100));

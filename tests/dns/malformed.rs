@@ -10,6 +10,7 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_testkit::client::Query;
+use portolan_testkit::random::SeededRng;
 
 use super::answer::{rcode, types};
 use super::upstream::ScriptedUpstream;
@@ -328,12 +329,7 @@ fn randomly_corrupted_queries_do_not_crash_the_server() -> anyhow::Result<()> {
     let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(server.addr())?;
-    // A linear congruential generator with a fixed seed keeps the test reproducible.
-    let mut seed = 0x2545_f491_4f6c_dd1d_u64;
-    let mut random = move |below: usize| {
-        seed = seed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
-        usize::try_from(seed >> 33).unwrap_or_default() % below
-    };
+    let mut rng = SeededRng::new(1);
     let full = message(
         0x0100,
         [1, 1, 0, 1],
@@ -341,11 +337,11 @@ fn randomly_corrupted_queries_do_not_crash_the_server() -> anyhow::Result<()> {
     );
     for round in 0..4000 {
         let mut message = full.clone();
-        for _ in 0..=random(4) {
-            let at = random(message.len());
-            message[at] = u8::try_from(random(256))?;
+        for _ in 0..=rng.below(4) {
+            let at = rng.below(message.len());
+            message[at] = rng.octet();
         }
-        message.truncate(message.len() - random(3) * random(20));
+        message.truncate(message.len() - rng.below(3) * rng.below(20));
         socket.send(&message)?;
         if round % 100 == 0 {
             assert_eq!(

@@ -1,14 +1,14 @@
 //! Tests of the directives that run before and after name lookup.
 
-use std::net::Ipv6Addr;
+use std::net::{Ipv6Addr, UdpSocket};
 use std::time::Duration;
 
-use hickory_proto::op::ResponseCode;
+use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{clock, time_limit};
+use portolan_testkit::wait::{clock, median_limit};
 
 use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;
@@ -346,16 +346,18 @@ fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
 #[test]
 fn cancel_limits_how_long_a_client_waits() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::silent()?;
-    let server = server(&upstream, "cancel 700ms")?;
-    for client in server.both() {
-        let start = clock();
-        let response = client.query("abc.test", RecordType::A)?;
-        assert_eq!(rcode(&response), ResponseCode::ServFail);
-        let waited = start.elapsed();
+    let server = server(&upstream, "cancel 300ms")?;
+    for (client, transport) in server.both().into_iter().zip(["udp", "tcp"]) {
+        let mut shortest = Duration::MAX;
+        for number in 0..3 {
+            let start = clock();
+            let response = client.query(&format!("{transport}{number}.test"), RecordType::A)?;
+            assert_eq!(rcode(&response), ResponseCode::ServFail);
+            shortest = shortest.min(start.elapsed());
+        }
         // Without `cancel`, the forwarder would give up after almost three seconds.
-        let expected = Duration::from_millis(650)
-            ..time_limit(Duration::from_secs(2)).min(Duration::from_millis(2_500));
-        assert!(expected.contains(&waited), "{waited:?}");
+        let expected = Duration::from_millis(290)..median_limit(Duration::from_millis(350));
+        assert!(expected.contains(&shortest), "{shortest:?}");
         let response = client.query("nas.test", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["198.51.100.1"]));
     }
@@ -385,23 +387,29 @@ fn timeouts_limits_idle_time_and_queries_per_connection() -> anyhow::Result<()> 
 
 #[test]
 fn erratic_answers_late_or_never() -> anyhow::Result<()> {
-    let erratic = "erratic {\n drop 3\n delay 2 1s\n }";
-    let server = TestServer::launch(portolan(), &format!(".:@dns {{\n {erratic}\n}}\n"))?;
-
-    // The first and fourth queries are dropped, and every second query is delayed.
-    for expected in [None, Some(false), Some(true), None, Some(true), Some(false)] {
-        let client = match expected {
-            Some(_) => server.udp(),
-            None => server.udp().timeout(Duration::from_millis(1_500)),
-        };
+    // Of six queries, every third is dropped, every second is held back, or all are late.
+    for (property, count, least) in [
+        ("drop 3", 4, Duration::ZERO),
+        ("delay 2 1m", 3, Duration::ZERO),
+        ("delay 1 500ms", 6, Duration::from_millis(500)),
+    ] {
+        let server = TestServer::start(&format!(".:@dns {{\n erratic {{\n {property}\n }}\n}}\n"))?;
+        let socket = UdpSocket::bind("127.0.0.1:0")?;
         let start = clock();
-        let response = client.query("abc.test", RecordType::A).ok();
-        let is_late = start.elapsed() >= Duration::from_millis(990);
-        let found = response.map(|response| {
-            assert_eq!(addresses(&response), ips(&["192.0.2.53"]));
-            is_late
-        });
-        assert_eq!(found, expected);
+        for id in 0..6 {
+            let query = Query::new("abc.test", RecordType::A).id(id);
+            socket.send_to(&query.encode()?, server.addr())?;
+        }
+        let mut buffer = [0; 512];
+        socket.set_read_timeout(Some(Duration::from_secs(30)))?;
+        for _ in 0..count {
+            let length = socket.recv(&mut buffer)?;
+            let response = Message::from_vec(&buffer[..length])?;
+            assert_eq!(addresses(&response), ips(&["192.0.2.53"]), "{property}");
+            assert!(start.elapsed() >= least, "{property}");
+        }
+        socket.set_read_timeout(Some(Duration::from_millis(300)))?;
+        assert!(socket.recv(&mut buffer).is_err(), "{property}: too many");
     }
     Ok(())
 }

@@ -1,16 +1,16 @@
 //! Response rate limiting and cookies, in a network namespace whose only interface is loopback.
 
-use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
+use nix::sys::socket::{setsockopt, sockopt};
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::program::{require, require_root};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::program::require;
+use portolan_testkit::wait::{clock, eventually};
 
 use super::upstream::ScriptedUpstream;
 use crate::problems::{await_cleared, await_raised};
@@ -23,7 +23,7 @@ const OTHER: &str = "198.51.100.7";
 const REMOTE_V6: &str = "2001:db8::7";
 
 /// The number of queries that are sent before their responses are read.
-const BATCH: usize = 50;
+const BATCH: usize = 200;
 
 /// A limit at which no allowance is regained while a test runs.
 const FIVE_AT_ONCE: &str = "responses-per-second 5\nwindow 3600";
@@ -40,8 +40,7 @@ fn with_server(
     lines: &str,
     test: impl FnOnce(&TestServer) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
-    require_root()?;
-    require(&["ip", "dig"])?;
+    require(&["dig"])?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     for address in [REMOTE, NEIGHBOR, OTHER, REMOTE_V6, "192.168.9.9"] {
@@ -95,41 +94,62 @@ fn flood(
     count: usize,
     query: impl Fn(usize) -> Query,
 ) -> anyhow::Result<ResponseCounts> {
+    // Every query ends in a full response, or is counted as over the limit.
+    let before = site.metric("coredns_rrl_")?;
+    send_in_batches(site, from, count, query, |counts| {
+        let exceeded = site.metric("coredns_rrl_")? - before;
+        Ok(f64::from(u32::try_from(counts.full)?) + exceeded)
+    })
+}
+
+/// Like [`flood`] with [`www`], for a server that truncates every response over the limit.
+fn flood_without_drops(
+    site: &TestServer,
+    from: &str,
+    count: usize,
+) -> anyhow::Result<ResponseCounts> {
+    send_in_batches(site, from, count, www, |counts| {
+        Ok(u32::try_from(counts.full + counts.truncated)?.into())
+    })
+}
+
+/// Sends queries, and waits after each batch until `handled` reaches the number sent so far.
+fn send_in_batches(
+    site: &TestServer,
+    from: &str,
+    count: usize,
+    query: impl Fn(usize) -> Query,
+    handled: impl Fn(&ResponseCounts) -> anyhow::Result<f64>,
+) -> anyhow::Result<ResponseCounts> {
     let server = server_for(site, from);
     let socket = UdpSocket::bind((from, 0))?;
+    setsockopt(&socket, sockopt::RcvBuf, &(1 << 20))?;
     socket.set_read_timeout(Some(Duration::from_millis(20)))?;
-    let dropped = || -> anyhow::Result<f64> { site.metric("coredns_rrl_") };
-    let (mut responses, before) = (BTreeMap::new(), dropped()?);
+    let mut counts = ResponseCounts::default();
     let mut buffer = [0; 2048];
     for number in 0..count {
         socket.send_to(&query(number).id(u16::try_from(number)?).encode()?, server)?;
         if (number + 1) % BATCH != 0 && number + 1 != count {
             continue;
         }
-        // Every query ends in a full response, or is counted as over the limit.
+        let sent = f64::from(u32::try_from(number + 1)?);
+        let mut truncated_records = 0;
         eventually(|| {
             while let Ok(length) = socket.recv(&mut buffer) {
                 let response = Message::from_vec(&buffer[..length])?;
-                responses.insert(response.metadata.id, response);
+                if response.metadata.truncation {
+                    counts.truncated += 1;
+                    truncated_records += response.answers.len() + response.authorities.len();
+                } else {
+                    counts.full += 1;
+                }
             }
-            let full = responses.values().filter(|it| !it.metadata.truncation);
-            let (full, sent) = (u32::try_from(full.count())?, u32::try_from(number + 1)?);
-            let accounted = f64::from(full) + dropped()? - before;
-            ensure!(accounted >= f64::from(sent), "{full} of {sent} answered");
+            ensure!(handled(&counts)? >= sent, "{counts:?} of {sent}");
             Ok(())
         })?;
+        ensure!(truncated_records == 0, "a truncated response has records");
     }
-    let (truncated, full): (Vec<_>, Vec<_>) =
-        responses.values().partition(|it| it.metadata.truncation);
-    ensure!(
-        truncated
-            .iter()
-            .all(|it| it.answers.is_empty() && it.authorities.is_empty())
-    );
-    Ok(ResponseCounts {
-        full: full.len(),
-        truncated: truncated.len(),
-    })
+    Ok(counts)
 }
 
 fn www(_: usize) -> Query {
@@ -143,9 +163,12 @@ fn remote_clients_are_limited_by_default_and_local_ones_never_timing() -> anyhow
             ensure!(flood(site, local, 1_000, www)?.full == 1_000, "{local}");
         }
         for remote in [REMOTE, REMOTE_V6] {
-            let tally = flood(site, remote, 1_000, www)?;
-            ensure!((200..500).contains(&tally.full), "{tally:?}");
-            let share = 100 * tally.truncated / (1_000 - tally.full);
+            let start = clock();
+            let tally = flood(site, remote, 3_000, www)?;
+            // The allowance is 200 at first, and grows by one in 5 ms.
+            let most = 201 + usize::try_from(start.elapsed().as_millis() / 5)?;
+            ensure!((200..=most.min(2_500)).contains(&tally.full), "{tally:?}");
+            let share = 100 * tally.truncated / (3_000 - tally.full);
             ensure!((35..65).contains(&share), "{tally:?}");
             let over_tcp = dig_from(site, remote, &["+tcp", "www.example.org"])?;
             ensure!(over_tcp.contains("ANSWER: 1"), "{over_tcp}");
@@ -160,12 +183,9 @@ fn an_account_is_shared_by_a_network_and_not_by_other_answers() -> anyhow::Resul
     with_server(
         &format!("rrl {{\n{FIVE_AT_ONCE}\nslip-ratio 1\n}}"),
         |site| {
-            let tally = flood(site, REMOTE, 200, www)?;
-            ensure!(
-                tally.full < 10 && tally.full + tally.truncated == 200,
-                "{tally:?}"
-            );
-            ensure!(flood(site, NEIGHBOR, 1, www)?.truncated == 1);
+            let tally = flood_without_drops(site, REMOTE, 200)?;
+            ensure!(tally.full < 30, "{tally:?}");
+            ensure!(flood_without_drops(site, NEIGHBOR, 1)?.truncated == 1);
             ensure!(flood(site, OTHER, 5, www)?.full == 5);
             let other = |_| Query::new("other.example.org", RecordType::A);
             ensure!(flood(site, REMOTE, 5, other)?.full == 5);

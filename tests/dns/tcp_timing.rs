@@ -8,11 +8,10 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::allow_open_files;
-use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, median_limit, pause, time_limit};
 
 use super::answer::rcode;
-use super::upstream::{ScriptedUpstream, after};
+use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 
 /// A Corefile with one hosts file and no upstream.
@@ -20,7 +19,7 @@ const COREFILE: &str = ".:@dns {\n hosts hosts {\n unknown_action nxdomain\n }\n
 
 const HOSTS: &str = "192.0.2.1 local.test\n";
 
-/// Waits up to 15 s for the server to close the connection, and returns the elapsed seconds.
+/// Waits for the server to close the connection, and returns the time that this took.
 fn time_until_closed(stream: &mut TcpStream) -> anyhow::Result<Duration> {
     let start = clock();
     stream.set_read_timeout(Some(TEST_TIMEOUT))?;
@@ -79,16 +78,9 @@ fn timing_half_a_message_is_waited_for_three_seconds() -> anyhow::Result<()> {
 
 #[test]
 fn timing_an_answer_that_takes_long_reaches_its_connection() -> anyhow::Result<()> {
-    // The delay is close to the overall forwarding timeout.
-    let upstream = ScriptedUpstream::start(|query| {
-        after(2_500, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
-    })?;
-    let corefile = format!(
-        ".:@dns {{\n forward . {} {{\n prefer_udp\n read_timeout 5s\n }}\n}}\n",
-        upstream.addr()
-    );
-    let server = TestServer::start(&corefile)?;
-    let mut connection = server.tcp().connect()?;
+    // The delay is longer than that of any forwarded answer, and than the timeout for a message.
+    let server = TestServer::start(".:@dns {\n erratic {\n delay 1 3500ms\n }\n}\n")?;
+    let mut connection = server.tcp().timeout(TEST_TIMEOUT).connect()?;
     let responses = connection.pipeline(&[Query::new("slow.test", RecordType::A)])?;
     assert_eq!(rcode(&responses[0]), ResponseCode::NoError);
     Ok(())

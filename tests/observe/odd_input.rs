@@ -6,58 +6,43 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::random::SeededRng;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::wait::{eventually, pause};
+use portolan_testkit::wait::TEST_TIMEOUT;
 
 use crate::server::TestServer;
 
 /// The number of messages per transport.
 const COUNT: usize = 20_000;
 
-/// A deterministic xorshift generator of corrupted DNS messages.
-struct MessageFuzzer(u64);
+/// The number of datagrams that are sent at once. They fit into a socket's buffer.
+const BATCH: usize = 50;
 
-impl MessageFuzzer {
-    fn next(&mut self) -> u64 {
-        // Xorshift works with any nonzero seed.
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
+/// The first label of the queries that show how far the server has read.
+const MARK: &str = "read-up-to-here";
+
+/// Returns random bytes, or one of `seeds` with random corruptions.
+fn odd_message(rng: &mut SeededRng, seeds: &[Vec<u8>]) -> Vec<u8> {
+    if rng.below(5) == 0 {
+        let length = rng.below(80);
+        return rng.octets(length);
     }
-
-    /// Returns a random number below `end`.
-    fn below(&mut self, end: usize) -> usize {
-        usize::try_from(self.next() % u64::try_from(end.max(1)).unwrap_or(1)).unwrap_or_default()
-    }
-
-    fn octet(&mut self) -> u8 {
-        self.next().to_le_bytes()[3]
-    }
-
-    /// Returns random bytes, or one of `seeds` with random corruptions.
-    fn message(&mut self, seeds: &[Vec<u8>]) -> Vec<u8> {
-        if self.below(5) == 0 {
-            let length = self.below(80);
-            return (0..length).map(|_| self.octet()).collect();
-        }
-        let mut message = seeds[self.below(seeds.len())].clone();
-        for _ in 0..self.below(4) {
-            let at = self.below(message.len());
-            match self.below(5) {
-                0 => message.truncate(at),
-                1 => message.insert(at, self.octet()),
-                2 => drop(message.drain(at..message.len().min(at + 1))),
-                3 => message.extend_from_slice(&seeds[self.below(seeds.len())]),
-                _ => {
-                    if let Some(octet) = message.get_mut(at) {
-                        *octet = self.octet();
-                    }
+    let mut message = rng.pick(seeds);
+    for _ in 0..rng.below(4) {
+        let at = rng.below(message.len());
+        match rng.below(5) {
+            0 => message.truncate(at),
+            1 => message.insert(at, rng.octet()),
+            2 => drop(message.drain(at..message.len().min(at + 1))),
+            3 => message.extend(rng.pick(seeds)),
+            _ => {
+                if let Some(octet) = message.get_mut(at) {
+                    *octet = rng.octet();
                 }
             }
         }
-        message
     }
+    message
 }
 
 /// Returns the messages to corrupt.
@@ -142,33 +127,29 @@ fn ensure_well(site: &TestServer) -> anyhow::Result<()> {
 async fn twenty_thousand_odd_datagrams_do_no_harm() -> anyhow::Result<()> {
     let (site, _upstream) = site().await?;
     let seeds = seeds()?;
-    let mut fuzzer = MessageFuzzer(0x9e37_79b9_7f4a_7c15);
+    let mut rng = SeededRng::new(1);
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(site.ports.server())?;
-    socket.set_nonblocking(true)?;
+    socket.set_read_timeout(Some(TEST_TIMEOUT))?;
+    let mark = Query::new(&format!("{MARK}.w.example"), RecordType::A).encode()?;
     let mut buffer = vec![0; 65_536];
     let mut answered = 0;
-    for number in 0..COUNT {
-        let message = fuzzer.message(&seeds);
-        drop(socket.send(&message));
-        while let Ok(length) = socket.recv(&mut buffer) {
-            answered += 1;
-            // RFC 1035 §4.1.1: a response has the QR bit set.
-            ensure!(
-                length >= 12 && buffer[2] & 0x80 != 0,
-                "{:?}",
-                &buffer[..length]
-            );
+    for _ in 0..COUNT / BATCH {
+        for _ in 0..BATCH {
+            socket.send(&odd_message(&mut rng, &seeds))?;
         }
-        // Send slowly enough for a debug build.
-        if number % 50 == 0 {
-            pause(Duration::from_millis(4));
+        socket.send(&mark)?;
+        loop {
+            let length = socket.recv(&mut buffer).context("no answer any more")?;
+            let response = &buffer[..length];
+            // RFC 1035 §4.1.1: a response has the QR bit set.
+            ensure!(length >= 12 && response[2] & 0x80 != 0, "{response:?}");
+            if response[12..].starts_with(&mark[12..]) {
+                break;
+            }
+            answered += 1;
         }
     }
-    // Datagrams that overflow the socket buffer are lost, as on any server. From here on none may
-    // be.
-    eventually(|| site.ports.try_query("a.example")).context("no answer any more")?;
-    pause(Duration::from_millis(300));
     ensure!(answered > COUNT / 20, "{answered} were answered");
     let read = site.metric("coredns_dns_requests_total")?
         + site.metric("portolan_queries_malformed_total")?;
@@ -180,25 +161,27 @@ async fn twenty_thousand_odd_datagrams_do_no_harm() -> anyhow::Result<()> {
 async fn twenty_thousand_odd_messages_over_tcp_do_no_harm() -> anyhow::Result<()> {
     let (site, _upstream) = site().await?;
     let seeds = seeds()?;
-    let mut fuzzer = MessageFuzzer(0xd1b5_4a32_d192_ed03);
-    let client = DnsClient::tcp(site.ports.server()).timeout(Duration::from_millis(50));
+    let mut rng = SeededRng::new(2);
+    let client = DnsClient::tcp(site.ports.server()).timeout(TEST_TIMEOUT);
     let mut connection = client.connect()?;
     let mut opened = 1;
     for number in 0..COUNT {
-        let message = fuzzer.message(&seeds);
+        let message = odd_message(&mut rng, &seeds);
         let mut octets = u16::try_from(message.len())?.to_be_bytes().to_vec();
         octets.extend_from_slice(&message);
         // Occasionally cut a message short of its length prefix.
         let breaks_off = number % 97 == 0;
         if breaks_off {
-            octets.truncate(fuzzer.below(octets.len()));
+            octets.truncate(rng.below(octets.len()));
         }
         let sent = connection.send_octets(&octets).is_ok();
         let goes_on = !breaks_off && number % 16 != 15;
         if !sent || !goes_on {
-            // Occasionally read a response before dropping the connection.
+            // Occasionally wait for a response before dropping the connection, and let the server
+            // catch up.
             if number % 160 == 15 {
-                drop(connection.receive());
+                drop(connection.closes_within(Duration::from_millis(50)));
+                client.query("a.example", RecordType::A)?;
             }
             connection = client.connect()?;
             opened += 1;
