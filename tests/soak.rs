@@ -21,7 +21,7 @@ use anyhow::ensure;
 use clients::SoakClients;
 use events::{EVENTS, SoakEnvironment};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::program::{require, require_root};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::{clock, eventually, pause};
 use usage::ResourceUsage;
 
@@ -47,12 +47,7 @@ fn the_configuration_has_every_directive() -> anyhow::Result<()> {
 
 #[test]
 fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Result<()> {
-    let servers = ["dockerd", "dnsmasq", "named", "nsd", "knotd"];
-    let tools = ["ip", "busybox", "python3", "dig", "kdig", "dnssec-keygen"];
-    require(&servers)?;
-    require(&["etcd"])?;
-    require(&tools)?;
-    require_root()?;
+    require(&["dig", "kdig"])?;
     let network = NetworkNamespace::new()?;
     network.run(&["ip", "link", "set", "lo", "up"], "")?;
     network.enter(|| {

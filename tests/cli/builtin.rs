@@ -1,10 +1,8 @@
 //! Tests of the built-in configuration, which applies when there is no Corefile.
 
-use std::process::Command;
-
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
-use portolan_testkit::program::{require, require_root};
+use portolan_testkit::program::{self, require, require_root};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{BINARY, CommandOutput, run_to_completion};
@@ -16,8 +14,10 @@ struct IsolatedServer(TestProcess);
 impl IsolatedServer {
     /// Starts the server without a Corefile.
     fn start(arguments: &str) -> anyhow::Result<Self> {
+        require(&["nsenter", "ip", "dig", "bash"])?;
+        require_root()?;
         let command = format!("ip link set lo up && exec {BINARY} {arguments} -log-format text");
-        let process = ProcessBuilder::new("/usr/bin/unshare")
+        let process = ProcessBuilder::program("unshare")?
             .args(["--net", "--", "/bin/sh", "-c", &command])
             .start()?;
         process.wait_for_line("Portolan-")?;
@@ -26,7 +26,7 @@ impl IsolatedServer {
 
     /// Runs a program in the server's network.
     fn run(&self, program: &[&str]) -> anyhow::Result<CommandOutput> {
-        let mut command = Command::new("/usr/bin/nsenter");
+        let mut command = program::command("nsenter");
         command.args(["--target", &self.0.pid().to_string(), "--net", "--"]);
         command.args(program);
         run_to_completion(command, "")
@@ -55,8 +55,6 @@ impl IsolatedServer {
 
 #[test]
 fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::Result<()> {
-    require(&["unshare", "nsenter", "ip", "dig", "bash"])?;
-    require_root()?;
     let server = IsolatedServer::start("")?;
     ensure!(
         server.0.lines().iter().any(|line| line == ".:54"),
@@ -85,8 +83,6 @@ fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::R
 
 #[test]
 fn the_port_flag_moves_the_built_in_configuration() -> anyhow::Result<()> {
-    require(&["unshare", "nsenter", "ip", "dig"])?;
-    require_root()?;
     let server = IsolatedServer::start("-dns.port 5399")?;
     ensure!(
         server.0.lines().iter().any(|line| line == ".:5399"),

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
+use portolan_testkit::{http, program};
 
 use super::fixture::{BINARY, run, run_to_completion};
 use crate::server::ServerPorts;
@@ -250,7 +250,7 @@ ttl = 77
     ports.await_address("a.example", [192, 0, 2, 1])?;
     let response = ports.client().query("a.example", RecordType::A)?;
     ensure!(response.answers[0].ttl == 77, "{response:?}");
-    eventually(|| crate::observe::http::get(ports.health, "/health").ok()).context("no health")?;
+    eventually(|| http::get(ports.health, "/health").ok()).context("no health")?;
     Ok(())
 }
 

@@ -3,11 +3,11 @@
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
+use portolan_testkit::http;
 use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder};
 
 use super::fixture::run;
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// Starts a forwarding server with this `cache` directive, and its upstream.

@@ -3,11 +3,11 @@
 use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::{BINARY, CommandOutput, run, run_to_completion};
-use crate::observe::http;
 use crate::pools::service::FakeHttpService;
 use crate::publish::mock::{MockProviders, TOKEN};
 use crate::server::TestServer;

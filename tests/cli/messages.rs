@@ -1,10 +1,10 @@
 //! Tests that the server's output contains no secrets and no terminal control characters.
 
 use anyhow::ensure;
+use portolan_testkit::http;
 use serde_json::Value;
 
 use super::fixture::run;
-use crate::observe::http;
 use crate::problems::await_raised;
 use crate::server::TestServer;
 

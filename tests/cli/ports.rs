@@ -2,29 +2,24 @@
 
 use std::fmt::Write as _;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::http::get;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::program::{require, require_root};
+use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::{clock, eventually, time_limit};
 
 use super::fixture::{BINARY, CommandOutput, run, run_to_completion};
-use crate::observe::http::get;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::skip;
 
 #[test]
 fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Result<()> {
     require(&["setpriv"])?;
-    require_root()?;
-    let limit = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start")?;
-    if limit.trim().parse::<u16>()? <= PRIVILEGED_PORT {
-        skip(&format!("needs port {PRIVILEGED_PORT} to be privileged"));
-        return Ok(());
-    }
+    // In a new network namespace, the ports below 1024 are privileged whatever the host's setting.
+    let host = NetworkNamespace::new()?;
+    host.run(&["ip", "link", "set", "lo", "up"], "")?;
     // Another user, and root without the capability, as in a container.
     for setpriv_arguments in [
         &["--reuid=65534", "--regid=65534", "--clear-groups"][..],
@@ -34,7 +29,7 @@ fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Re
         ],
     ] {
         let start = clock();
-        let ended = run_unprivileged(setpriv_arguments)?;
+        let ended = host.enter(|| run_unprivileged(setpriv_arguments))?;
         let taken = start.elapsed();
         ended.ensure_code(1)?;
         ensure!(taken < time_limit(Duration::from_secs(1)), "{taken:?}");
@@ -151,12 +146,7 @@ fn an_admin_endpoint_on_the_dns_port_is_an_error() -> anyhow::Result<()> {
 
 #[test]
 fn a_conflict_with_systemd_resolved_suggests_another_address() -> anyhow::Result<()> {
-    require(&["ip"])?;
-    require_root()?;
-    let Ok(host) = NetworkNamespace::new() else {
-        skip("needs networks");
-        return Ok(());
-    };
+    let host = NetworkNamespace::new()?;
     host.run(&["ip", "link", "set", "lo", "up"], "")?;
     let ended = host.enter(|| {
         let stub = (Ipv4Addr::new(127, 0, 0, 53), 53);
@@ -191,7 +181,7 @@ fn a_second_server_on_the_same_port_fails_and_the_first_keeps_serving() -> anyho
 /// Runs the server through `setpriv` with these arguments, so that it cannot bind a privileged
 /// port.
 fn run_unprivileged(setpriv_arguments: &[&str]) -> anyhow::Result<CommandOutput> {
-    let mut command = Command::new("/usr/bin/setpriv");
+    let mut command = program::command("setpriv");
     command
         .args(setpriv_arguments)
         .arg("--")
@@ -202,5 +192,4 @@ fn run_unprivileged(setpriv_arguments: &[&str]) -> anyhow::Result<CommandOutput>
     run_to_completion(command, &corefile)
 }
 
-/// A port that is usually privileged.
 const PRIVILEGED_PORT: u16 = 54;

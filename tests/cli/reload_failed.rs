@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
+use portolan_testkit::http;
 use portolan_testkit::process::{Signal, free_port};
 use portolan_testkit::wait::{eventually, pause};
 
@@ -136,10 +137,7 @@ fn a_failure_to_open_a_port_or_file_leaves_the_old_configuration_running() -> an
         server.process.signal(Signal::SIGUSR1)?;
         server.await_count("SIGUSR1: the old configuration stays", index + 1)?;
         ensure_as_before(&server)?;
-        ensure!(
-            crate::observe::http::get(free, "/metrics").is_err(),
-            "{free} is open"
-        );
+        ensure!(http::get(free, "/metrics").is_err(), "{free} is open");
     }
     // The failed reloads must have closed what they opened.
     drop(other);

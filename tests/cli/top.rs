@@ -4,12 +4,12 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::http;
 use portolan_testkit::process::free_port;
 use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{BINARY, CommandOutput, run_to_completion};
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// A Corefile with one local name and an upstream on a closed port.

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::{env, fs};
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http::get;
 use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess};
 use portolan_testkit::wait::eventually;
 use tempfile::NamedTempFile;
 
 use crate::cli::fixture::BINARY;
 use crate::docker::dockerd::Dockerd;
-use crate::observe::http::get;
 use crate::publish::mock::TOKEN;
 
 /// The member numbers, which form the last digit of each member's ports and addresses.
@@ -41,7 +41,7 @@ pub(super) struct SoakMember {
 impl SoakMember {
     /// Starts the engine and the server.
     pub(super) fn start(number: u16, mut variables: CorefileVariables) -> anyhow::Result<Self> {
-        let dockerd = Dockerd::start(false)?.context("no engine")?;
+        let dockerd = Dockerd::launch(false)?;
         variables.push(("ENGINE", dockerd.engine().host().to_owned()));
         variables.push(("N", number.to_string()));
         Ok(Self {

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use anyhow::Context as _;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::process::{ProcessBuilder, TestProcess};
+use portolan_testkit::process::TestProcess;
+use portolan_testkit::servers;
 use tempfile::NamedTempFile;
 
 use super::clients::FORWARDED;
@@ -116,13 +117,8 @@ pub(super) fn secondaries() -> anyhow::Result<Vec<(TransferPeer, SocketAddr)>> {
 
 /// Starts a dnsmasq that answers every name with `FORWARDED`.
 fn upstream(port: u16) -> anyhow::Result<TestProcess> {
-    let arguments = format!(
-        "--keep-in-foreground --log-facility=- --pid-file= --conf-file=/dev/null --no-resolv --no-hosts \
-         --bind-interfaces --listen-address=127.0.0.1 --port={port} --local-ttl=30 --local=/#/ --address=/#/{FORWARDED}"
-    );
-    let process = ProcessBuilder::program("dnsmasq")?
-        .args(arguments.split(' '))
-        .start()?;
-    process.wait_for_line("started")?;
-    Ok(process)
+    let dnsmasq = servers::dnsmasq()
+        .at(([127, 0, 0, 1], port).into())
+        .config(&format!("local-ttl=30\nlocal=/#/\naddress=/#/{FORWARDED}"));
+    Ok(dnsmasq.start()?.process)
 }

@@ -1,17 +1,17 @@
 //! Soak test clients other than plain DNS: encrypted DNS, and a browser's requests.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpStream;
+use std::io::BufRead as _;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::ensure;
+use portolan_testkit::http::{HttpRequest, get};
 use portolan_testkit::program;
-use portolan_testkit::wait::{TEST_TIMEOUT, pause};
+use portolan_testkit::wait::pause;
 
 use super::clients::SoakClients;
 use super::member::admin;
 use crate::dns::dnssec::keys::run;
-use crate::observe::http::get;
 
 /// Queries a member over TLS, QUIC and HTTPS.
 pub(super) fn query_encrypted(member: u16) -> anyhow::Result<()> {
@@ -55,11 +55,10 @@ pub(super) fn keep_page_open(clients: &SoakClients) {
 
 /// Reads one event stream, and fails if it stalls or has no status event.
 fn follow_events(clients: &SoakClients) -> anyhow::Result<()> {
-    let mut stream = TcpStream::connect(("127.0.0.1", admin(1)))?;
-    stream.set_read_timeout(Some(TEST_TIMEOUT))?;
-    stream.write_all(b"GET /api/v1/events HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+    let address = SocketAddr::from(([127, 0, 0, 1], admin(1)));
+    let (_, events) = HttpRequest::get("/api/v1/events").open(address)?;
     let mut has_status = false;
-    for line in BufReader::new(stream).lines() {
+    for line in events.lines() {
         has_status |= line? == "event: status";
         if has_status && clients.is_over() {
             break;
