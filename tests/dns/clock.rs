@@ -2,10 +2,11 @@
 //! server's clock is controlled with libfaketime.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use portolan_testkit::program::faketime_library;
 use portolan_testkit::tls::{CertificateValidity, TlsFront};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
@@ -15,7 +16,7 @@ use super::answer::{addresses, ips, rcode};
 use super::encrypted::{NAME, TestCa};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::{portolan, skip};
+use crate::support::portolan;
 
 /// A Corefile with a local name, a cache and an upstream, which logs every query.
 const COREFILE: &str = "\
@@ -36,20 +37,6 @@ const COREFILE: &str = "\
 /// The TTL of the upstream's answers, in seconds.
 const TTL: u32 = 300;
 
-/// Finds libfaketime in Debian's multiarch directories. Marks the test as skipped and returns
-/// `None` if it is missing.
-pub(super) fn find_libfaketime() -> Option<PathBuf> {
-    let found = fs::read_dir("/usr/lib")
-        .ok()?
-        .filter_map(Result::ok)
-        .map(|entry| entry.path().join("faketime/libfaketimeMT.so.1"))
-        .find(|path| path.exists());
-    if found.is_none() {
-        skip("needs libfaketime");
-    }
-    found
-}
-
 /// A server whose clock offset is controlled through a libfaketime file.
 struct FakeClockServer {
     server: TestServer,
@@ -63,8 +50,8 @@ struct FakeClockServer {
 impl FakeClockServer {
     /// Starts the server. If `monotonic` is set, the monotonic clock jumps too, as it does after a
     /// suspend.
-    fn start(library: &Path, corefile: &str, monotonic: bool) -> anyhow::Result<Self> {
-        let directory = TempDir::new()?;
+    fn start(corefile: &str, monotonic: bool) -> anyhow::Result<Self> {
+        let (library, directory) = (faketime_library()?, TempDir::new()?);
         let offset = directory.path().join("offset");
         fs::write(&offset, "+0\n")?;
         let launch = || {
@@ -132,12 +119,9 @@ impl FakeClockServer {
 
 #[test]
 fn a_clock_that_is_set_by_a_day_changes_no_ttl() -> anyhow::Result<()> {
-    let Some(library) = find_libfaketime() else {
-        return Ok(());
-    };
     let upstream = ScriptedUpstream::answering(TTL)?;
     let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
-    let faked = FakeClockServer::start(&library, &corefile, false)?;
+    let faked = FakeClockServer::start(&corefile, false)?;
     assert_eq!(faked.ttl("kept.outside")?, TTL);
     for (number, offset) in ["+86400", "-86400", "+86400", "-31536000", "+0"]
         .iter()
@@ -167,12 +151,9 @@ fn a_clock_that_is_set_by_a_day_changes_no_ttl() -> anyhow::Result<()> {
 
 #[test]
 fn cache_entries_expire_during_a_suspend() -> anyhow::Result<()> {
-    let Some(library) = find_libfaketime() else {
-        return Ok(());
-    };
     let upstream = ScriptedUpstream::answering(TTL)?;
     let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
-    let faked = FakeClockServer::start(&library, &corefile, true)?;
+    let faked = FakeClockServer::start(&corefile, true)?;
     assert_eq!(faked.ttl("kept.outside")?, TTL);
     for (days, offset) in [(1, "+86400"), (2, "+172800")] {
         faked.set(offset)?;
@@ -184,9 +165,6 @@ fn cache_entries_expire_during_a_suspend() -> anyhow::Result<()> {
 
 #[test]
 fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Result<()> {
-    let Some(library) = find_libfaketime() else {
-        return Ok(());
-    };
     let (trust, runtime) = (TestCa::new()?, Runtime::new()?);
     let backend = ScriptedUpstream::answering(0)?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
@@ -196,7 +174,7 @@ fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Res
         front.addr().port(),
         trust.path().display()
     );
-    let faked = FakeClockServer::start(&library, &COREFILE.replace("UPSTREAM", &upstream), false)?;
+    let faked = FakeClockServer::start(&COREFILE.replace("UPSTREAM", &upstream), false)?;
     // A certificate that is valid for a century survives a jump of a day but not one of a century.
     // It is accepted again once the clock is corrected.
     for (number, (offset, code)) in [

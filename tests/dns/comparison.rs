@@ -14,7 +14,6 @@
 
 mod cases;
 mod parsed;
-mod rng;
 mod test_zones;
 
 use std::collections::BTreeSet;
@@ -26,10 +25,9 @@ use anyhow::Context as _;
 use cases::QueryCase;
 use parsed::{ParsedRecord, ParsedResponse, RecordContent, TRUNCATED};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::program::require;
 use portolan_testkit::wait::clock;
 
-use super::named::BindResolver;
+use super::named::validating_bind;
 use super::router::DnsmasqRouter;
 use super::unbound::Unbound;
 use crate::server::TestServer;
@@ -115,7 +113,6 @@ struct AnswerMismatch {
 
 #[test]
 fn answers_of_unbound_are_unchanged_by_this_server() -> anyhow::Result<()> {
-    require(&["knotd", "keymgr", "unbound"])?;
     let knot = test_zones::knot()?;
     let unbound = Unbound::validating(knot.addr(), &test_zones::keys(&knot)?)?;
     unbound.await_secure("ns.signed.test")?;
@@ -125,15 +122,13 @@ fn answers_of_unbound_are_unchanged_by_this_server() -> anyhow::Result<()> {
 
 #[test]
 fn answers_of_bind_are_unchanged_by_this_server() -> anyhow::Result<()> {
-    require(&["knotd", "keymgr", "named"])?;
     let knot = test_zones::knot()?;
-    let named = BindResolver::validating(knot.addr(), &test_zones::keys(&knot)?)?;
-    compare(ReferenceResolver::Bind, named.addr())
+    let named = validating_bind(knot.addr(), &test_zones::keys(&knot)?)?;
+    compare(ReferenceResolver::Bind, named.addr)
 }
 
 #[test]
 fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
-    require(&["knotd", "keymgr", "unbound", "dnsmasq"])?;
     let knot = test_zones::knot()?;
     let unbound = Unbound::validating(knot.addr(), &test_zones::keys(&knot)?)?;
     unbound.await_secure("ns.signed.test")?;

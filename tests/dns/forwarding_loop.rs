@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, free_port};
-use portolan_testkit::program::require;
+use portolan_testkit::process::free_port;
+use portolan_testkit::servers;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
@@ -49,7 +48,6 @@ fn servers_that_forward_to_each_other_fail_fast() -> anyhow::Result<()> {
 
 #[test]
 fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result<()> {
-    require(&["dnsmasq"])?;
     // The router sends from its listening address in the first case, and from another address in
     // the second.
     for from in ["127.0.0.2", "127.0.0.3"] {
@@ -57,29 +55,11 @@ fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result
         let server = TestServer::start(&format!(
             ".:@dns {{\n errors\n cache\n forward . {router}\n}}\n"
         ))?;
-        let _dnsmasq = ProcessBuilder::program("dnsmasq")?
-            .args([
-                "-k",
-                "-C",
-                "/dev/null",
-                "--no-resolv",
-                "--no-hosts",
-                "--log-facility=-",
-                "--pid-file",
-                "--user=root",
-                "--bind-interfaces",
-                "--listen-address=127.0.0.2",
-                &format!("--port={}", router.port()),
-                &format!("--server=127.0.0.1#{}@{from}", server.addr().port()),
-                "--address=/router.test/192.0.2.1",
-            ])
+        let _dnsmasq = servers::dnsmasq()
+            .at(router)
+            .config(&format!("server=127.0.0.1#{}@{from}", server.addr().port()))
+            .config("address=/router.test/192.0.2.1")
             .start()?;
-        let asked = || {
-            DnsClient::udp(router)
-                .query("router.test", RecordType::A)
-                .ok()
-        };
-        eventually(asked).expect("the router serves");
         assert!(fails_soon(&server)?, "{from}: {}", server.output());
         // Names that the router answers itself are not affected.
         let response = server.udp().query("router.test", RecordType::A)?;

@@ -1,19 +1,18 @@
 //! A Knot DNS fixture, used as a real authoritative upstream.
 
-use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::net::SocketAddr;
 
 use anyhow::Context as _;
-use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
+use portolan_testkit::process::Signal;
 use portolan_testkit::program;
+use portolan_testkit::servers::{self, CONFIG_FILE, OutsideServer};
 use portolan_testkit::wait::eventually;
 
 /// A running Knot DNS server. By default it serves the unsigned zone `ilude.com` and the signed
 /// zone `signed.test`.
 #[derive(Debug)]
 pub(super) struct Knot {
-    process: TestProcess,
-    addr: SocketAddr,
+    server: OutsideServer,
 }
 
 /// A zone for Knot to serve.
@@ -37,25 +36,8 @@ pub(super) enum SigningMode {
     Nsec3,
 }
 
-/// The part of `knot.conf` that precedes the zone list. `PORT` is a placeholder.
+/// The part of the configuration that precedes the zone list.
 const CONFIGURATION: &str = "\
-server:
-    rundir: run
-    listen: 127.0.0.1@PORT
-    version: portolan-test
-    udp-workers: 1
-    tcp-workers: 2
-    background-workers: 1
-log:
-  - target: stderr
-    any: info
-database:
-    storage: db
-template:
-  - id: default
-    storage: .
-    semantic-checks: off
-    zonefile-sync: -1
 policy:
   - id: nsec3
     nsec3: on
@@ -121,32 +103,31 @@ impl Knot {
 
     /// Starts Knot with `zones` and waits until they are loaded.
     pub(super) fn serving(zones: &[KnotZone<'_>]) -> anyhow::Result<Self> {
-        let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-        let mut configuration = CONFIGURATION.replace("PORT", &addr.port().to_string());
-        let mut launch = ProcessBuilder::program("knotd")?
-            .args(["-c", "knot.conf"])
-            .file("run/.keep", "")
-            .file("db/.keep", "");
+        let mut launch = servers::knot()
+            .options("version: portolan-test")
+            .config(CONFIGURATION);
         for (index, zone) in zones.iter().enumerate() {
             let file = format!("{index}.zone");
-            configuration.push_str(&zone.configuration(&file));
-            launch = launch.file(&file, zone.records);
+            launch = launch
+                .config(&zone.configuration(&file))
+                .file(&file, zone.records);
         }
-        let process = launch.file("knot.conf", &configuration).start()?;
-        process.wait_for_line("server started")?;
+        let server = launch.start()?;
         for zone in zones {
-            let line = format!("[{}.] loaded", zone.apex);
-            process.wait_for_line(&line)?;
+            server
+                .process
+                .wait_for_line(&format!("[{}.] loaded", zone.apex))?;
         }
-        Ok(Self { process, addr })
+        Ok(Self { server })
     }
 
     /// Returns the key-signing key of a zone as a DNSKEY record.
     pub(super) fn key(&self, apex: &str) -> anyhow::Result<String> {
+        program::require(&["keymgr"])?;
         let key = || {
             let keymgr = program::command("keymgr")
-                .args(["-c", "knot.conf", apex, "dnskey"])
-                .current_dir(self.directory())
+                .args(["-c", CONFIG_FILE, apex, "dnskey"])
+                .current_dir(self.server.process.directory())
                 .output()
                 .ok()?;
             let text = String::from_utf8_lossy(&keymgr.stdout);
@@ -157,28 +138,26 @@ impl Knot {
     }
 
     pub(super) fn addr(&self) -> SocketAddr {
-        self.addr
+        self.server.addr
     }
 
     pub(super) fn signal(&self, signal: Signal) -> anyhow::Result<()> {
-        self.process.signal(signal)
-    }
-
-    /// Returns Knot's working directory.
-    pub(super) fn directory(&self) -> &Path {
-        self.process.directory()
+        self.server.process.signal(signal)
     }
 }
 
 impl KnotZone<'_> {
-    /// Returns the zone's entry in `knot.conf`.
+    /// Returns the zone's entry in the configuration.
     fn configuration(&self, file: &str) -> String {
         let signing = match self.signing {
             SigningMode::None => "",
             SigningMode::Nsec => "    dnssec-signing: on\n",
             SigningMode::Nsec3 => "    dnssec-signing: on\n    dnssec-policy: nsec3\n",
         };
-        format!("  - domain: {}.\n    file: {file}\n{signing}", self.apex)
+        format!(
+            "  - domain: {}.\n    file: {file}\n    zonefile-sync: -1\n{signing}",
+            self.apex
+        )
     }
 }
 

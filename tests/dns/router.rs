@@ -1,14 +1,13 @@
 //! Tests with a real dnsmasq in the role of a home router that forwards to the server.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
-use portolan_testkit::program::require;
+use portolan_testkit::servers::{self, OutsideServer};
 use portolan_testkit::wait::{eventually, pause};
 
 use super::answer::{addresses, ips, rcode};
@@ -32,8 +31,7 @@ const HOST: &str = "192.168.16.61";
 /// A dnsmasq process that acts as a home router.
 #[derive(Debug)]
 pub(crate) struct DnsmasqRouter {
-    process: TestProcess,
-    addr: SocketAddr,
+    server: OutsideServer,
 }
 
 impl DnsmasqRouter {
@@ -44,54 +42,30 @@ impl DnsmasqRouter {
         outer: SocketAddr,
         further: &[&str],
     ) -> anyhow::Result<Self> {
-        let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-        let arguments = [
-            "-k".to_owned(),
-            "-C".to_owned(),
-            "/dev/null".to_owned(),
-            "--no-resolv".to_owned(),
-            "--no-hosts".to_owned(),
-            "--log-facility=-".to_owned(),
-            "--pid-file".to_owned(),
-            format!("--server=/ilude.com/127.0.0.1#{}", inner.port()),
-            format!("--server=127.0.0.1#{}", outer.port()),
-            "-p".to_owned(),
-            addr.port().to_string(),
-            "--listen-address=127.0.0.1".to_owned(),
-            "--bind-interfaces".to_owned(),
-            "--user=root".to_owned(),
-        ];
-        let process = ProcessBuilder::program("dnsmasq")?
-            .args(
-                arguments
-                    .iter()
-                    .map(String::as_str)
-                    .chain(further.iter().copied()),
-            )
+        let server = servers::dnsmasq()
+            .config(&format!("server=/ilude.com/127.0.0.1#{}", inner.port()))
+            .config(&format!("server=127.0.0.1#{}", outer.port()))
+            .config(&further.join("\n"))
             .start()?;
-        let router = Self { process, addr };
-        let version = || router.udp().timeout(Duration::from_millis(500));
-        let answers = || version().query("ready.invalid", RecordType::A).ok();
-        eventually(answers).with_context(|| router.output())?;
-        Ok(router)
+        Ok(Self { server })
     }
 
     pub(crate) fn addr(&self) -> SocketAddr {
-        self.addr
+        self.server.addr
     }
 
     /// Returns the output of dnsmasq so far.
     pub(crate) fn output(&self) -> String {
-        self.process.lines().join("\n")
+        self.server.output()
     }
 
     fn udp(&self) -> DnsClient {
-        DnsClient::udp(self.addr)
+        DnsClient::udp(self.addr())
     }
 
     /// Returns a UDP client and a TCP client.
     pub(super) fn both(&self) -> [DnsClient; 2] {
-        [self.udp(), DnsClient::tcp(self.addr)]
+        [self.udp(), DnsClient::tcp(self.addr())]
     }
 }
 
@@ -125,7 +99,6 @@ fn logged_queries(server: &TestServer, name: &str, qtype: &str) -> usize {
 
 #[test]
 fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
-    require(&["dnsmasq", "knotd"])?;
     let (knot, engine) = (Knot::start()?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, knot.addr())?;
     engine
@@ -168,7 +141,7 @@ fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
         // A large answer is truncated over UDP and complete over TCP.
         let response = router.udp().query("large.ilude.com", RecordType::TXT)?;
         assert!(response.metadata.truncation);
-        let response = DnsClient::tcp(router.addr).query("large.ilude.com", RecordType::TXT)?;
+        let response = DnsClient::tcp(router.addr()).query("large.ilude.com", RecordType::TXT)?;
         assert_eq!(response.answers.len(), 1);
     }
     Ok(())
@@ -176,7 +149,6 @@ fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
 
 #[test]
 fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
-    require(&["dnsmasq"])?;
     let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, upstream.addr())?;
     engine
@@ -220,7 +192,6 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
 
 #[test]
 fn all_queries_succeed_during_container_churn() -> anyhow::Result<()> {
-    require(&["dnsmasq"])?;
     for further in [&[][..], &["--cache-size=0"]] {
         let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
         let server = server(&engine, upstream.addr())?;

@@ -15,15 +15,16 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use peer::{PeerKind, SECRET, free_address};
+use peer::{PeerKind, SECRET};
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
+use portolan_testkit::http::get;
 use portolan_testkit::process::{Signal, free_port};
-use portolan_testkit::program::require;
+use portolan_testkit::program::{self, require};
+use portolan_testkit::servers::free_address;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, time_limit};
 
 use super::answer::rcode;
-use crate::observe::http::get;
 use crate::server::TestServer;
 use crate::support::{dig, portolan};
 
@@ -35,6 +36,14 @@ const ZONE_HEADER: &str =
 const ZONE: &str = "@ MX 10 mail\nmail A 192.0.2.25\n*.dev CNAME mail\n_sip._tcp SRV 0 5 5060 mail\n\
                     text TXT \"one\" \"two words\"\nsub NS ns.sub\nns.sub A 192.0.2.54\n\
                     old DNAME new\nsvc HTTPS 1 . alpn=h2 port=8443\nodd TYPE65280 \\# 3 abcdef\n";
+
+/// The longest time that a change may take to reach a secondary.
+const PROPAGATION_DEADLINE: Duration = Duration::from_secs(7);
+
+const TRANSFERS: &str = "portolan_transfers_total";
+const NOTIFIES: &str = "portolan_notifies_total";
+const IXFR: &str = "kind=\"ixfr\"";
+const OK: &str = "result=\"ok\"";
 
 /// Starts a server for `example.org` with `records` in its zone and `lines` in its block. Returns
 /// the server and its metrics port.
@@ -61,49 +70,48 @@ fn metric_sum(port: u16, family: &str, labels: &[&str]) -> anyhow::Result<f64> {
     sum(&text, family, labels)
 }
 
+/// Waits until [`metric_sum`] reaches `least`. A message is counted only after it has been sent.
+fn await_sum(port: u16, family: &str, labels: &[&str], least: f64) -> anyhow::Result<()> {
+    eventually(|| {
+        let sum = metric_sum(port, family, labels)?;
+        ensure!(sum >= least, "{family} {labels:?} is {sum}, not {least}");
+        Ok(())
+    })
+}
+
 #[test]
 fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
-    for kind in PeerKind::ALL.into_iter().filter(|kind| kind.is_installed()) {
-        for signed in [false, true] {
-            let at = free_address();
-            let key = if signed { " key xfr" } else { "" };
-            let lines =
-                format!("transfer {{\n to {at}{key}\n }}\n tsig {{\n secret xfr {SECRET}\n }}");
-            let (server, metrics) = serve(ZONE, &lines)?;
-            let secondary = kind.secondary(at, server.addr(), signed)?;
-            secondary.await_copy(server.addr())?;
-            let changes = || {
-                let labels = ["kind=\"ixfr\"", "result=\"ok\""];
-                metric_sum(metrics, "portolan_transfers_total", &labels)
-            };
-            for round in 1..=3 {
-                let begin = clock();
-                replace(&server, &format!("{ZONE}new{round} A 192.0.2.{round}\n"))?;
-                let name = format!("new{round}.example.org");
-                let found = || dig(secondary.addr(), &[&name, "+short"]).ok();
-                let wanted = format!("192.0.2.{round}\n");
-                eventually(|| found().filter(|found| *found == wanted))
-                    .with_context(|| format!("{kind:?} lacks {name}: {}", secondary.output()))?;
-                let time = begin.elapsed();
-                ensure!(
-                    time < time_limit(Duration::from_secs(7)),
-                    "{kind:?} {time:?}"
-                );
-                secondary.await_copy(server.addr())?;
-                let count = changes()?;
-                ensure!(
-                    count >= f64::from(round),
-                    "{kind:?}: {count} of {round} by IXFR\n{}",
-                    secondary.output()
-                );
-            }
-            let notifies = metric_sum(metrics, "portolan_notifies_total", &["result=\"ok\""])?;
-            ensure!(
-                notifies >= 3.0,
-                "{kind:?} took notice {notifies} times: {}",
-                server.output()
-            );
-        }
+    PeerKind::test_each(|kind| ensure_changes_are_followed(kind, false))
+}
+
+#[test]
+fn timing_secondaries_with_a_key_follow_each_change() -> anyhow::Result<()> {
+    PeerKind::test_each(|kind| ensure_changes_are_followed(kind, true))
+}
+
+/// Checks that each change of the zone file reaches a secondary by NOTIFY and IXFR.
+fn ensure_changes_are_followed(kind: PeerKind, signed: bool) -> anyhow::Result<()> {
+    let at = free_address();
+    let key = if signed { " key xfr" } else { "" };
+    let lines = format!("transfer {{\n to {at}{key}\n }}\n tsig {{\n secret xfr {SECRET}\n }}");
+    let (server, metrics) = serve(ZONE, &lines)?;
+    let secondary = kind.secondary(at, server.addr(), signed)?;
+    secondary.await_copy(server.addr())?;
+    for round in 1..=3 {
+        let notifies = metric_sum(metrics, NOTIFIES, &[OK])?;
+        let begin = clock();
+        replace(&server, &format!("{ZONE}new{round} A 192.0.2.{round}\n"))?;
+        let name = format!("new{round}.example.org");
+        let found = || dig(secondary.addr(), &[&name, "+short"]).ok();
+        let wanted = format!("192.0.2.{round}\n");
+        eventually(|| found().filter(|found| *found == wanted))
+            .with_context(|| format!("no {name}: {}", secondary.output()))?;
+        let time = begin.elapsed();
+        ensure!(time < time_limit(PROPAGATION_DEADLINE), "{time:?}");
+        secondary.await_copy(server.addr())?;
+        await_sum(metrics, TRANSFERS, &[IXFR, OK], f64::from(round))
+            .with_context(|| secondary.output())?;
+        await_sum(metrics, NOTIFIES, &[OK], notifies + 1.0).with_context(|| server.output())?;
     }
     Ok(())
 }
@@ -139,9 +147,9 @@ fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
     );
     let (server, _) = serve(&hosts, &lines)?;
     let port = server.addr().port().to_string();
-    let ask = |program: &[&str], key: &str| -> anyhow::Result<String> {
-        let (first, others) = program.split_first().context("a program")?;
-        let output = std::process::Command::new(first)
+    let ask = |command: &[&str], key: &str| -> anyhow::Result<String> {
+        let (first, others) = command.split_first().context("a program")?;
+        let output = program::command(first)
             .args(others)
             .args(["-p", &port, "@127.0.0.1", "example.org", "axfr"])
             .args(if key.is_empty() {
@@ -204,7 +212,7 @@ fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     }
     let soa = ask(&["-b", "127.0.0.7", "example.org", "ixfr=0", "+notcp"])?;
     ensure!(soa.contains("SOA") && !soa.contains("192.0.2"), "{soa}");
-    let refused = metric_sum(metrics, "portolan_transfers_total", &["result=\"refused\""])?;
+    let refused = metric_sum(metrics, TRANSFERS, &["result=\"refused\""])?;
     ensure!(refused >= 2.0, "{refused}");
     let response = server.tcp().query("example.org", RecordType::AXFR)?;
     assert_eq!(rcode(&response), ResponseCode::Refused);

@@ -6,7 +6,8 @@ use std::path::Path;
 use anyhow::Context as _;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{DnsClient, Query};
-use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
+use portolan_testkit::process::{Signal, TestProcess, free_port};
+use portolan_testkit::servers::{self, ServerBuilder};
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::wait::eventually;
 
@@ -26,42 +27,6 @@ pub(super) struct UnboundPorts {
     https: u16,
 }
 
-/// The template of `unbound.conf`. Words in capitals are placeholders.
-const CONFIGURATION: &str = "\
-server:
-    directory: \".\"
-    chroot: \"\"
-    username: \"\"
-    pidfile: \"\"
-    use-syslog: no
-    verbosity: 1
-    do-daemonize: no
-    num-threads: 1
-    interface: 127.0.0.1@PORT
-    module-config: \"MODULES\"
-    do-not-query-localhost: no
-    rrset-roundrobin: no
-    minimal-responses: no
-    local-zone: \"test.\" nodefault
-    do-ip6: no
-FURTHER
-remote-control:
-    control-enable: no
-forward-zone:
-    name: \".\"
-    forward-addr: BEHIND
-";
-
-/// Additional settings for TLS and HTTPS. `TLS` and `HTTPS` are port placeholders.
-const ENCRYPTED: &str = "\
-    interface: 127.0.0.1@TLS
-    interface: 127.0.0.1@HTTPS
-    tls-port: TLS
-    https-port: HTTPS
-    tls-service-pem: \"server.pem\"
-    tls-service-key: \"server.key\"
-";
-
 impl Unbound {
     /// Starts a resolver that presents the certificate `identity` and forwards to `behind`.
     pub(super) fn start(identity: &PemIdentity, behind: SocketAddr) -> anyhow::Result<Self> {
@@ -74,11 +39,13 @@ impl Unbound {
         identity: &PemIdentity,
         behind: SocketAddr,
     ) -> anyhow::Result<Self> {
-        let encrypted = ENCRYPTED
-            .replace("HTTPS", &ports.https.to_string())
-            .replace("TLS", &ports.tls.to_string());
-        let configuration = configuration(ports.plain, behind, "iterator", &encrypted);
-        let launch = launch(&configuration)
+        let UnboundPorts { tls, https, .. } = ports;
+        let launch = forwarder(behind)
+            .options(&format!("interface: 127.0.0.1@{tls}\ntls-port: {tls}"))
+            .options(&format!(
+                "interface: 127.0.0.1@{https}\nhttps-port: {https}"
+            ))
+            .options("tls-service-pem: server.pem\ntls-service-key: server.key")
             .file("server.pem", &identity.certificate)
             .file("server.key", &identity.key);
         Self::run(launch, ports)
@@ -96,14 +63,16 @@ impl Unbound {
         keys: &[String],
         options: &str,
     ) -> anyhow::Result<Self> {
-        let ports = UnboundPorts::new();
-        let anchors: String = keys
-            .iter()
-            .map(|key| format!("    trust-anchor: \"{key}\"\n"))
-            .collect();
-        let further = format!("    ede: yes\n{anchors}{options}");
-        let configuration = configuration(ports.plain, behind, "validator iterator", &further);
-        Self::run(launch(&configuration), ports)
+        let mut launch = forwarder(behind)
+            .options("module-config: \"validator iterator\"\nede: yes")
+            // By default, Unbound gives up on a nearby server that stalls for two seconds.
+            .options("infra-cache-min-rtt: 5000\nunknown-server-time-limit: 5000")
+            .options("discard-timeout: 0")
+            .options(options);
+        for key in keys {
+            launch = launch.options(&format!("trust-anchor: \"{key}\""));
+        }
+        Self::run(launch, UnboundPorts::new())
     }
 
     /// Waits until the resolver returns a validated answer for `name`.
@@ -118,9 +87,11 @@ impl Unbound {
     }
 
     /// Starts the process and waits until it is serving.
-    fn run(launch: ProcessBuilder, ports: UnboundPorts) -> anyhow::Result<Self> {
-        let process = launch.start()?;
-        process.wait_for_line("start of service")?;
+    fn run(launch: ServerBuilder, ports: UnboundPorts) -> anyhow::Result<Self> {
+        let process = launch
+            .at((Ipv4Addr::LOCALHOST, ports.plain).into())
+            .start()?
+            .process;
         Ok(Self { process, ports })
     }
 
@@ -169,25 +140,14 @@ impl UnboundPorts {
     }
 }
 
-/// Returns the command that starts Unbound with `configuration`.
-fn launch(configuration: &str) -> ProcessBuilder {
-    ProcessBuilder::new(
-        portolan_testkit::program::tools_directory()
-            .join("bin")
-            .join("unbound"),
-    )
-    .unconfined()
-    .args(["-d", "-c", "unbound.conf"])
-    .file("unbound.conf", configuration)
-}
-
-/// Fills in the configuration template.
-fn configuration(port: u16, behind: SocketAddr, modules: &str, further: &str) -> String {
-    CONFIGURATION
-        .replace("PORT", &port.to_string())
-        .replace("BEHIND", &format!("{}@{}", behind.ip(), behind.port()))
-        .replace("MODULES", modules)
-        .replace("FURTHER", further)
+/// Prepares a resolver that forwards all queries to `behind`.
+fn forwarder(behind: SocketAddr) -> ServerBuilder {
+    let (ip, port) = (behind.ip(), behind.port());
+    servers::unbound()
+        .options("rrset-roundrobin: no\nminimal-responses: no\nlocal-zone: test. nodefault")
+        .config(&format!(
+            "forward-zone:\n name: .\n forward-addr: {ip}@{port}"
+        ))
 }
 
 /// Returns a Corefile that forwards to encrypted `upstreams` and trusts the CA certificate in

@@ -16,13 +16,13 @@ use hickory_proto::rr::{RData, RecordType};
 use nix::sys::signal::Signal;
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
+use portolan_testkit::http::get;
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;
-use crate::observe::http::get;
 use crate::server::TestServer;
 use crate::support::portolan;
 

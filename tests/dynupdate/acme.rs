@@ -33,9 +33,7 @@ struct AcmeFixture {
 #[test]
 fn certbot_gets_a_certificate_for_the_apex_and_a_wildcard() -> anyhow::Result<()> {
     for rule in ["allow acme _acme-challenge", "allow acme @"] {
-        let Some(fixture) = AcmeFixture::start("certbot", rule)? else {
-            return Ok(());
-        };
+        let fixture = AcmeFixture::start("certbot", rule)?;
         let credentials = block(GUIDE, "dns_rfc2136_server")?;
         let certbot = fixture.client.run(fixture.certbot(&credentials)?)?;
         fixture.ensure_issued(&certbot, "certbot/live/example.org/cert.pem")?;
@@ -45,9 +43,7 @@ fn certbot_gets_a_certificate_for_the_apex_and_a_wildcard() -> anyhow::Result<()
 
 #[test]
 fn certbot_without_an_algorithm_fails_and_the_log_names_the_setting() -> anyhow::Result<()> {
-    let Some(fixture) = AcmeFixture::start("certbot", "allow acme _acme-challenge")? else {
-        return Ok(());
-    };
+    let fixture = AcmeFixture::start("certbot", "allow acme _acme-challenge")?;
     let credentials = block(GUIDE, "dns_rfc2136_server")?;
     let credentials = credentials.replace("dns_rfc2136_algorithm", "# ");
     let mut certbot = fixture.client.start(fixture.certbot(&credentials)?)?;
@@ -59,9 +55,7 @@ fn certbot_without_an_algorithm_fails_and_the_log_names_the_setting() -> anyhow:
 
 #[test]
 fn lego_gets_a_certificate_with_the_variables_that_traefik_uses() -> anyhow::Result<()> {
-    let Some(fixture) = AcmeFixture::start("lego", "allow acme _acme-challenge")? else {
-        return Ok(());
-    };
+    let fixture = AcmeFixture::start("lego", "allow acme _acme-challenge")?;
     let options = format!("lego --server {DIRECTORY} --accept-tos --key-type ec256 ");
     // lego finds the zone's name servers through the system's resolver.
     let script = format!(
@@ -69,7 +63,7 @@ fn lego_gets_a_certificate_with_the_variables_that_traefik_uses() -> anyhow::Res
         block(GUIDE, "RFC2136_NAMESERVER")?,
         block(GUIDE, "lego --email")?.replace("lego ", &options)
     );
-    let command = ProcessBuilder::new("/usr/bin/unshare")
+    let command = ProcessBuilder::program("unshare")?
         .args(["--mount", "sh", "-ec", &script])
         .file("resolv.conf", "nameserver 192.0.2.53\n")
         .file("ca.pem", fixture.authority.pem())
@@ -82,16 +76,13 @@ fn lego_gets_a_certificate_with_the_variables_that_traefik_uses() -> anyhow::Res
 
 impl AcmeFixture {
     /// Starts Pebble, and Portolan with the guide's Corefile that contains `rule`.
-    fn start(program: &str, rule: &str) -> anyhow::Result<Option<Self>> {
-        let Some(network) = GuideNetwork::start(2, &[program, "pebble", "openssl", "unshare"])?
-        else {
-            return Ok(None);
-        };
+    fn start(program: &str, rule: &str) -> anyhow::Result<Self> {
+        let network = GuideNetwork::start(2, &[program, "pebble", "openssl", "unshare"])?;
         let dns = network.host(0, Some("192.0.2.53"))?;
         let client = network.host(1, Some("192.0.2.2"))?;
         let authority = TestAuthority::new()?;
         let identity = authority.issue(&["127.0.0.1"], CertificateValidity::Current)?;
-        let pebble = ProcessBuilder::new("/usr/bin/pebble")
+        let pebble = ProcessBuilder::program("pebble")?
             .args(["-config", "pebble.json", "-dnsserver", "192.0.2.53:53"])
             .file("pebble.json", PEBBLE_CONFIGURATION)
             .file("cert.pem", &identity.certificate)
@@ -102,14 +93,14 @@ impl AcmeFixture {
         let server = dns.serve(&block(GUIDE, rule)?)?;
         dns.await_values(CHALLENGE, "TXT", &[])?;
         pebble.wait_for_line("ACME directory available")?;
-        Ok(Some(Self {
+        Ok(Self {
             dns,
             server,
             client,
             pebble,
             authority,
             _network: network,
-        }))
+        })
     }
 
     /// Returns the guide's certbot command, changed to use Pebble and its working directory.

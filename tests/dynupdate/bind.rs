@@ -17,7 +17,7 @@ use portolan_testkit::wait::eventually;
 use self::generator::{RandomUpdate, UpdateGenerator};
 use super::client::{record_type, sign};
 use super::fixture::{UpdateServer, absolute};
-use crate::dns::transfers::peer::{PeerKind, TransferPeer, transfer};
+use crate::dns::transfers::peer::{TransferPeer, transfer};
 
 /// The zone that both servers start with. Its name servers are outside it, because BIND refuses an
 /// update that leaves a name server of the zone without an address.
@@ -57,9 +57,6 @@ struct ServerPair {
 
 #[test]
 fn random_updates_have_the_same_results_as_in_bind() -> anyhow::Result<()> {
-    if !PeerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let setting = |name, default| std::env::var(name).map_or(Ok(default), |it| it.parse::<u32>());
     let (cases, seed) = (setting("UPDATE_CASES", 400)?, setting("UPDATE_SEED", 1)?);
     let servers = ServerPair {

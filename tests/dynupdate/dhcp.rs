@@ -34,19 +34,19 @@ struct Lease {
 
 #[test]
 fn kea_registers_devices_keeps_names_with_their_owners_and_removes_them() -> anyhow::Result<()> {
-    let Some(fixture) = DhcpFixture::start(&["kea-dhcp4", "kea-dhcp-ddns", "busybox"])? else {
-        return Ok(());
-    };
+    let fixture = DhcpFixture::start(&["kea-dhcp4", "kea-dhcp-ddns", "busybox"])?;
     let timeout = time_limit(Duration::from_millis(500)).as_millis();
     let configuration = block(GUIDE, "DhcpDdns")?.replace(": 500,", &format!(": {timeout},"));
-    let updater = fixture.router.start(kea("kea-dhcp-ddns", &configuration))?;
+    let updater = fixture
+        .router
+        .start(kea("kea-dhcp-ddns", &configuration)?)?;
     updater.wait_for_line("DHCP_DDNS_STARTED")?;
     let configuration = block(GUIDE, "Dhcp4")?.replace("\"persist\": true", "\"persist\": false");
     let dhcp = eventually(|| {
         // Kea does not open an interface whose link is still coming up.
         let link = fixture.router.namespace.run(&["ip", "link"], "")?;
         ensure!(link.contains("state UP"), "{link}");
-        fixture.router.start(kea("kea-dhcp4", &configuration))
+        fixture.router.start(kea("kea-dhcp4", &configuration)?)
     })?;
     dhcp.wait_for_line("DHCP4_STARTED")?;
 
@@ -77,12 +77,9 @@ fn kea_registers_devices_keeps_names_with_their_owners_and_removes_them() -> any
 
 #[test]
 fn isc_dhcp_registers_a_device_and_removes_it() -> anyhow::Result<()> {
-    let Some(fixture) = DhcpFixture::start(&["dhcpd", "busybox"])? else {
-        return Ok(());
-    };
+    let fixture = DhcpFixture::start(&["dhcpd", "busybox"])?;
     let configuration = block(GUIDE, "ddns-update-style")?.replace("/etc/dhcp/", "");
     let command = ProcessBuilder::program("dhcpd")?
-        .unconfined()
         .args(["-d", "-cf", "dhcpd.conf", "-lf", "leases", "--no-pid"])
         .file("dhcpd.conf", &format!("ping-check false;\n{configuration}"))
         .file("ddns.key", &key_file())
@@ -104,21 +101,19 @@ fn isc_dhcp_registers_a_device_and_removes_it() -> anyhow::Result<()> {
 }
 
 impl DhcpFixture {
-    fn start(programs: &[&str]) -> anyhow::Result<Option<Self>> {
-        let Some(network) = GuideNetwork::start(5, programs)? else {
-            return Ok(None);
-        };
+    fn start(programs: &[&str]) -> anyhow::Result<Self> {
+        let network = GuideNetwork::start(5, programs)?;
         let dns = network.host(0, Some("192.0.2.53"))?;
         let router = network.host(1, Some("192.0.2.1"))?;
         dns.engine.control().run(container("app.lan"));
         let server = dns.serve(&block(GUIDE, "dynupdate")?)?;
         dns.await_values(APP, "A", &["192.0.2.53"])?;
-        Ok(Some(Self {
+        Ok(Self {
             network,
             dns,
             server,
             router,
-        }))
+        })
     }
 
     /// Starts a DHCP client with a host name, and waits until it has an address.
@@ -168,11 +163,10 @@ impl Lease {
 }
 
 /// Returns the command for one of Kea's services, which keeps its files in its working directory.
-fn kea(program: &str, configuration: &str) -> ProcessBuilder {
-    ProcessBuilder::new(format!("/usr/sbin/{program}"))
-        .unconfined()
+fn kea(program: &str, configuration: &str) -> anyhow::Result<ProcessBuilder> {
+    Ok(ProcessBuilder::program(program)?
         .args(["-c", "kea.conf"])
         .file("kea.conf", configuration)
         .env("KEA_PIDFILE_DIR", ".")
-        .env("KEA_LOCKFILE_DIR", ".")
+        .env("KEA_LOCKFILE_DIR", "."))
 }

@@ -11,6 +11,7 @@ use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess};
+use portolan_testkit::program;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -160,7 +161,7 @@ pub(crate) fn run_updater(
     key: Option<&str>,
     commands: &str,
 ) -> anyhow::Result<CommandOutput> {
-    let mut command = Command::new(program);
+    let mut command = Command::new(program::find(program)?);
     if let Some(key) = key {
         command.args(["-y", &format!("hmac-sha256:{key}:{SECRET}")]);
     }

@@ -6,14 +6,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::netns::{self, NetworkNamespace, VirtualNetwork};
+use portolan_testkit::netns::{NetworkNamespace, VirtualNetwork};
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
+use portolan_testkit::program::{require, require_root};
 use tempfile::TempDir;
 
 use super::fixture::{SECRET, await_values, key_file, values};
 use crate::docker::fake::FakeEngine;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root, portolan, skip};
+use crate::support::portolan;
 
 /// The address of a host's own DNS server.
 pub(super) const LOCAL_SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 53);
@@ -31,18 +32,13 @@ pub(super) struct GuideHost {
 }
 
 impl GuideNetwork {
-    /// Creates a network of `count` hosts. Returns `None` if the test must be skipped, because the
-    /// machine cannot create networks or lacks one of `programs`.
-    pub(super) fn start(count: usize, programs: &[&str]) -> anyhow::Result<Option<Self>> {
-        if !needs_root() || !needs(&["ip"]) || !needs(programs) {
-            return Ok(None);
-        }
-        if let Err(reason) = netns::check() {
-            skip(&format!("needs networks: {reason:#}"));
-            return Ok(None);
-        }
+    /// Creates a network of `count` hosts, for a test that runs `programs`.
+    pub(super) fn start(count: usize, programs: &[&str]) -> anyhow::Result<Self> {
+        require_root()?;
+        require(&["ip"])?;
+        require(programs)?;
         let network = VirtualNetwork::start(count)?;
-        Ok(Some(Self { network }))
+        Ok(Self { network })
     }
 
     /// Sets up a host with `address`, or without any address if it is a DHCP client.

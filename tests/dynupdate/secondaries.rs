@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::program;
+use portolan_testkit::servers::free_address;
 use portolan_testkit::wait::eventually;
 use tempfile::NamedTempFile;
 
@@ -14,16 +15,14 @@ use super::fixture::{
 };
 use super::guide::{GuideNetwork, LOCAL_SERVER, block, shell};
 use crate::dns::dnssec::keys::DnssecKeyFiles;
-use crate::dns::transfers::peer::{PeerKind, free_address};
-use crate::support::{needs, portolan};
+use crate::dns::transfers::peer::PeerKind;
+use crate::support::portolan;
 
 #[test]
 fn the_secondary_of_the_guide_serves_the_records_while_the_primary_is_down() -> anyhow::Result<()> {
     const GUIDE: &str = "secondary.md";
     const PRINTER: &str = "printer.lan.example.org.";
-    let Some(network) = GuideNetwork::start(2, &["nsupdate"])? else {
-        return Ok(());
-    };
+    let network = GuideNetwork::start(2, &["nsupdate"])?;
     let first = network.host(0, Some("192.0.2.53"))?;
     let second = network.host(1, Some("192.0.2.54"))?;
     let state = second.state.path().to_string_lossy();
@@ -63,9 +62,7 @@ fn the_secondary_of_the_guide_serves_the_records_while_the_primary_is_down() -> 
 
 #[test]
 fn an_update_of_a_signed_zone_validates_on_the_primary_and_on_bind() -> anyhow::Result<()> {
-    if !PeerKind::Bind.is_installed() || !needs(&["delv", "dnssec-keygen", "nsupdate"]) {
-        return Ok(());
-    }
+    program::require(&["delv"])?;
     let (key, at) = (DnssecKeyFiles::recommended()?, free_address());
     let directives = format!(
         "zone {{\nns ns.example.org 192.0.2.53\n}}\ndnssec {{\nkey file {}\n}}",

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::program::{require, require_root};
+use portolan_testkit::program::require_root;
 use portolan_testkit::wait::{clock, median_limit};
 use tempfile::TempDir;
 
@@ -61,10 +61,8 @@ fn timing_stored_updates_are_acknowledged_within_the_timeout_of_kea() -> anyhow:
 #[test]
 fn a_full_disk_fails_the_update_and_changes_nothing() -> anyhow::Result<()> {
     require_root()?;
-    require(&["unshare"])?;
     let script = r#"mkdir disk && mount -t tmpfs -o size=4m tmpfs disk && exec "$0""#;
-    let command =
-        ProcessBuilder::new("/usr/bin/unshare").args(["--mount", "sh", "-c", script, BINARY]);
+    let command = ProcessBuilder::program("unshare")?.args(["--mount", "sh", "-c", script, BINARY]);
     let properties = format!("database disk/records.db\n{ALLOW_ADMIN}");
     let server = UpdateServer::launch(command, &corefile(&properties, ""))?;
     add("before").apply(server.udp())?;

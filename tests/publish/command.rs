@@ -28,9 +28,6 @@ fn zone() -> String {
 
 #[test]
 fn names_are_listed_and_mass_deletions_wait_for_confirmation() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let publisher = PublisherFixture::start(peer.addr(), "")?;
     let engine = publisher.engine.control();

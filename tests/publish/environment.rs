@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::http;
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::wait::eventually;
 
@@ -9,7 +10,6 @@ use super::fixture::container;
 use super::peer::{SECRET, UpdateServerKind};
 use crate::cli::fixture::{BINARY, run};
 use crate::docker::fake::FakeEngine;
-use crate::observe::http;
 use crate::server::{ServerPorts, TestServer};
 
 /// A Corefile without a `publish` directive.

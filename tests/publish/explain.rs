@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
@@ -13,15 +14,11 @@ use super::peer::UpdateServerKind;
 use crate::console::lists::api_get;
 use crate::console::schema::OpenApiDocument;
 use crate::observe::explain::{await_explanation, check_shown};
-use crate::observe::http;
 use crate::problems::await_raised;
 use crate::server::TestServer;
 
 #[test]
 fn each_unpublished_name_is_explained() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let peer = UpdateServerKind::Bind.start()?;
     let PublisherFixture { site, engine } = &PublisherFixture::start(peer.addr(), "")?;
     let names = "app.example.org hand.example.org app.example.net";
@@ -111,9 +108,6 @@ fn invalid_target_is_reported_as_the_reason() -> anyhow::Result<()> {
 
 #[test]
 fn dry_run_is_not_reported_as_published() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let peer = UpdateServerKind::Bind.start()?;
     let PublisherFixture { site, engine } = &PublisherFixture::start(peer.addr(), "dry_run")?;
     engine
@@ -146,9 +140,7 @@ fn unreachable_server_is_a_reason_and_a_problem() -> anyhow::Result<()> {
 
 #[test]
 fn names_are_explained_in_zones_that_the_provider_lists() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()? else {
-        return Ok(());
-    };
+    let mock = MockProviders::launch()?;
     for account in PROVIDERS {
         let app = container("a", "app.example.org app.example.net", "198.51.100.7");
         let PublisherFixture { site, .. } =

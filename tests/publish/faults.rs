@@ -134,9 +134,6 @@ fn zone() -> String {
 
 #[test]
 fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let serial = peer.look_up("example.org", "SOA")?;
     let run = |fault| {
@@ -176,9 +173,6 @@ fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Resul
 
 #[test]
 fn unreachable_engine_deletes_nothing() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let serial = peer.look_up("example.org", "SOA")?;
     let proxy = FaultyProxy::start(peer.addr(), TransferFault::None)?;

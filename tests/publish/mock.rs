@@ -1,11 +1,9 @@
 //! Mocks of the HTTP providers, implemented in `providers.py`.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http::get;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
-
-use crate::observe::http::get;
-use crate::support::needs;
 
 /// An API token with write access.
 pub(crate) const TOKEN: &str = "token-that-may-write";
@@ -20,20 +18,25 @@ pub(crate) struct MockProviders {
 }
 
 impl MockProviders {
-    /// Starts the mock on loopback. Returns `None`, after printing a notice, if Python is not
-    /// installed.
+    /// Starts the mock on loopback.
+    pub(crate) fn launch() -> anyhow::Result<Self> {
+        Self::launch_at("127.0.0.1")
+    }
+
+    /// Never returns `None`. Use [`Self::launch`] instead.
     pub(crate) fn start() -> anyhow::Result<Option<Self>> {
-        Self::start_at("127.0.0.1")
+        Self::launch().map(Some)
+    }
+
+    /// Never returns `None`. Use [`Self::launch_at`] instead.
+    pub(crate) fn start_at(address: &str) -> anyhow::Result<Option<Self>> {
+        Self::launch_at(address).map(Some)
     }
 
     /// Starts the mock at `address`.
-    pub(crate) fn start_at(address: &str) -> anyhow::Result<Option<Self>> {
-        if !needs(&["python3"]) {
-            return Ok(None);
-        }
-        let process = ProcessBuilder::new("/usr/bin/env")
-            .env("PATH", &std::env::var("PATH")?)
-            .args(["python3", "providers.py", address])
+    pub(crate) fn launch_at(address: &str) -> anyhow::Result<Self> {
+        let process = ProcessBuilder::program("python3")?
+            .args(["providers.py", address])
             .file("providers.py", include_str!("providers.py"))
             .start()?;
         let port = eventually(|| {
@@ -43,10 +46,10 @@ impl MockProviders {
                 .find_map(|line| line.strip_prefix("port ")?.parse().ok());
             port.with_context(|| lines.join("\n"))
         })?;
-        Ok(Some(Self {
+        Ok(Self {
             port,
             _process: process,
-        }))
+        })
     }
 
     /// Returns a `publish` directive for `account`, with the same name and without delays.

@@ -11,9 +11,6 @@ use crate::server::ServerPorts;
 
 #[test]
 fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let (peer, mut engine) = (UpdateServerKind::Bind.start()?, FakeEngine::in_temp_dir()?);
     let before = peer.records()?;
     for n in 0..8 {
@@ -71,9 +68,7 @@ fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::R
 
 #[test]
 fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()? else {
-        return Ok(());
-    };
+    let mock = MockProviders::launch()?;
     let engine = FakeEngine::in_temp_dir()?;
     let ours = block(
         &engine,
@@ -109,9 +104,7 @@ fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
 
 #[test]
 fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()? else {
-        return Ok(());
-    };
+    let mock = MockProviders::launch()?;
     let engine = FakeEngine::in_temp_dir()?;
     engine
         .control()

@@ -135,9 +135,6 @@ fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
 
 #[test]
 fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let peer = UpdateServerKind::Bind.start()?;
     // Use a linger time, as the default configuration does.
     let mut publisher = PublisherFixture::start(peer.addr(), "linger 5m")?;
@@ -156,9 +153,6 @@ fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()
 
 #[test]
 fn address_gets_a_ptr_record_for_one_of_its_names() -> anyhow::Result<()> {
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
     let peer = UpdateServerKind::bind_with_reverse()?;
     for line in ["", "no_axfr"] {
         let lines = format!(

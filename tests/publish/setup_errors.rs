@@ -1,40 +1,24 @@
 //! Tests that each common setup error produces a message that names it.
 
-use std::fs;
-
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::program::faketime_library;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{container, corefile};
 use super::peer::{READER, SECRET, UpdateServerKind};
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
-use crate::support::skip;
 
 /// Returns a TSIG key file in BIND's format.
 fn key(name: &str, algorithm: &str, secret: &str) -> String {
     format!("key \"{name}\" {{ algorithm {algorithm}; secret \"{secret}\"; }};\n")
 }
 
-/// Returns the path of libfaketime on Debian, or `None` (after printing a notice) if it is not
-/// installed.
-fn clock_library() -> Option<String> {
-    let found = fs::read_dir("/usr/lib")
-        .ok()?
-        .filter_map(Result::ok)
-        .map(|entry| entry.path().join("faketime/libfaketimeMT.so.1"))
-        .find(|path| path.exists());
-    if found.is_none() {
-        skip("needs libfaketime");
-    }
-    found.map(|path| path.display().to_string())
-}
-
 #[test]
 fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
     let good = key("portolan", "hmac-sha256", SECRET);
-    let clock = clock_library();
+    let library = faketime_library()?;
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
         let before = peer.records()?;
@@ -97,15 +81,13 @@ fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
             &plainly,
             "is not authoritative for the zone example.net.",
         )?;
-        if let Some(library) = &clock {
-            let late = |launch: ProcessBuilder| {
-                launch
-                    .env("LD_PRELOAD", library)
-                    .env("FAKETIME", "-1h")
-                    .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
-            };
-            check(&good, own, &late, refused("seconds ahead of this host"))?;
-        }
+        let late = |launch: ProcessBuilder| {
+            launch
+                .env("LD_PRELOAD", &library.to_string_lossy())
+                .env("FAKETIME", "-1h")
+                .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+        };
+        check(&good, own, &late, refused("seconds ahead of this host"))?;
         let after = peer.records()?;
         ensure!(after == before, "{kind:?}: {after:#?}");
     }
@@ -114,10 +96,7 @@ fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
 
 #[test]
 fn unreachable_server_is_named_and_the_next_one_is_tried() -> anyhow::Result<()> {
-    let Some(kind) = UpdateServerKind::all().into_iter().next() else {
-        return Ok(());
-    };
-    let peer = kind.start()?;
+    let peer = UpdateServerKind::Bind.start()?;
     let nowhere = format!("127.0.0.1:{}", free_port());
     for (servers, wanted) in [
         (nowhere.clone(), "cannot connect to"),

@@ -11,7 +11,7 @@ use std::{io, thread};
 use anyhow::ensure;
 use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::wait::{clock, eventually, pause};
+use portolan_testkit::wait::{clock, eventually, median_limit, pause};
 
 use super::faults::{receive, send};
 use super::fixture::{PublisherFixture, container, soak_time};
@@ -26,12 +26,7 @@ const TARGET: &str = "198.51.100.1";
 
 #[test]
 fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()? else {
-        return Ok(());
-    };
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
+    let mock = MockProviders::launch()?;
     let (peer, is_faulty) = (
         UpdateServerKind::Bind.start()?,
         Arc::new(AtomicBool::new(false)),
@@ -99,6 +94,11 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
         ensure!(stable_records(&peer)? == before, "{:#?}", peer.records()?);
     }
 
+    // A query that waited for a hanging provider would take seconds.
+    let limit = median_limit(Duration::from_millis(10));
+    ensure!(answers.median() < limit, "local answers: {answers}");
+    publisher.site.await_count("reconciliation failed", 1)?;
+
     is_faulty.store(false, Ordering::Relaxed);
     for (account, _) in accounts() {
         mock.control(&account, "set fault")?;
@@ -118,8 +118,8 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
             Ok(())
         })?;
     }
+    ensure!(stable_records(&peer)? == before, "{:#?}", peer.records()?);
     let failures = publisher.site.count("reconciliation failed");
-    ensure!(failures > 0 && stable_records(&peer)? == before);
     let memory = publisher.site.process.anonymous_kib()?;
     eprintln!("{failures} cycles failed; {memory} KiB; local answers: {answers}");
     Ok(())
@@ -159,7 +159,7 @@ fn await_everywhere(
         )?;
     }
     for fault in FAULTS {
-        eventually(|| peer.await_values(&format!("{label}.{fault}.example.org"), "A", target))?;
+        peer.await_values(&format!("{label}.{fault}.example.org"), "A", target)?;
     }
     Ok(())
 }

@@ -14,12 +14,7 @@ use crate::server::TestServer;
 
 #[test]
 fn updates_go_only_to_servers_with_a_trusted_certificate() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()? else {
-        return Ok(());
-    };
-    if !UpdateServerKind::Bind.is_installed() {
-        return Ok(());
-    }
+    let mock = MockProviders::launch()?;
     let (authority, stranger, runtime) = (
         TestAuthority::new()?,
         TestAuthority::new()?,

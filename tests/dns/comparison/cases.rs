@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::rng::Rng;
+use portolan_testkit::random::SeededRng;
+
 use super::test_zones::ZONES;
 
 /// One query of the comparison: its question, flags and EDNS settings.
@@ -108,14 +109,14 @@ const OUTSIDE_QUERIES: &[(&str, u16)] = &[
 
 /// Generates the queries for a seed.
 pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
-    let mut rng = Rng::new(seed);
+    let mut rng = SeededRng::new(seed);
     let mut cases = BTreeSet::new();
     for (apex, _) in ZONES {
         for qtype in TYPES {
             cases.insert(QueryCase::new(&mut rng, &under("all", apex), *qtype));
         }
         for name in NAMES {
-            let qtype = *rng.pick(TYPES);
+            let qtype = rng.pick(TYPES);
             for qtype in [1, 28, qtype] {
                 cases.insert(QueryCase::new(&mut rng, &under(name, apex), qtype));
             }
@@ -131,10 +132,10 @@ pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
     while cases.len() < QUERY_COUNT {
         let (apex, _) = rng.pick(&ZONES);
         let qtype = match rng.below(3) {
-            0 => *rng.pick(&[1, 16, 65]),
-            _ => *rng.pick(TYPES),
+            0 => rng.pick(&[1, 16, 65]),
+            _ => rng.pick(TYPES),
         };
-        let name = under(rng.pick::<&str>(NAMES), apex);
+        let name = under(rng.pick(NAMES), apex);
         cases.insert(QueryCase::new(&mut rng, &name, qtype));
     }
     // Shuffle the queries.
@@ -147,19 +148,19 @@ pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
 
 impl QueryCase {
     /// Creates a query with random flags, EDNS settings and case.
-    fn new(rng: &mut Rng, name: &str, qtype: u16) -> Self {
-        let edns = rng.percent(70).then(|| *rng.pick(&[512, 1232, 4096]));
+    fn new(rng: &mut SeededRng, name: &str, qtype: u16) -> Self {
+        let edns = rng.chance(70).then(|| rng.pick(&[512, 1232, 4096]));
         let mut case = Self {
             name: name.to_owned(),
             qtype,
             qclass: 1,
             edns,
-            dnssec_ok: edns.is_some() && rng.percent(60),
-            checking_disabled: rng.percent(25),
-            authentic_data: rng.percent(25),
+            dnssec_ok: edns.is_some() && rng.chance(60),
+            checking_disabled: rng.chance(25),
+            authentic_data: rng.chance(25),
             recursion_desired: true,
         };
-        if rng.percent(50) {
+        if rng.chance(50) {
             case.name = randomize_case(rng, name);
         }
         case
@@ -262,10 +263,10 @@ fn under(name: &str, apex: &str) -> String {
 }
 
 /// Randomizes the case of a name.
-fn randomize_case(rng: &mut Rng, name: &str) -> String {
+fn randomize_case(rng: &mut SeededRng, name: &str) -> String {
     name.chars()
         .map(|letter| {
-            if rng.percent(50) {
+            if rng.chance(50) {
                 letter.to_ascii_uppercase()
             } else {
                 letter

@@ -11,7 +11,7 @@ use portolan_testkit::wait::pause;
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::{Validators, default_key, validators_installed};
+use super::validators::Validators;
 use crate::dns::answer::rcode;
 
 /// A query for each kind of record, with a fragment of the expected answer.
@@ -33,9 +33,7 @@ pub(super) const RECORDS: [(&str, &str); 13] = [
 
 #[test]
 fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
-    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
-        return Ok(());
-    };
+    let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     fixture.run("app")?;
     let validators = Validators::new(fixture.addr(), &key)?;
     for (question, expected) in RECORDS {
@@ -55,9 +53,7 @@ fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
 
 #[test]
 fn names_in_mixed_case_validate() -> anyhow::Result<()> {
-    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
-        return Ok(());
-    };
+    let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     let validators = Validators::new(fixture.addr(), &key)?;
     for question in ["mAiL MX", "MAIL HTTPS", "WwW A", "NoBody A", "X.WiLd A"] {
         validators.secure(question, "")?;
@@ -67,9 +63,7 @@ fn names_in_mixed_case_validate() -> anyhow::Result<()> {
 
 #[test]
 fn a_denied_type_hides_no_other_one() -> anyhow::Result<()> {
-    let Some(key) = default_key()? else {
-        return Ok(());
-    };
+    let key = DnssecKeyFiles::recommended()?;
     for dnssec in ["denial nsec", "denial compact"] {
         let fixture = SignedZoneFixture::with_properties(&[&key], dnssec)?;
         let validators = Validators::new(fixture.addr(), &key)?;
@@ -86,9 +80,7 @@ fn a_denied_type_hides_no_other_one() -> anyhow::Result<()> {
 
 #[test]
 fn timing_a_denied_name_resolves_within_five_seconds_of_being_added() -> anyhow::Result<()> {
-    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
-        return Ok(());
-    };
+    let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     let validators = Validators::new(fixture.addr(), &key)?;
     validators.secure("new A", "NXDOMAIN")?;
     fixture.run("new")?;
@@ -100,9 +92,6 @@ fn timing_a_denied_name_resolves_within_five_seconds_of_being_added() -> anyhow:
 
 #[test]
 fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let (key, child) = (
         DnssecKeyFiles::recommended()?,
         DnssecKeyFiles::new("-a 15 -f KSK kid.example.org")?,
@@ -139,9 +128,6 @@ fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()>
 
 #[test]
 fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let zone = format!("{ZONE}*.far CNAME mail.example.net.\n");
     let launch = |launch: ProcessBuilder| launch.file("db", &zone);
     let (key, blocks) = (
@@ -157,9 +143,7 @@ fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyho
 
 #[test]
 fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Result<()> {
-    let Some((fixture, key)) = SignedZoneFixture::with_default_key("minimal\nloadbalance")? else {
-        return Ok(());
-    };
+    let (fixture, key) = SignedZoneFixture::with_default_key("minimal\nloadbalance")?;
     // The signature is that of the wildcard, whatever the name.
     fixture.check_response("x.y.wild A +dnssec", &["RRSIG A 13 3 ", "IN NSEC"])?;
     let validators = Validators::new(fixture.addr(), &key)?;
@@ -177,9 +161,6 @@ fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Re
 
 #[test]
 fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let (key, docker) = (
         DnssecKeyFiles::recommended()?,
         "localise_queries 127.0.0.0/8",
@@ -199,9 +180,6 @@ fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Resu
 
 #[test]
 fn a_pool_chooses_among_the_addresses_of_a_clients_network() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let plan = SignedZoneOptions {
         docker: "localise_queries 127.0.0.0/8",
         lines: "pool lb.example.org {\ntarget 127.0.0.9\ntarget 192.0.2.9 weight 255\nanswer 1\n}",
@@ -215,9 +193,7 @@ fn a_pool_chooses_among_the_addresses_of_a_clients_network() -> anyhow::Result<(
 
 #[test]
 fn random_names_cost_one_signature_for_each_gap_at_most() -> anyhow::Result<()> {
-    let Some((fixture, _key)) = SignedZoneFixture::with_default_key("")? else {
-        return Ok(());
-    };
+    let (fixture, _key) = SignedZoneFixture::with_default_key("")?;
     fixture.check_response("mail A", &["192.0.2.2"])?;
     assert_eq!(fixture.signatures()?, 0.0);
     let flood = |round: u32| {
@@ -241,9 +217,7 @@ fn random_names_cost_one_signature_for_each_gap_at_most() -> anyhow::Result<()> 
 
 #[test]
 fn the_types_of_dnssec_are_answered_with_and_without_do() -> anyhow::Result<()> {
-    let Some(key) = default_key()? else {
-        return Ok(());
-    };
+    let key = DnssecKeyFiles::recommended()?;
     let fixture = SignedZoneFixture::with_properties(&[&key], "cds")?;
     for option in ["+nodnssec", "+dnssec"] {
         fixture.check_response(

@@ -9,13 +9,10 @@ use portolan_testkit::wait::eventually;
 use super::answers::RECORDS;
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::{Validators, transfer_and_verify, validators_installed};
+use super::validators::{Validators, transfer_and_verify};
 
 #[test]
 fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     // Two adjacent names of 255 bytes, with no possible name between them.
     let tail = format!("{0}.{0}.{0}", "x".repeat(63));
     let [long, neighbor] = ["a", "b"].map(|last| format!("{}{last}.{tail}", "x".repeat(48)));

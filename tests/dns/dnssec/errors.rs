@@ -9,7 +9,7 @@ use portolan_testkit::program::require_root;
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::{Validators, validators_installed};
+use super::validators::Validators;
 use crate::support::portolan;
 
 /// Runs a command and checks that it prints `text` and exits with the expected success.
@@ -40,9 +40,6 @@ fn assert_exits(
 
 #[test]
 fn an_unsignable_key_or_zone_is_rejected_with_its_position() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let (key, weak) = (
         DnssecKeyFiles::recommended()?,
         DnssecKeyFiles::new("-a 8 -b 1024 example.org")?,
@@ -95,9 +92,7 @@ fn an_unsignable_key_or_zone_is_rejected_with_its_position() -> anyhow::Result<(
 
 #[test]
 fn a_key_whose_file_is_damaged_keeps_signing() -> anyhow::Result<()> {
-    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
-        return Ok(());
-    };
+    let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     key.edit("private", "Activate: ", "Activate: soon")?;
     fixture
         .server
@@ -108,9 +103,6 @@ fn a_key_whose_file_is_damaged_keeps_signing() -> anyhow::Result<()> {
 
 #[test]
 fn a_reload_keeps_the_keys_that_only_root_may_read() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     require_root()?;
     let key = DnssecKeyFiles::recommended()?;
     let launch = |launch: ProcessBuilder| launch.args(["--user", "65534:65534"]);

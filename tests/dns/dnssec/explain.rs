@@ -1,13 +1,12 @@
 //! Tests of explanations and status for signed zones.
 
 use anyhow::ensure;
+use portolan_testkit::http::get;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::{SignedZoneFixture, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::{default_key, validators_installed};
-use crate::observe::http::get;
 
 /// Fetches a path below `/api/v1/` and returns its JSON.
 fn api_get(fixture: &SignedZoneFixture, path: &str) -> anyhow::Result<Value> {
@@ -18,9 +17,7 @@ fn api_get(fixture: &SignedZoneFixture, path: &str) -> anyhow::Result<Value> {
 
 #[test]
 fn explanations_agree_with_the_answers_of_a_signed_zone() -> anyhow::Result<()> {
-    let Some(key) = default_key()? else {
-        return Ok(());
-    };
+    let key = DnssecKeyFiles::recommended()?;
     let fixture = SignedZoneFixture::with_properties(&[&key], "denial compact")?;
     fixture.run("app")?;
     let step = format!("signs zone example.org with key {}", key.tag()?);
@@ -61,9 +58,6 @@ fn explanations_agree_with_the_answers_of_a_signed_zone() -> anyhow::Result<()> 
 
 #[test]
 fn a_zone_without_an_active_key_is_a_problem_until_one_is() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let key = DnssecKeyFiles::new("-a 13 -G example.org")?;
     let fixture = SignedZoneFixture::with(&[&key], "")?;
     fixture.check_response("mail A +dnssec", &["SERVFAIL"])?;

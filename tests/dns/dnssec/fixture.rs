@@ -5,14 +5,15 @@ use std::net::SocketAddr;
 
 use anyhow::ensure;
 use portolan_testkit::exposition::sum;
+use portolan_testkit::http::get;
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::keys::DnssecKeyFiles;
-use super::validators::{default_key, dig_in_zone};
+use super::validators::dig_in_zone;
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
-use crate::observe::http::get;
 use crate::server::TestServer;
 use crate::support::portolan;
 
@@ -71,11 +72,10 @@ pub(super) struct SignedZoneFixture {
 }
 
 impl SignedZoneFixture {
-    /// Starts a server with a recommended key and additional directives. Returns `None` if a
-    /// validator is not installed.
-    pub(super) fn with_default_key(lines: &str) -> anyhow::Result<Option<(Self, DnssecKeyFiles)>> {
-        let start = |key| Ok((Self::with(&[&key], lines)?, key));
-        default_key()?.map(start).transpose()
+    /// Starts a server with a recommended key and additional directives.
+    pub(super) fn with_default_key(lines: &str) -> anyhow::Result<(Self, DnssecKeyFiles)> {
+        let key = DnssecKeyFiles::recommended()?;
+        Ok((Self::with(&[&key], lines)?, key))
     }
 
     /// Starts a server with these keys and additional directives.
@@ -103,6 +103,7 @@ impl SignedZoneFixture {
         keys: &[&DnssecKeyFiles],
         plan: SignedZoneOptions<'_>,
     ) -> anyhow::Result<Self> {
+        require(&["dig"])?;
         let (engine, health, metrics) = (FakeEngine::in_temp_dir()?, free_port(), free_port());
         let SignedZoneOptions {
             dnssec,

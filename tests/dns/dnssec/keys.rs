@@ -28,7 +28,7 @@ impl DnssecKeyFiles {
     /// Generates a key with `program` and these arguments.
     pub(crate) fn generate_with(program: &str, arguments: &str) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
-        let name = run(Command::new(program)
+        let name = run(Command::new(program::find(program)?)
             .args(arguments.split(' '))
             .current_dir(&directory))?;
         let stem = format!("{}/{}", directory.path().display(), name.trim());

@@ -12,16 +12,12 @@ use tempfile::TempDir;
 use super::keys::{
     DnssecKeyFiles, {self},
 };
-use super::validators::{Validators, dig_in_zone, validators_installed};
+use super::validators::{Validators, dig_in_zone};
 use crate::cli::fixture::run;
 use crate::server::TestServer;
-use crate::support::needs;
 
 #[test]
 fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow::Result<()> {
-    if !validators_installed() || !needs(&["openssl"]) {
-        return Ok(());
-    }
     for (name, number, generate) in [
         ("RSASHA256", 8, "genrsa -out key.pem 2048"),
         ("RSASHA512", 10, "genrsa -traditional -out key.pem 2048"),
@@ -60,9 +56,6 @@ fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow:
 
 #[test]
 fn a_pem_key_keeps_signing_alongside_its_successor() -> anyhow::Result<()> {
-    if !validators_installed() || !needs(&["openssl"]) {
-        return Ok(());
-    }
     let old = public_key(openssl("genrsa -out key.pem 2048")?, 8)?;
     let new = DnssecKeyFiles::recommended()?;
     let text = import(&old.directory, "RSASHA256")?

@@ -10,16 +10,13 @@ use portolan_testkit::wait::eventually;
 
 use super::fixture::{SignedZoneFixture, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::{Validators, validators_installed};
+use super::validators::Validators;
 use crate::dns::answer::addresses;
 
 const TARGETS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 
 #[test]
 fn timing_each_address_of_a_pool_is_signed_once_whatever_its_ttl() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let (key, port) = (DnssecKeyFiles::recommended()?, free_port());
     let listeners = TARGETS
         .iter()

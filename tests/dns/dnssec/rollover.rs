@@ -7,7 +7,7 @@ use portolan_testkit::wait::eventually;
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, check_contains};
 use super::keys::{DnssecKeyFiles, run};
-use super::validators::{Validators, transfer_and_verify, transfer_zone, validators_installed};
+use super::validators::{Validators, transfer_and_verify, transfer_zone};
 
 /// Waits until `published` DNSKEY records exist and exactly the keys in `signing` sign `rtype`.
 fn await_keys(
@@ -48,9 +48,6 @@ fn ds(fixture: &SignedZoneFixture) -> anyhow::Result<String> {
 
 #[test]
 fn timing_a_zone_signing_key_is_published_activated_and_retired() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let entry = DnssecKeyFiles::new("-a 13 -L 1 -f KSK example.org")?;
     let (old, new) = (
         DnssecKeyFiles::new("-a 13 example.org")?,
@@ -78,9 +75,6 @@ fn timing_a_zone_signing_key_is_published_activated_and_retired() -> anyhow::Res
 
 #[test]
 fn timing_a_single_key_is_replaced_and_cds_signals_the_parent() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let (old, new) = (
         DnssecKeyFiles::recommended()?,
         DnssecKeyFiles::new("-a 13 -G -f KSK example.org")?,

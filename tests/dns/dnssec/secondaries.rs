@@ -8,25 +8,21 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::program;
+use portolan_testkit::servers::free_address;
 use portolan_testkit::wait::{clock, eventually, pause};
 
 use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, ZONE, check_contains};
 use super::keys::{DnssecKeyFiles, run};
-use super::validators::{
-    Validators, default_key, dig_in_zone, transfer_and_verify, transfer_zone, validators_installed,
-};
-use crate::dns::clock::find_libfaketime;
+use super::validators::{Validators, dig_in_zone, transfer_and_verify, transfer_zone, verify_zone};
 use crate::dns::docker_names::container;
-use crate::dns::transfers::peer::{PeerKind, free_address, transfer};
+use crate::dns::transfers::peer::{PeerKind, transfer};
 use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
 use crate::support::portolan;
 
 #[test]
 fn a_transfer_is_complete_and_a_container_costs_four_signatures() -> anyhow::Result<()> {
-    let Some((fixture, key)) = SignedZoneFixture::with_default_key(TRANSFER)? else {
-        return Ok(());
-    };
+    let (fixture, key) = SignedZoneFixture::with_default_key(TRANSFER)?;
     let first = eventually(|| transfer_and_verify(fixture.addr()))?;
     let made = fixture.signatures()?;
     assert_eq!(made, first.matches("IN RRSIG").count() as f64);
@@ -48,9 +44,6 @@ fn a_transfer_is_complete_and_a_container_costs_four_signatures() -> anyhow::Res
 
 #[test]
 fn each_algorithm_signs_the_whole_zone() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
     let mut keys = vec![DnssecKeyFiles::generate_with(
         "ldns-keygen",
         "-a ECDSAP256SHA256 example.org",
@@ -70,9 +63,7 @@ fn each_algorithm_signs_the_whole_zone() -> anyhow::Result<()> {
 
 #[test]
 fn secondary_and_synthesized_zones_are_signed() -> anyhow::Result<()> {
-    let Some(key) = default_key()? else {
-        return Ok(());
-    };
+    let key = DnssecKeyFiles::recommended()?;
     let corefile = format!("example.org:@dns {{\nfile db\n{TRANSFER}\n}}");
     let primary = TestServer::launch(portolan().file("db", ZONE), &corefile)?;
     for origin in [
@@ -95,11 +86,7 @@ fn secondary_and_synthesized_zones_are_signed() -> anyhow::Result<()> {
 
 #[test]
 fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
-    let kinds = PeerKind::ALL.into_iter().filter(|kind| kind.is_installed());
-    let kinds: Vec<_> = kinds.map(|kind| (kind, free_address())).collect();
+    let kinds = PeerKind::ALL.map(|kind| (kind, free_address()));
     let to: String = kinds.iter().map(|(_, at)| format!(" {at}")).collect();
     let key = DnssecKeyFiles::recommended()?;
     let fixture = SignedZoneFixture::with(&[&key], &format!("transfer {{\nto{to}\n}}"))?;
@@ -138,16 +125,12 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
             validators.secure(&question, "")?;
         }
         let kind = peer.as_ref().map(|(kind, _)| kind);
-        let verdict = match transfer_and_verify(*at) {
-            // A secondary may drop its connections when it loads a new version. This server may
-            // not.
-            Err(error) if peer.is_some() && error.to_string().contains("communications error") => {
-                println!("{kind:?} is asked again: {error}");
-                transfer_and_verify(*at)
-            }
-            verdict => verdict,
+        // A secondary may drop its connections when it loads a new version. This server may not.
+        let (text, file) = match kind {
+            Some(_) => eventually(|| transfer_zone(*at))?,
+            None => transfer_zone(*at)?,
         };
-        verdict.with_context(|| format!("at the secondary {kind:?}"))?;
+        verify_zone(file.path()).with_context(|| format!("at the secondary {kind:?}: {text}"))?;
         own_transfers += f64::from(peer.is_none());
         rounds += 1;
         pause(Duration::from_millis(if rounds <= 8 { 300 } else { 2_000 }));
@@ -162,9 +145,13 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
     for (at, ..) in &servers {
         eventually(|| check_contains(&dig_in_zone(*at, "last A")?, &["192.0.2.10"]))?;
     }
+    transfer_and_verify(fixture.addr())?;
     for (at, ..) in &servers {
-        transfer_and_verify(*at)?;
-        assert_eq!(records(*at)?, records(fixture.addr())?);
+        eventually(|| {
+            let (copy, zone) = (records(*at)?, records(fixture.addr())?);
+            ensure!(copy == zone, "{copy:#?} instead of {zone:#?}");
+            Ok(())
+        })?;
     }
     let changes = fixture.transfers("ixfr")?;
     ensure!(changes >= (servers.len() - 1) as f64);
@@ -178,12 +165,7 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
 
 #[test]
 fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow::Result<()> {
-    if !validators_installed() {
-        return Ok(());
-    }
-    let Some(library) = find_libfaketime().filter(|_| PeerKind::Knot.is_installed()) else {
-        return Ok(());
-    };
+    let library = program::faketime_library()?;
     let (key, at) = (DnssecKeyFiles::recommended()?, free_address());
     let offset = key.directory.path().join("offset");
     let set_clock = |days: i32| {
@@ -228,10 +210,12 @@ fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow
         holds(fixture.addr(), days)?;
     }
     holds(at, 30)?;
-    assert_eq!(
-        dig_in_zone(fixture.addr(), "ns A +dnssec +short")?,
-        dig_in_zone(at, "ns A +dnssec +short")?
-    );
+    eventually(|| {
+        let signature = |server| dig_in_zone(server, "ns A +dnssec +short");
+        let (own, copy) = (signature(fixture.addr())?, signature(at)?);
+        ensure!(own == copy, "{copy} instead of {own}");
+        Ok(())
+    })?;
 
     // A host without a clock battery boots with a date in the past.
     set_clock(-5_000)?;

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::program;
@@ -9,7 +10,7 @@ use tempfile::NamedTempFile;
 
 use super::keys::{DnssecKeyFiles, run};
 use crate::dns::unbound::Unbound;
-use crate::support::{dig, needs};
+use crate::support::dig;
 
 /// delv and Unbound, both set up to trust one key and to query one server.
 pub(super) struct Validators {
@@ -24,6 +25,7 @@ impl Validators {
     /// Starts Unbound and writes delv's trust anchor. Unbound sends mixed-case queries and uses
     /// cached NSEC records to deny names.
     pub(super) fn new(server: SocketAddr, key: &DnssecKeyFiles) -> anyhow::Result<Self> {
+        program::require(&["delv", "dig"])?;
         let (ds, anchor) = (key.ds()?, NamedTempFile::new()?);
         let (head, digest) = ds.rsplit_once(' ').context("no digest")?;
         let head = head.replace("IN DS", "static-ds");
@@ -78,15 +80,9 @@ impl Validators {
     }
 }
 
-/// Returns whether all required DNSSEC tools are installed.
+/// Always returns `true`, because the functions that run a validator fail if it is missing.
 pub(super) fn validators_installed() -> bool {
-    needs(&[
-        "delv",
-        "dig",
-        "dnssec-keygen",
-        "ldns-verify-zone",
-        "unbound",
-    ])
+    true
 }
 
 /// Runs dig for `NAME TYPE OPTION...` and returns its output with whitespace collapsed. The name is
@@ -106,12 +102,18 @@ pub(super) fn dig_in_zone(server: SocketAddr, question: &str) -> anyhow::Result<
 /// Transfers the zone from `server`, verifies it with ldns and BIND, and returns its text.
 pub(super) fn transfer_and_verify(server: SocketAddr) -> anyhow::Result<String> {
     let (text, file) = transfer_zone(server)?;
-    run(program::command("ldns-verify-zone").arg(file.path())).context(text.clone())?;
+    verify_zone(file.path()).context(text.clone())?;
+    Ok(text)
+}
+
+/// Verifies a zone file with ldns and BIND.
+pub(super) fn verify_zone(file: &Path) -> anyhow::Result<()> {
+    program::require(&["ldns-verify-zone", "dnssec-verify"])?;
+    run(program::command("ldns-verify-zone").arg(file))?;
     run(program::command("dnssec-verify")
         .args(["-z", "-o", "example.org"])
-        .arg(file.path()))
-    .context(text.clone())?;
-    Ok(text)
+        .arg(file))
+    .map(drop)
 }
 
 /// Transfers the zone from `server` and returns its text and a temporary file that contains it.
@@ -120,7 +122,10 @@ pub(super) fn transfer_zone(server: SocketAddr) -> anyhow::Result<(String, Named
         dig_in_zone(server, "@ AXFR +onesoa +noall +answer")?,
         NamedTempFile::new()?,
     );
-    ensure!(text.contains(" RRSIG SOA "), "{text}");
+    ensure!(
+        text.contains(" RRSIG SOA ") && !text.contains("communications error"),
+        "{text}"
+    );
     fs::write(&file, &text)?;
     Ok((text, file))
 }
@@ -129,12 +134,4 @@ pub(super) fn transfer_zone(server: SocketAddr) -> anyhow::Result<(String, Named
 fn arguments(question: &str) -> Vec<String> {
     let whole = question.replacen(' ', ".example.org ", 1).replace("@.", "");
     whole.split(' ').map(str::to_owned).collect()
-}
-
-/// Returns the default signing key, or `None` (after printing a notice) if a validator is not
-/// installed.
-pub(super) fn default_key() -> anyhow::Result<Option<DnssecKeyFiles>> {
-    validators_installed()
-        .then(DnssecKeyFiles::recommended)
-        .transpose()
 }

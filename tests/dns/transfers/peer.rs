@@ -1,14 +1,18 @@
 //! Third-party servers that act as primaries and secondaries: BIND, NSD and Knot DNS.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
+use std::panic::resume_unwind;
 use std::path::Path;
+use std::thread;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
+use portolan_testkit::process::Signal;
+use portolan_testkit::program::require;
+use portolan_testkit::servers::{self, OutsideServer, ServerBuilder};
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
-use crate::support::{dig, needs};
+use crate::support::dig;
 
 /// The secret of the TSIG key `xfr`, shared by all servers.
 pub(crate) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";
@@ -28,25 +32,24 @@ pub(crate) enum PeerKind {
 /// A running BIND, NSD or Knot server that takes part in zone transfers.
 #[derive(Debug)]
 pub(crate) struct TransferPeer {
-    process: TestProcess,
-    addr: SocketAddr,
+    server: OutsideServer,
 }
 
 impl PeerKind {
     pub(crate) const ALL: [Self; 3] = [Self::Bind, Self::Nsd, Self::Knot];
 
-    fn program(self) -> &'static str {
-        match self {
-            Self::Bind => "/usr/sbin/named",
-            Self::Nsd => "/usr/sbin/nsd",
-            Self::Knot => "/usr/sbin/knotd",
-        }
-    }
-
-    /// Returns whether this server and dig are installed.
-    pub(crate) fn is_installed(self) -> bool {
-        let (_, program) = self.program().rsplit_once('/').unwrap_or_default();
-        needs(&[program, "dig"])
+    /// Runs `test` for all implementations at once, because each mostly waits for timers.
+    pub(crate) fn test_each(
+        test: impl Fn(Self) -> anyhow::Result<()> + Sync,
+    ) -> anyhow::Result<()> {
+        let test = &test;
+        thread::scope(|scope| {
+            let threads = Self::ALL.map(|kind| (kind, scope.spawn(move || test(kind))));
+            threads.into_iter().try_for_each(|(kind, thread)| {
+                let result = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+                result.with_context(|| format!("with {kind:?}"))
+            })
+        })
     }
 
     /// Starts a secondary for `example.org` at `addr`. If `signed` is set, it uses the TSIG key.
@@ -69,7 +72,7 @@ impl PeerKind {
     ) -> anyhow::Result<TransferPeer> {
         let file = file.display();
         let key = |with: &'static str, without: &'static str| if signed { with } else { without };
-        let (port, from) = (addr.port(), primary.port());
+        let from = primary.port();
         let configuration = match self {
             Self::Bind => format!(
                 "zone \"example.org\" {{ type secondary; file \"{file}\"; notify no; \
@@ -90,7 +93,7 @@ impl PeerKind {
                 key("   key: xfr\n", ""),
             ),
         };
-        self.start(port, &configuration, &[])
+        TransferPeer::start(&self.with_key().at(addr).config(&configuration))
     }
 
     /// Starts a primary that serves `text` for each of `zones` and sends NOTIFY to `secondary`. All
@@ -124,69 +127,27 @@ impl PeerKind {
             ),
         };
         let zones: String = zones.iter().map(zone).collect();
-        let port = free_port();
-        self.start(port, &format!("{before}{zones}"), &[("zone.db", text)])
+        let launch = self.with_key().config(&before).config(&zones);
+        TransferPeer::start(&launch.file("zone.db", text))
     }
 
-    /// Starts the server with `files`, and with `configuration` appended to the common settings.
-    fn start(
-        self,
-        port: u16,
-        configuration: &str,
-        files: &[(&str, &str)],
-    ) -> anyhow::Result<TransferPeer> {
-        let (common, ready) = match self {
-            Self::Bind => (
-                format!(
-                    "options {{ directory \".\"; managed-keys-directory \".\"; pid-file none; \
-                     session-keyfile \"session.key\"; listen-on port {port} {{ 127.0.0.1; }}; \
-                     listen-on-v6 {{ none; }}; recursion no; dnssec-validation no; \
-                     allow-transfer {{ any; }}; }};\ncontrols {{ }};\n\
-                     key \"xfr\" {{ algorithm hmac-sha256; secret \"{SECRET}\"; }};\n"
-                ),
-                " running",
-            ),
-            Self::Nsd => (
-                format!(
-                    "server:\n ip-address: 127.0.0.1@{port}\n username: \"\"\n chroot: \"\"\n \
-                     zonesdir: .\n database: \"\"\n pidfile: nsd.pid\n xfrdfile: xfrd.state\n xfrdir: .\n \
-                     zonelistfile: zone.list\n verbosity: 2\n refuse-any: no\n\
-                     remote-control:\n control-enable: no\n\
-                     key:\n name: xfr\n algorithm: hmac-sha256\n secret: \"{SECRET}\"\n"
-                ),
-                "nsd started",
-            ),
-            Self::Knot => (
-                format!(
-                    "server:\n rundir: run\n listen: 127.0.0.1@{port}\n udp-workers: 1\n \
-                     tcp-workers: 2\n background-workers: 1\n\
-                     log:\n - target: stderr\n   any: info\ndatabase:\n storage: db\n\
-                     key:\n - id: xfr\n   algorithm: hmac-sha256\n   secret: {SECRET}\n\
-                     template:\n - id: default\n   storage: .\n   semantic-checks: off\n"
-                ),
-                "server started",
-            ),
-        };
-        let arguments: &[&str] = match self {
-            Self::Bind => &["-g", "-n", "1", "-c", "peer.conf"],
-            Self::Nsd => &["-d", "-c", "peer.conf"],
-            Self::Knot => &["-c", "peer.conf"],
-        };
-        let mut launch = ProcessBuilder::new(self.program())
-            .args(arguments.iter().copied())
-            .file("peer.conf", &format!("{common}{configuration}"))
-            .file("run/.keep", "")
-            .file("db/.keep", "");
-        if self == Self::Bind {
-            launch = launch.unconfined();
+    /// Prepares the server with the TSIG key.
+    fn with_key(self) -> ServerBuilder {
+        match self {
+            Self::Bind => servers::bind()
+                .options("allow-transfer { any; }; notify-delay 0;")
+                // After two refused connections, BIND would ignore a primary for ten minutes.
+                .options("try-tcp-refresh no;")
+                .config(&format!(
+                    "key xfr {{ algorithm hmac-sha256; secret \"{SECRET}\"; }};"
+                )),
+            Self::Nsd => servers::nsd().config(&format!(
+                "key:\n name: xfr\n algorithm: hmac-sha256\n secret: \"{SECRET}\""
+            )),
+            Self::Knot => servers::knot().config(&format!(
+                "key:\n - id: xfr\n   algorithm: hmac-sha256\n   secret: {SECRET}"
+            )),
         }
-        for (name, text) in files {
-            launch = launch.file(name, text);
-        }
-        let process = launch.start()?;
-        process.wait_for_line(ready)?;
-        let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        Ok(TransferPeer { process, addr })
     }
 }
 
@@ -197,50 +158,50 @@ impl TransferPeer {
         let zone = "zone \"example.org\" { type primary; file \"zone.db\"; notify no; \
                     allow-update { key xfr; }; check-names ignore; check-mx ignore; \
                     check-integrity no; };\n";
-        PeerKind::Bind.start(free_port(), zone, &[("zone.db", text)])
+        Self::start(&PeerKind::Bind.with_key().config(zone).file("zone.db", text))
+    }
+
+    fn start(launch: &ServerBuilder) -> anyhow::Result<Self> {
+        require(&["dig"])?;
+        launch.start().map(|server| Self { server })
     }
 
     pub(crate) fn addr(&self) -> SocketAddr {
-        self.addr
+        self.server.addr
     }
 
     /// Returns the server's output so far.
     pub(crate) fn output(&self) -> String {
-        self.process.lines().join("\n")
+        self.server.output()
     }
 
     /// Stops the server gracefully, so that it saves its zone.
     pub(crate) fn stop(mut self) -> anyhow::Result<()> {
-        self.process.signal(Signal::SIGTERM)?;
-        self.process.wait().map(drop)
+        self.server.process.signal(Signal::SIGTERM)?;
+        self.server.process.wait().map(drop)
     }
 
     /// Replaces the zone file and makes the server reload it.
     pub(crate) fn change(&self, text: &str) -> anyhow::Result<()> {
-        let directory = self.process.directory();
+        let directory = self.server.process.directory();
         std::fs::write(directory.join(".aside"), text)?;
         std::fs::rename(directory.join(".aside"), directory.join("zone.db"))?;
-        self.process.signal(Signal::SIGHUP)
+        self.server.process.signal(Signal::SIGHUP)
     }
 
     /// Waits until this server has the same records as the server at `of`.
     pub(crate) fn await_copy(&self, of: SocketAddr) -> anyhow::Result<()> {
         let key = format!("hmac-sha256:xfr:{SECRET}");
         let wanted = || transfer(of, &["-y", &key]);
-        let same = || (transfer(self.addr, &[]).ok()? == wanted().ok()?).then_some(());
+        let same = || (transfer(self.addr(), &[]).ok()? == wanted().ok()?).then_some(());
         eventually(same).with_context(|| {
-            let (own, wanted) = (transfer(self.addr, &[]), wanted());
+            let (own, wanted) = (transfer(self.addr(), &[]), wanted());
             format!(
                 "no copy within {TEST_TIMEOUT:?}: {own:?}\nof {wanted:?}\n{}",
                 self.output()
             )
         })
     }
-}
-
-/// Returns a free loopback address for a server whose peers are configured before it starts.
-pub(crate) fn free_address() -> SocketAddr {
-    SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
 /// Transfers `example.org` and returns its records. Fails if the transfer is refused or incomplete.

@@ -16,10 +16,12 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::random::SeededRng;
+use portolan_testkit::servers::free_address;
 use portolan_testkit::wait::{eventually, pause};
 use tempfile::TempDir;
 
-use super::peer::{NOTIFY, PeerKind, TransferPeer, free_address, transfer};
+use super::peer::{NOTIFY, PeerKind, TransferPeer, transfer};
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
 use crate::support::portolan;
@@ -51,9 +53,6 @@ enum RunningServer {
     Other(TransferPeer),
 }
 
-/// A linear congruential generator with Knuth's MMIX constants.
-struct SeededRng(u64);
-
 #[test]
 fn timing_listed_secondaries_converge_after_random_restarts() -> anyhow::Result<()> {
     run(true)
@@ -65,12 +64,9 @@ fn timing_secondaries_in_a_network_converge_after_random_restarts() -> anyhow::R
 }
 
 fn run(is_listed: bool) -> anyhow::Result<()> {
-    if !PeerKind::Bind.is_installed() || !PeerKind::Knot.is_installed() {
-        return Ok(());
-    }
     let setting = |name, default| std::env::var(name).map_or(Ok(default), |it| it.parse::<u64>());
     let (rounds, seed) = (setting("RESTART_ROUNDS", 4)?, setting("RESTART_SEED", 1)?);
-    let (mut fleet, mut random) = (ServerFleet::new(is_listed)?, SeededRng(seed));
+    let (mut fleet, mut random) = (ServerFleet::new(is_listed)?, SeededRng::new(seed));
     fleet.converge(&mut random)?;
     for round in 1..=rounds {
         let result = fleet.disturb(&mut random);
@@ -250,13 +246,5 @@ impl ServerFleet {
             RunningServer::Other(peer) => peer.output(),
         });
         outputs.collect::<Vec<_>>().join("\n\n")
-    }
-}
-
-impl SeededRng {
-    fn below(&mut self, bound: usize) -> usize {
-        let product = self.0.wrapping_mul(6_364_136_223_846_793_005);
-        self.0 = product.wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.0 >> 33).unwrap_or_default() % bound
     }
 }

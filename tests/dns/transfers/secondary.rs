@@ -1,20 +1,21 @@
 //! Tests of the `secondary` directive, which transfers zones from primaries.
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::http::get;
 use portolan_testkit::process::{Signal, TestProcess, free_port};
 use portolan_testkit::program::require;
-use portolan_testkit::wait::{clock, eventually, eventually_within, pause, time_limit};
+use portolan_testkit::servers::free_address;
+use portolan_testkit::wait::{clock, eventually, eventually_within, time_limit};
 
-use super::metric_sum;
-use super::peer::{NOTIFY, PeerKind, SECRET, free_address, transfer};
+use super::peer::{NOTIFY, PeerKind, SECRET, transfer};
+use super::{IXFR, NOTIFIES, OK, PROPAGATION_DEADLINE, TRANSFERS, await_sum, metric_sum};
 use crate::dns::answer::{addresses, ips, rcode};
-use crate::observe::http::get;
 use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
 use crate::support::portolan;
@@ -59,7 +60,7 @@ fn await_address(server: &TestServer, last: u8) -> anyhow::Result<()> {
 
 #[test]
 fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
-    for kind in PeerKind::ALL.into_iter().filter(|kind| kind.is_installed()) {
+    PeerKind::test_each(|kind| {
         let (at, metrics) = (free_address(), free_port());
         // BIND sends the whole zone if a change is larger than the zone.
         let hosts: String = (0..100).map(|n| format!("host{n} A 192.0.2.1\n")).collect();
@@ -82,7 +83,7 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
             let found = || found().filter(|response| addresses(response) == wanted);
             eventually(found).with_context(|| {
                 format!(
-                    "{kind:?} {last}: {}\n{}",
+                    "no 192.0.2.{last}: {}\n{}",
                     copy.lines().join("\n"),
                     peer.output()
                 )
@@ -95,43 +96,32 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
             peer.change(&text(last))?;
             wait_for_address(last)?;
             let time = begin.elapsed();
-            ensure!(
-                time < time_limit(Duration::from_secs(7)),
-                "{kind:?} {time:?}"
-            );
+            ensure!(time < time_limit(PROPAGATION_DEADLINE), "{time:?}");
         }
-        let count = |family: &str, labels: &[&str]| {
-            let labels = [&["direction=\"in\"", "result=\"ok\""], labels].concat();
-            metric_sum(metrics, family, &labels)
+        let await_count = |family: &str, labels: &[&str], least| {
+            let labels = [&["direction=\"in\"", OK], labels].concat();
+            await_sum(metrics, family, &labels, least)
+                .with_context(|| format!("{}\n{}", copy.lines().join("\n"), peer.output()))
         };
-        let notices = count("portolan_notifies_total", &[])?;
-        let all = count("portolan_transfers_total", &[])?;
-        let changes = count("portolan_transfers_total", &["kind=\"ixfr\""])?;
+        await_count(NOTIFIES, &[], 2.0)?;
+        await_count(TRANSFERS, &[], 3.0)?;
         // NSD offers no IXFR for a zone file that it has reloaded.
-        let least = if kind == PeerKind::Nsd { 0.0 } else { 2.0 };
-        ensure!(
-            notices >= 2.0 && all >= 3.0 && changes >= least,
-            "{kind:?}: {notices} notices, {all} transfers, {changes} of changes\n{}\n{}",
-            copy.lines().join("\n"),
-            peer.output()
-        );
-    }
-    Ok(())
+        if kind != PeerKind::Nsd {
+            await_count(TRANSFERS, &[IXFR], 2.0)?;
+        }
+        Ok(())
+    })
 }
 
 #[test]
 fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
-    let kinds: Vec<PeerKind> = PeerKind::ALL
-        .into_iter()
-        .filter(|kind| kind.is_installed())
-        .collect();
     let (at, metrics) = (free_address(), free_port());
     let hosts: String = (0..1000)
         .map(|n| format!("host{n} A 192.0.2.1\n"))
         .collect();
     let text = zone(1, 86400, 1) + &hosts;
     let (mut peers, mut directives) = (Vec::new(), String::new());
-    for kind in &kinds {
+    for kind in PeerKind::ALL {
         let zones = (0..100).map(|n| format!("z{n}.{kind:?}.test").to_lowercase());
         let zones: Vec<String> = zones.collect();
         let peer = kind.primary(&zones, &text, at)?;
@@ -147,24 +137,11 @@ fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
         at.port()
     );
     let copy = portolan().corefile(&corefile).start()?;
-    let all = 100.0 * f64::from(u32::try_from(kinds.len())?);
-    let count = |label: &str| {
-        metric_sum(
-            metrics,
-            "portolan_transfers_total",
-            &["direction=\"in\"", label],
-        )
-    };
-    let is_done = || {
-        count("result=\"ok\"")
-            .is_ok_and(|count| count >= all)
-            .then_some(())
-    };
+    let all = 300.0;
+    let count = |label: &str| metric_sum(metrics, TRANSFERS, &["direction=\"in\"", label]);
+    let is_done = || count(OK).is_ok_and(|count| count >= all).then_some(());
     eventually_within(Duration::from_mins(3), is_done).with_context(|| copy.lines().join("\n"))?;
-    assert_eq!(
-        (count("result=\"ok\"")?, count("result=\"failed\"")?),
-        (all, 0.0)
-    );
+    assert_eq!((count(OK)?, count("result=\"failed\"")?), (all, 0.0));
     let records = || metric_sum(metrics, "portolan_zone_records", &[]).ok();
     let are_whole = || records().filter(|records| *records == all * 1004.0);
     eventually(are_whole).with_context(|| format!("{:?} records", records()))?;
@@ -191,7 +168,7 @@ fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
                 .ok()
                 .filter(|it| *it > 0.0)
         });
-        let failed = metric_sum(metrics, "portolan_transfers_total", &["result=\"failed\""])?;
+        let failed = metric_sum(metrics, TRANSFERS, &["result=\"failed\""])?;
         assert_eq!((records, failed), (Some(40_004.0), 0.0));
     }
     Ok(())
@@ -254,29 +231,33 @@ fn primary_with_the_highest_serial_is_used() -> anyhow::Result<()> {
 #[test]
 fn timing_secondary_zone_expires_only_without_its_primary() -> anyhow::Result<()> {
     let at = free_address();
-    let process = primary(at, &zone(1, 4, 1))?;
-    let copy = secondary(&[at], "")?;
+    let process = primary(at, &zone(1, 6, 1))?;
+    let copy = TestServer::start(&format!(
+        "example.org:@dns {{\n secondary {{\n transfer from {at}\n }}\n \
+         prometheus 127.0.0.1:@metrics\n}}\n"
+    ))?;
     await_address(&copy, 1)?;
-    // The zone stays unchanged for longer than EXPIRE.
-    let begin = clock();
-    while begin.elapsed() < Duration::from_secs(8) {
-        let response = copy.udp().query("www.example.org", RecordType::A)?;
-        ensure!(
-            addresses(&response).len() == 1,
-            "{response:?}\n{}",
-            copy.output()
-        );
-        pause(Duration::from_millis(100));
-    }
+    // The unchanged zone is confirmed after half of EXPIRE.
+    let expiry = || copy.metric("portolan_zone_expiry_timestamp_seconds");
+    let first = eventually(expiry)?;
+    ensure!(
+        eventually(|| expiry().is_ok_and(|it| it >= first + 3.0)),
+        "{}",
+        copy.output()
+    );
+    await_address(&copy, 1)?;
     drop(process);
     let is_gone = || {
         let response = copy.udp().query("www.example.org", RecordType::A).ok()?;
         (rcode(&response) == ResponseCode::ServFail).then_some(())
     };
     eventually(is_gone).with_context(|| copy.output())?;
+    // A stall can only delay the expiry. The gauge has whole seconds.
+    let (now, expiry) = (UNIX_EPOCH.elapsed()?.as_secs_f64(), expiry()?);
+    ensure!(now + 1.0 >= expiry, "expired at {now} instead of {expiry}");
     copy.process.wait_for_line("zone has expired")?;
     // The zone is served again when the primary returns, even with the same serial.
-    let _process = primary(at, &zone(1, 4, 1))?;
+    let _process = primary(at, &zone(1, 6, 1))?;
     await_address(&copy, 1).with_context(|| copy.output())
 }
 
@@ -334,7 +315,7 @@ fn timing_refresh_postpones_expiry_and_retries_a_failed_save() -> anyhow::Result
     ))?;
     copy.process.wait_for_line("copy not stored")?;
     let end = || metric_sum(metrics, "portolan_zone_expiry_timestamp_seconds", &[]);
-    let first = end()?;
+    let first = eventually(end)?;
     std::fs::remove_file(&store)?;
     eventually(|| end().ok().filter(|end| *end > first)).context("the end stays")?;
     eventually(|| store.join("example.org.zone").exists().then_some(())).context("not saved")

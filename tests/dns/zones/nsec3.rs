@@ -9,15 +9,16 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::exposition::sum;
+use portolan_testkit::http::get;
 use portolan_testkit::process::{TestProcess, free_port};
 use portolan_testkit::program::{self, require};
+use portolan_testkit::servers::free_address;
 use portolan_testkit::wait::eventually;
 
 use crate::dns::answer::rcode;
 use crate::dns::dnssec::keys::{DnssecKeyFiles, run};
-use crate::dns::transfers::peer::{PeerKind, SECRET, free_address};
+use crate::dns::transfers::peer::{PeerKind, SECRET};
 use crate::dns::unbound::Unbound;
-use crate::observe::http::get;
 use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
 use crate::support::portolan;

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use portolan_testkit::random::SeededRng;
+
 use crate::dynupdate::client::{CLASS_ANY, CLASS_IN, CLASS_NONE, Update, UpdateRecord};
 use crate::dynupdate::fixture::{ZONE, absolute};
 
@@ -51,10 +53,12 @@ const META_TYPES: [&str; 4] = ["TYPE251", "TYPE252", "TYPE253", "TYPE254"];
 
 const OUTSIDE_NAMES: [&str; 3] = ["a.example.net.", "org.", "aexample.org."];
 
+/// Names that are not the apex of the zone.
+const WRONG_ZONES: [&str; 4] = ["a.example.org", "org", "example.net", "."];
+
 /// A source of updates whose sequence depends only on its seed.
 pub(super) struct UpdateGenerator {
-    /// The state of a linear congruential generator with Knuth's MMIX constants.
-    state: u64,
+    random: SeededRng,
     /// The last serial that was higher than any other.
     serial: u32,
 }
@@ -81,7 +85,7 @@ struct RandomRecord {
 impl UpdateGenerator {
     pub(super) fn new(seed: u32) -> Self {
         Self {
-            state: seed.into(),
+            random: SeededRng::new(seed.into()),
             serial: 0,
         }
     }
@@ -89,16 +93,16 @@ impl UpdateGenerator {
     pub(super) fn next_update(&mut self) -> RandomUpdate {
         let mut zone = ZONE;
         let mut prerequisites = Vec::new();
-        let mut changes = Vec::from_iter((0..=self.below(4)).map(|_| self.change()));
+        let mut changes = Vec::from_iter((0..=self.random.below(4)).map(|_| self.change()));
         let rrsets = changes.iter().map(|record| match record.rtype {
             "ANY" => (record.name, "A"),
             rtype => (record.name, rtype),
         });
         let rrsets = rrsets.collect();
-        match self.below(40) {
-            0 => zone = self.pick(&["a.example.org", "org", "example.net", "."]),
+        match self.random.below(40) {
+            0 => zone = self.random.pick(&WRONG_ZONES),
             1..=2 => prerequisites.push(self.invalid_prerequisite()),
-            3..=6 => changes.insert(self.below(changes.len() + 1), self.invalid_change()),
+            3..=6 => changes.insert(self.random.below(changes.len() + 1), self.invalid_change()),
             7..=20 => prerequisites.extend(self.prerequisite()),
             21..=24 => prerequisites.extend((0..3).flat_map(|_| self.prerequisite())),
             _ => {}
@@ -127,18 +131,18 @@ impl UpdateGenerator {
     /// Returns a change of one of the four kinds in RFC 2136 §2.5.
     fn change(&mut self) -> RandomRecord {
         let record = self.record();
-        match self.below(12) {
+        match self.random.below(12) {
             0 => record.whole_name(CLASS_ANY),
             1..=2 => record.whole_rrset(CLASS_ANY),
             3..=5 => record.with_class(CLASS_NONE),
-            _ => record.with_ttl(self.pick(&TTLS)),
+            _ => record.with_ttl(self.random.pick(&TTLS)),
         }
     }
 
     /// Returns the records of a prerequisite of one of the five kinds in RFC 2136 §2.4.
     fn prerequisite(&mut self) -> Vec<RandomRecord> {
         let record = self.record();
-        match self.below(7) {
+        match self.random.below(7) {
             0 => vec![record.whole_name(CLASS_ANY)],
             1 => vec![record.whole_name(CLASS_NONE)],
             2 => vec![record.whole_rrset(CLASS_ANY)],
@@ -156,50 +160,51 @@ impl UpdateGenerator {
 
     /// Returns a prerequisite that violates RFC 2136 §3.2.
     fn invalid_prerequisite(&mut self) -> RandomRecord {
-        let (record, class) = (self.address(), self.pick(&[CLASS_ANY, CLASS_NONE]));
-        match self.below(6) {
+        let (record, class) = (self.address(), self.random.pick(&[CLASS_ANY, CLASS_NONE]));
+        match self.random.below(6) {
             0 => record.with_ttl(60),
             1 => record.whole_rrset(class).with_ttl(60),
             2 => record.with_class(class),
             3 => record.with_class(CLASS_CH),
-            4 => record.with_name(self.pick(&OUTSIDE_NAMES)),
+            4 => record.with_name(self.random.pick(&OUTSIDE_NAMES)),
             _ => record
                 .whole_name(class)
-                .with_name(self.pick(&OUTSIDE_NAMES)),
+                .with_name(self.random.pick(&OUTSIDE_NAMES)),
         }
     }
 
     /// Returns a change that violates RFC 2136 §3.4.1.
     fn invalid_change(&mut self) -> RandomRecord {
-        let (record, class) = (self.address(), self.pick(&[CLASS_IN, CLASS_NONE]));
-        match self.below(10) {
+        let (record, class) = (self.address(), self.random.pick(&[CLASS_IN, CLASS_NONE]));
+        match self.random.below(10) {
             0 => record.with_class(CLASS_CH),
             1 => record.with_class(CLASS_ANY),
             2 => record.with_class(CLASS_NONE).with_ttl(60),
             3 => record.whole_rrset(CLASS_ANY).with_ttl(60),
             4 => record.whole_name(class),
             5 => RandomRecord {
-                rtype: self.pick(&META_TYPES),
-                ..record.whole_rrset(self.pick(&[CLASS_IN, CLASS_NONE, CLASS_ANY]))
+                rtype: self.random.pick(&META_TYPES),
+                ..record.whole_rrset(self.random.pick(&[CLASS_IN, CLASS_NONE, CLASS_ANY]))
             },
             6 => RandomRecord {
                 data: self
+                    .random
                     .pick(&["", "\\# 3 c00002", "\\# 5 c000020101"])
                     .to_owned(),
                 ..record.with_class(class)
             },
             7 => record
                 .whole_name(CLASS_ANY)
-                .with_name(self.pick(&OUTSIDE_NAMES)),
+                .with_name(self.random.pick(&OUTSIDE_NAMES)),
             _ => record
                 .with_class(class)
-                .with_name(self.pick(&OUTSIDE_NAMES)),
+                .with_name(self.random.pick(&OUTSIDE_NAMES)),
         }
     }
 
     /// Returns a record of class IN with a TTL of 0.
     fn record(&mut self) -> RandomRecord {
-        let (rtype, _) = self.pick(&VALUES);
+        let (rtype, _) = self.random.pick(&VALUES);
         self.record_of(rtype)
     }
 
@@ -209,7 +214,7 @@ impl UpdateGenerator {
 
     fn record_of(&mut self, rtype: &'static str) -> RandomRecord {
         RandomRecord {
-            name: self.pick(&NAMES),
+            name: self.random.pick(&NAMES),
             class: CLASS_IN,
             ttl: 0,
             rtype,
@@ -221,22 +226,15 @@ impl UpdateGenerator {
         if rtype == "SOA" {
             // The servers need not agree on the serial, so a new one is far from both of theirs.
             self.serial += 1000;
-            let (serial, refresh) = (self.pick(&[0, self.serial]), self.pick(&[3600, 7200]));
+            let (serial, refresh) = (
+                self.random.pick(&[0, self.serial]),
+                self.random.pick(&[3600, 7200]),
+            );
             return format!("ns1.example.net. admin.example.net. {serial} {refresh} 600 86400 60");
         }
         let rows = VALUES.iter().filter(|(it, _)| *it == rtype);
         let values = Vec::from_iter(rows.flat_map(|(_, values)| *values).copied());
-        self.pick(&values).to_owned()
-    }
-
-    fn pick<T: Copy>(&mut self, items: &[T]) -> T {
-        items[self.below(items.len())]
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        let product = self.state.wrapping_mul(6_364_136_223_846_793_005);
-        self.state = product.wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.state >> 33).unwrap_or_default() % bound
+        self.random.pick(&values).to_owned()
     }
 }
 

@@ -56,6 +56,7 @@ fn knot(addr: SocketAddr, options: &str, config: &str) -> String {
   udp-workers: 1
   tcp-workers: 2
   background-workers: 1
+  tcp-io-timeout: 0
   {options}
 log:
   - target: stderr
