@@ -205,88 +205,31 @@ fuzz-all seconds="600":
     done
     exit "$status"
 
-# Measure table lookups, and queries beside the installed DNS servers.
-[group('benchmarks')]
+# The server is already built, so only the harness and its fakes are optimized. At level 1 they would
+# reuse generic code of the unoptimized dependencies.
+bench-profile := "--config profile.dev.package.portolan.opt-level=2 --config profile.dev.package.portolan-testkit.opt-level=2"
+
+# Run a benchmark of dist/portolan, or of `--binary A,B`. Without arguments, list the scenarios and options.
+[group('benchmarks'), positional-arguments]
 bench *arguments:
-    cargo bench --locked -p portolan-table --bench lookup
-    cargo bench --locked --bench queries -- {{ arguments }}
+    @cargo test --workspace --locked {{ bench-profile }} --bench scenarios -- "$@"
 
-# Measure how fast members share names, also under faults. Needs root.
-[group('benchmarks')]
-bench-cluster *arguments:
-    cargo bench --locked --bench cluster -- {{ arguments }}
-
-# Measure memory with a million names, a thousand connections and frozen upstreams.
-[group('benchmarks')]
-bench-memory *arguments:
-    cargo bench --locked --bench memory -- {{ arguments }}
-
-# Measure idle memory with 10, 10,000 and 100,000 names.
-[group('benchmarks')]
-bench-resident *arguments:
-    cargo bench --locked --bench resident -- {{ arguments }}
-
-# Measure the cost of starting 1,000 containers.
-[group('benchmarks')]
-bench-containers *arguments:
-    cargo bench --locked --bench containers -- {{ arguments }}
-
-# Measure the console with 100,000 names and ten members.
-[group('benchmarks')]
-bench-console *arguments:
-    cargo bench --locked --bench console -- {{ arguments }}
-
-# Install the other DNS servers, measure beside them and write docs/internals/peers.md.
+# Install the other DNS servers, measure beside them and write docs/internals/peers.md. Needs root.
 [group('benchmarks')]
 bench-peers *arguments: dist
     scripts/setup peers
     @# A file that was just written is cached in pieces of 2 MiB, which count as resident as a whole.
     sync dist/portolan && dd if=dist/portolan iflag=nocache count=0 status=none
-    cargo bench --locked --bench queries -- --binary dist/portolan --write docs/internals {{ arguments }}
+    {{ quote(just_executable()) }} bench queries --write docs/internals {{ arguments }}
 
-# Measure durable dynamic updates beside BIND and Knot DNS. Needs root and `scripts/setup peers`.
-[group('benchmarks')]
-bench-updates binary="dist/portolan" *arguments: (bench-binary binary "updates" arguments)
-
-# Measure answers from 100,000 keys in etcd beside CoreDNS. Needs `scripts/setup peers`.
-[group('benchmarks')]
-bench-etcd binary="dist/portolan" *arguments: (bench-binary binary "etcd" arguments)
-
-# The server is already built, so only the benchmark's own code is optimized.
-[private]
-bench-binary binary scenario arguments:
-    @test -x {{ quote(binary) }} || { echo {{ quote(binary) }}' is not a program; `just dist` builds dist/portolan' >&2; exit 1; }
-    cargo test --locked --config profile.dev.package.portolan.opt-level=1 --bench queries -- \
-        --binary {{ quote(binary) }} --scenario {{ scenario }} --rounds 7 --milliseconds 700 {{ arguments }}
-
-# Compare the cost of a query with each release of tests/releases.txt. Needs Valgrind and Knot DNS.
+# Compare the cost of a query with each release of tests/releases.txt. Needs `scripts/setup peers`.
 [group('benchmarks')]
 bench-release: dist
     #!/usr/bin/env bash
     set -euo pipefail
     releases=$(scripts/old-releases dist)
     for release in $releases; do
-        cargo bench --locked --bench instructions -- --binary "$release,dist/portolan"
-        cargo bench --locked --bench queries -- --binary "dist/portolan,$release" \
-            --peers echo --scenario many,hit,miss --rounds 24 --milliseconds 100
+        {{ quote(just_executable()) }} bench instructions --binary "$release,dist/portolan"
+        {{ quote(just_executable()) }} bench queries many hit miss --binary "dist/portolan,$release" \
+            --peers echo --rounds 24 --milliseconds 100
     done
-
-# Measure signed answers, denials and transfers.
-[group('benchmarks')]
-bench-dnssec *arguments:
-    cargo bench --locked --bench dnssec -- {{ arguments }}
-
-# Measure how fast records reach BIND, Knot DNS and PowerDNS.
-[group('benchmarks')]
-bench-publish *arguments:
-    cargo bench --locked --bench publish -- {{ arguments }}
-
-# Measure the cost of 10,000 pool targets.
-[group('benchmarks')]
-bench-pools *arguments:
-    cargo bench --locked --bench pools -- {{ arguments }}
-
-# Measure the cost of 5,000 Kubernetes objects.
-[group('benchmarks')]
-bench-kubernetes *arguments:
-    cargo bench --locked --bench kubernetes -- {{ arguments }}

@@ -5,6 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
 
 /// Returns the CPU time that a process and its descendants have used so far, excluding threads that
 /// have exited.
@@ -23,14 +25,14 @@ pub(crate) fn processor_time(pid: u32) -> anyhow::Result<Duration> {
     Ok(Duration::from_nanos(nanoseconds))
 }
 
-/// Returns the CPU time of this process's reaped children, with a resolution of 10 ms.
-pub(crate) fn time_of_ended_children() -> anyhow::Result<Duration> {
-    let stat = fs::read_to_string("/proc/self/stat")?;
-    let (_, rest) = stat.rsplit_once(')').context("stat of this process")?;
-    // Fields 16 and 17; `rest` begins with field 3.
-    let ticks = rest.split_whitespace().skip(13).take(2);
-    let ticks: u64 = ticks.filter_map(|field| field.parse::<u64>().ok()).sum();
-    Ok(Duration::from_millis(ticks * 10))
+/// Returns the CPU time of the calling thread, and of all programs that this process has waited for.
+pub(crate) fn client_time() -> anyhow::Result<Duration> {
+    let mut microseconds = 0;
+    for who in [UsageWho::RUSAGE_THREAD, UsageWho::RUSAGE_CHILDREN] {
+        let usage = getrusage(who)?;
+        microseconds += (usage.user_time() + usage.system_time()).num_microseconds();
+    }
+    Ok(Duration::from_micros(microseconds.try_into()?))
 }
 
 /// Returns the resident memory of a process and its descendants, in KiB. Shared pages are counted

@@ -1,69 +1,69 @@
-//! A benchmark of how fast cluster members share names, and how they cope with the failures of a
-//! home network.
+//! How fast cluster members share names, and how they cope with the failures of a home network.
 //!
 //! Each experiment is repeated. The report shows the median and the worst time next to the target,
 //! and the number of wrong answers. Answers are checked over DNS. The servers are real processes,
 //! on loopback addresses or in network namespaces, which need root.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "a benchmark reports on standard output"
-)]
-
-#[path = "cluster/churn.rs"]
 mod churn;
-#[path = "cluster/experiment.rs"]
-mod experiment;
-#[path = "cluster/hostile.rs"]
 mod hostile;
-#[path = "cluster/options.rs"]
-mod options;
-#[path = "cluster/partition.rs"]
 mod partition;
-#[path = "cluster/report.rs"]
 mod report;
-#[path = "cluster/rolling.rs"]
 mod rolling;
-#[path = "cluster/spread.rs"]
 mod spread;
-#[path = "cluster/unauthorized.rs"]
 mod unauthorized;
-#[path = "cluster/withdrawal.rs"]
 mod withdrawal;
 
-use std::process::ExitCode;
+use std::path::Path;
 
-use crate::experiment::ClusterExperiment;
-use crate::options::QueryBenchOptions;
-use crate::report::ExperimentReport;
+use self::churn::ChurnDisturbance;
+use self::report::ExperimentReport;
+use self::withdrawal::NodeFailure;
+use crate::options::{Options, PortolanBuild};
 
-fn main() -> ExitCode {
-    match QueryBenchOptions::parse(std::env::args().skip(1)) {
-        Ok(options) if run(&options) => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(error) => {
-            println!("{error:#}");
-            ExitCode::FAILURE
-        }
-    }
+/// The settings that all experiments take.
+#[derive(Clone, Copy)]
+struct Trial<'a> {
+    binary: &'a Path,
+    rounds: usize,
 }
 
-/// Runs the selected experiments and returns whether all targets were met.
-fn run(options: &QueryBenchOptions) -> bool {
-    report::describe();
-    println!("{} rounds of each experiment", options.rounds);
-    report::print_head();
-    let mut is_kept = true;
-    for experiment in ClusterExperiment::ALL {
-        if !options.wants(experiment) {
-            continue;
-        }
-        let mut report = ExperimentReport::new(experiment);
-        // Report a failure and continue with the next experiment.
-        if let Err(error) = experiment.run(options.rounds, &mut report) {
-            report.fail(&error);
-        }
-        is_kept &= report.print();
-    }
-    is_kept
+type Experiment = fn(Trial<'_>, &mut ExperimentReport) -> anyhow::Result<()>;
+
+/// The experiments, by their names on the command line.
+#[rustfmt::skip]
+const EXPERIMENTS: [(&str, Experiment); 16] = [
+    ("spread-3", |trial, report| spread::run(3, 150, trial, report)),
+    ("spread-10", |trial, report| spread::run(10, 400, trial, report)),
+    ("spread-30", |trial, report| spread::run(30, 1_000, trial, report)),
+    ("burst", spread::burst),
+    ("churn", |trial, report| churn::run(ChurnDisturbance::None, trial, report)),
+    ("churn-loss", |trial, report| churn::run(ChurnDisturbance::Loss, trial, report)),
+    ("churn-reboot", |trial, report| churn::run(ChurnDisturbance::Reboot, trial, report)),
+    ("leave", |trial, report| withdrawal::run(NodeFailure::Leave, trial, report)),
+    ("kill", |trial, report| withdrawal::run(NodeFailure::Kill, trial, report)),
+    ("freeze", |trial, report| withdrawal::run(NodeFailure::Freeze, trial, report)),
+    ("unplug", |trial, report| withdrawal::run(NodeFailure::Unplug, trial, report)),
+    ("partition-20", |trial, report| partition::run(20, trial, report)),
+    ("partition-120", |trial, report| partition::run(120, trial, report)),
+    ("rolling", rolling::run),
+    ("strangers", unauthorized::run),
+    ("hostile", hostile::run),
+];
+
+pub(crate) fn parts() -> Vec<&'static str> {
+    EXPERIMENTS.map(|(name, _)| name).into()
+}
+
+/// Runs the selected experiments, and fails if one misses a target.
+pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
+    let trial = Trial {
+        binary: &build.path,
+        rounds: options.rounds.unwrap_or(20) as usize,
+    };
+    options.run_parts(EXPERIMENTS, |name, experiment| {
+        let mut report = ExperimentReport::default();
+        let result = experiment(trial, &mut report);
+        // The rounds before a failure are reported too.
+        result.and(report.table(name).print())
+    })
 }

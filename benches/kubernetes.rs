@@ -1,162 +1,118 @@
-//! A benchmark of the cost of 5,000 Kubernetes objects and of the latency of changes.
-//! `--binary PATH` measures another binary.
+//! The cost of 5,000 Kubernetes objects, and the latency of their changes.
 
-#![expect(clippy::print_stdout, reason = "figures are for people")]
-
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use anyhow::ensure;
-use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress, route, service};
-use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 use portolan_testkit::wait::{clock, pause};
 use serde_json::{Value, json};
 
-const OBJECTS: u32 = 5_000;
+use crate::options::{Options, PortolanBuild};
+use crate::servers::{MeasuredServer, ServerCommand};
+use crate::statistics::{megabytes, milliseconds, percentiles};
+use crate::table::Table;
 
 /// The number of addresses that the objects rotate through. Each has a Gateway.
 const ADDRESSES: u32 = 32;
 
-fn main() -> anyhow::Result<()> {
+/// Changes some objects one at a time, and then all objects in each round.
+pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
+    let (count, rounds) = (options.names.unwrap_or(5_000), options.rounds.unwrap_or(20));
     let api = FakeKubernetes::start()?;
-    for round in 0..ADDRESSES {
-        api.put(&gateway(
-            &format!("g{round}"),
-            "*.example.org",
-            &address(round),
-        ));
+    for version in 0..ADDRESSES {
+        let address = address(version).to_string();
+        api.put(&gateway(&format!("g{version}"), "*.example.org", &address));
     }
-    for n in 0..OBJECTS {
-        api.put(&object(n, 0));
-    }
-    let (plain, client) = start(&api, "hosts /dev/null {\n192.0.2.1 n0.example.org\n}")?;
-    await_answer(&client, 0, 0)?;
-    let without = resident(&plain)?;
+    let put_all = |version| (0..count).for_each(|number| api.put(&object(number, version)));
+    put_all(0);
+    let start = |directive| {
+        let command = ServerCommand::portolan(build, "example.org", directive);
+        command.file("kubeconfig", &api.kubeconfig()).start()
+    };
+    let plain = start("hosts /dev/null {\n 192.0.2.1 n0.example.org\n }")?;
+    await_version(&plain, 0, 0)?;
+    let without = settled_megabytes(&plain)?;
     drop(plain);
 
-    println!("| 5,000 objects | measured | bar |\n|---|---|---|");
-    let began = clock();
-    let (server, client) = start(&api, "k8s_gateway {\nkubeconfig kubeconfig\n}")?;
-    let await_round =
-        |round| (OBJECTS - 3..OBJECTS).try_for_each(|n| await_answer(&client, n, round));
-    await_round(0)?;
-    println!(
-        "| from the start to answers of all kinds | {:.0?} | 2 s |",
-        began.elapsed()
-    );
-    let memory = |when| {
-        let with = resident(&server)?;
-        println!(
-            "| resident {when} | {with:.1} MB, {:.1} above a server without | 50, 15 |",
-            with - without
-        );
-        anyhow::Ok(())
-    };
-    memory("at rest")?;
+    let mut table = Table::new(&format!("{count} objects"), "measurement | result | target");
+    let started = clock();
+    let server = start("k8s_gateway {\n kubeconfig kubeconfig\n }")?;
+    let await_all_kinds =
+        |version| (count - 3..count).try_for_each(|number| await_version(&server, number, version));
+    await_all_kinds(0)?;
+    table.row(format!(
+        "from the start to answers of all kinds | {:.0?} | 2 s",
+        started.elapsed()
+    ));
+    let added = settled_megabytes(&server)? - without;
+    table.row(format!("added memory at rest | {added:.1} MB | 15 MB"));
 
     let mut times = Vec::new();
-    for n in 0..200 {
-        let (object, sent) = (object(n, 1), clock());
+    for number in 0..count.min(200) {
+        let (object, sent) = (object(number, 1), clock());
         api.put(&object);
-        await_answer(&client, n, 1)?;
-        times.push(sent.elapsed());
+        await_version(&server, number, 1)?;
+        times.push(milliseconds(sent.elapsed()));
         // Some changes follow the previous one immediately.
-        pause(Duration::from_millis((n % 30).into()));
+        pause(Duration::from_millis((number % 30).into()));
     }
-    times.sort();
-    println!(
-        "| from an event to the answer, median of 200 | {:.1?} | 20 ms |",
-        times[100]
-    );
-    println!("| the same, at most | {:.1?} | 100 ms |", times[199]);
+    let [median, worst] = percentiles(times, [50, 100]);
+    table.row(format!(
+        "from an event to its answer, median | {median:.1} ms | 20 ms"
+    ));
+    table.row(format!(
+        "from an event to its answer, worst | {worst:.1} ms | 100 ms"
+    ));
 
-    for round in 2..22 {
-        for n in 0..OBJECTS {
-            api.put(&object(n, round));
-        }
-        await_round(round)?;
+    for version in 2..2 + rounds {
+        put_all(version);
+        await_all_kinds(version)?;
     }
-    memory("after 100,000 events")?;
-    println!(
-        "| resident at the peak | {:.1} MB | 50 |",
-        megabytes(server.peak_kib()?)
-    );
-    Ok(())
+    let (added, events) = (settled_megabytes(&server)? - without, rounds * count);
+    table.row(format!(
+        "added memory after {events} events | {added:.1} MB | 15 MB"
+    ));
+    let peak = megabytes(server.process.peak_kib()?);
+    table.row(format!("peak resident memory | {peak:.1} MB | 50 MB"));
+    table.print()
 }
 
 /// Returns an Ingress, Service or route of 3 kB, which is typical with the metadata that tools add.
-fn object(n: u32, round: u32) -> Value {
-    let (name, host) = (
-        format!("team-{}/application-{n}", n % 50),
-        format!("n{n}.example.org"),
+fn object(number: u32, version: u32) -> Value {
+    let name = format!("team-{}/application-{number}", number % 50);
+    let (host, address) = (
+        format!("n{number}.example.org"),
+        address(version).to_string(),
     );
-    let object = match n % 3 {
-        0 => ingress(&name, &host, &address(round)),
-        1 => service(&name, &address(round)).annotated("hostname", &host),
-        _ => route(&name, &host, &format!("prod/g{round}")),
+    let object = match number % 3 {
+        0 => ingress(&name, &host, &address),
+        1 => service(&name, &address).annotated("hostname", &host),
+        _ => route(&name, &host, &format!("prod/g{}", version % ADDRESSES)),
     };
+    let applied = "x".repeat(1_300);
+    let managers = vec![json!({"manager": "x".repeat(300)}); 4];
     object
-        .annotated(
-            "kubectl.kubernetes.io/last-applied-configuration",
-            &"x".repeat(1_300),
-        )
+        .annotated("kubectl.kubernetes.io/last-applied-configuration", &applied)
         .with("metadata.labels", json!({"app.kubernetes.io/name": name}))
-        .with(
-            "metadata.managedFields",
-            vec![json!({"manager": "x".repeat(300)}); 4],
-        )
+        .with("metadata.managedFields", managers)
 }
 
-/// Returns the address that objects have in `round`.
-fn address(round: u32) -> String {
-    format!("192.0.2.{}", round + 1)
+/// Returns the address that objects have in this version.
+fn address(version: u32) -> Ipv4Addr {
+    Ipv4Addr::from_bits(Ipv4Addr::new(192, 0, 2, 1).to_bits() + version % ADDRESSES)
 }
 
-/// Starts a server with `directive`.
-fn start(api: &FakeKubernetes, directive: &str) -> anyhow::Result<(TestProcess, DnsClient)> {
-    let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
-    let binary = binary.unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
-    let port = free_port();
-    let server = ProcessBuilder::new(std::fs::canonicalize(binary)?)
-        .file("kubeconfig", &api.kubeconfig())
-        .corefile(&format!(
-            "example.org:{port} {{\nbind 127.0.0.1\n{directive}\n}}"
-        ))
-        .start()?;
-    server.wait_for_line("Portolan-")?;
-    Ok((
-        server,
-        DnsClient::udp(SocketAddr::from((Ipv4Addr::LOCALHOST, port))),
-    ))
+/// Waits until an object resolves to the address of `version`.
+fn await_version(server: &MeasuredServer, number: u32, version: u32) -> anyhow::Result<()> {
+    let name = format!("n{number}.example.org");
+    server.poll(&name, Duration::from_micros(500), || {
+        server.resolves(&name, address(version))
+    })
 }
 
-/// Waits until object `n` resolves to the address of `round`.
-fn await_answer(client: &DnsClient, n: u32, round: u32) -> anyhow::Result<()> {
-    let (began, name) = (clock(), format!("n{n}.example.org"));
-    while !client
-        .query(&name, RecordType::A)?
-        .answers
-        .iter()
-        .any(|it| it.data.to_string() == address(round))
-    {
-        ensure!(
-            began.elapsed() < Duration::from_mins(2),
-            "{name} does not change"
-        );
-        pause(Duration::from_micros(500));
-    }
-    Ok(())
-}
-
-/// Returns resident memory in MB, after waiting for replaced snapshots to be freed.
-fn resident(server: &TestProcess) -> anyhow::Result<f64> {
+/// Returns the resident memory, after waiting for replaced snapshots to be freed.
+fn settled_megabytes(server: &MeasuredServer) -> anyhow::Result<f64> {
     pause(Duration::from_secs(2));
     server.resident_kib().map(megabytes)
-}
-
-fn megabytes(kib: u64) -> f64 {
-    kib as f64 * 0.001_024
 }

@@ -1,13 +1,23 @@
 //! Runs the load generator against one server and measures the cost.
 
-use std::process::Command;
+pub(crate) mod encrypted;
+pub(crate) mod generator;
+mod paced;
+pub(crate) mod spec;
+mod stamped;
+mod stream;
+
+use std::net::UdpSocket;
+use std::thread;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 
-use crate::load_spec::{LoadResults, LoadSpec, NameSelection};
+use self::spec::{LoadResults, LoadSpec, NameSelection};
+use crate::account;
 use crate::machine::CpuAffinity;
-use crate::servers::BenchServer;
-use crate::{account, encrypted, machine};
+use crate::servers::MeasuredServer;
+use crate::statistics::{microseconds, percentiles};
 
 /// The throughput, CPU cost and latency of one server in one round.
 #[derive(Clone, Copy, Debug)]
@@ -22,68 +32,91 @@ pub(crate) struct RoundSample {
     pub(crate) client_cost: f64,
     /// The percentage of queries that got no response.
     pub(crate) lost: f64,
-    /// The median latency in microseconds, or 0 if it was not measured.
+    /// The median latency in microseconds, if the load measures latencies.
     pub(crate) p50: f64,
-    /// The 99th percentile latency in microseconds, or 0 if it was not measured.
+    /// The 99th percentile latency in microseconds, if the load measures latencies.
     pub(crate) p99: f64,
 }
 
 /// Runs the load generator on `core` against `server`, and measures both.
 pub(crate) fn measure(
-    server: &BenchServer,
+    server: &MeasuredServer,
     run: &LoadSpec,
     core: CpuAffinity,
 ) -> anyhow::Result<RoundSample> {
-    let before = account::processor_time(server.pid())?;
-    let client_before = account::time_of_ended_children()?;
+    let before = server.processor_time()?;
     let counts = generate(run, core)?;
     server.await_deferred_work();
-    let used = account::processor_time(server.pid())?.saturating_sub(before);
-    let client_used = account::time_of_ended_children()?.saturating_sub(client_before);
+    let used = server.processor_time()?.saturating_sub(before);
     // Reject error responses, since refusing queries is cheap but useless.
-    let received = number(counts.good + counts.bad);
+    let (good, bad, lost) = (counts.good, counts.bad, f64::from(counts.lost));
+    let received = f64::from(good + bad);
     let min_good_share = match run.selection {
         NameSelection::Verified(_) => 1.0,
         _ => MIN_GOOD_SHARE,
     };
     ensure!(
-        number(counts.good) >= received * min_good_share && counts.good > 0,
-        "{} does not answer what it is asked: {counts}",
-        server.name(),
+        f64::from(good) >= received * min_good_share && good > 0,
+        "{} sent {good} correct and {bad} wrong responses, and lost {lost} queries",
+        server.name,
     );
+    let [p50, p99] = percentiles(counts.latencies.into_iter().map(microseconds), [50, 99]);
     Ok(RoundSample {
         responses: received,
-        qps: received / number(counts.microseconds) * 1e6,
-        cost: used.as_secs_f64() * 1e6 / received,
-        client_cost: client_used.as_secs_f64() * 1e6 / received,
-        lost: number(counts.lost) / (received + number(counts.lost)) * 100.0,
-        p50: number(counts.p50) / 1e3,
-        p99: number(counts.p99) / 1e3,
+        qps: received / counts.duration.as_secs_f64(),
+        cost: microseconds(used) / received,
+        client_cost: microseconds(counts.client_time) / received,
+        lost: lost / (received + lost) * 100.0,
+        p50,
+        p99,
     })
 }
 
-/// Runs this program as the load generator in a child process.
+/// Runs the load generator in a thread on `core`.
 pub(crate) fn generate(run: &LoadSpec, core: CpuAffinity) -> anyhow::Result<LoadResults> {
-    let program = std::env::current_exe().context("where this program is")?;
-    let program = program.to_str().context("a path in UTF-8")?;
-    let words = machine::pinned_command(core, program);
-    let (first, rest) = words.split_first().context("no program")?;
-    let output = Command::new(first)
-        .args(rest)
-        .env(encrypted::CERTIFICATE, &encrypted::IDENTITY.certificate)
-        .arg("--load")
-        .args(run.arguments())
-        .output()
-        .context("cannot run the generator")?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    ensure!(output.status.success(), "the generator failed: {text}");
-    text.parse()
+    let generate = || {
+        core.pin_thread()?;
+        let before = account::client_time()?;
+        let mut counts = generator::run(run)?;
+        counts.client_time = account::client_time()?.saturating_sub(before);
+        Ok(counts)
+    };
+    thread::scope(|scope| scope.spawn(generate).join().ok()).context("the generator panicked")?
 }
 
-/// Converts a count to `f64`, saturating at `u32::MAX`.
-pub(crate) fn number(count: u64) -> f64 {
-    f64::from(u32::try_from(count).unwrap_or(u32::MAX))
+/// Returns the order in which the servers take their turns in `round`. It rotates, so that no
+/// server always follows the same pause.
+pub(crate) fn in_turn<T>(all: &mut [T], round: u32) -> impl Iterator<Item = &mut T> {
+    let (last, first) = all.split_at_mut(round as usize % all.len());
+    first.iter_mut().chain(last)
+}
+
+/// Sends encoded queries without waiting for their responses.
+pub(crate) fn send_all(socket: &UdpSocket, queries: &[Vec<u8>]) -> anyhow::Result<()> {
+    for query in queries {
+        socket.send(query)?;
+    }
+    Ok(())
+}
+
+/// Receives `count` responses with the response code `code`. With NOERROR they must have an answer.
+pub(crate) fn receive_answers(socket: &UdpSocket, count: usize, code: u8) -> anyhow::Result<()> {
+    let mut response = [0; 1500];
+    for _ in 0..count {
+        socket.recv(&mut response)?;
+        let [_, _, _, flags, _, _, _, answers, ..] = response;
+        let is_expected = flags & 0x0f == code && (code != NOERROR || answers > 0);
+        ensure!(is_expected, "a query has failed");
+    }
+    Ok(())
 }
 
 /// The minimum share of responses with the expected code.
 const MIN_GOOD_SHARE: f64 = 0.999;
+
+/// The time after which a query is counted as lost.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Response codes (RFC 1035 §4.1.1).
+pub(crate) const NOERROR: u8 = 0;
+pub(crate) const NXDOMAIN: u8 = 3;

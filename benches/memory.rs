@@ -1,73 +1,100 @@
-//! A benchmark of memory use under combined load: a million unique names, a thousand connections,
-//! 60,000-byte answers and silent upstreams.
+//! The memory of a server at rest, and under loads such as a million unique names, a thousand
+//! connections, 60,000-byte answers and silent upstreams.
 //!
-//! One server goes through all phases in turn and then all at once, with the default limits and
-//! cache and without a system memory limit. The report shows the peak and remaining resident memory
-//! of each phase next to the target, and the outcome of every query. All traffic stays on loopback.
+//! One server goes through the loads in turn and then through all at once, with the default limits
+//! and cache and without a system memory limit.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "a benchmark reports on standard output"
-)]
-
-#[path = "memory/client.rs"]
 mod client;
-#[path = "memory/connections.rs"]
 mod connections;
-#[path = "memory/datagrams.rs"]
 mod datagrams;
-#[path = "memory/options.rs"]
-mod options;
-#[path = "memory/phase.rs"]
 mod phase;
-#[path = "memory/question.rs"]
 mod question;
-#[path = "memory/report.rs"]
-mod report;
-#[path = "memory/server.rs"]
-mod server;
-#[path = "memory/tally.rs"]
+mod resident;
 mod tally;
-#[path = "memory/upstream.rs"]
 mod upstream;
 
-use std::process::ExitCode;
+use std::net::Ipv4Addr;
 
-use portolan_testkit::process::allow_open_files;
+use anyhow::ensure;
 
-use crate::options::QueryBenchOptions;
-use crate::phase::LoadPhase;
-use crate::server::MeasuredServer;
+use self::phase::{PHASES, PhaseResults};
+use crate::options::{Options, PortolanBuild};
+use crate::servers::ServerCommand;
+use crate::statistics::megabytes;
+use crate::table::Table;
 
-/// The open-file limit for this process: both ends of a thousand connections, plus other files.
-const OPEN_FILES: u64 = 4_096;
+/// The name of the part that measures servers at rest.
+const RESIDENT: &str = "resident";
 
-fn main() -> ExitCode {
-    let result =
-        QueryBenchOptions::parse(std::env::args().skip(1)).and_then(|options| run(&options));
-    match result {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
-        Err(error) => {
-            println!("{error:#}");
-            ExitCode::FAILURE
-        }
-    }
+/// The target for peak resident memory.
+const MAX_MEGABYTES: f64 = 50.0;
+
+pub(crate) fn parts() -> Vec<&'static str> {
+    [&[RESIDENT][..], &PHASES.map(|(name, _)| name)].concat()
 }
 
-/// Runs the selected phases and returns whether each met the target.
-fn run(options: &QueryBenchOptions) -> anyhow::Result<bool> {
-    allow_open_files(OPEN_FILES)?;
-    report::describe(&options.binary);
-    let site = MeasuredServer::start(&options.binary)?;
-    report::print_head(site.process.resident_kib()?);
-    let mut is_kept = true;
-    for phase in LoadPhase::ALL {
-        if options.wants(phase) {
-            let outcome = phase.run(&site, options.names)?;
-            site.ensure_well()?;
-            is_kept &= report::print(phase, &outcome, options.names);
-        }
+pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
+    let at_rest = options.run_parts([(RESIDENT, ())], |_, ()| resident::measure(build, options));
+    if PHASES.iter().any(|(name, _)| options.has_part(name)) {
+        measure_under_load(build, options)?;
     }
-    Ok(is_kept)
+    at_rest
+}
+
+/// Applies the selected loads to one server, and fails if it misses the target under one of them.
+fn measure_under_load(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
+    // Sockets that are never read are like those of a suspended server.
+    let frozen = [upstream::bind()?, upstream::bind()?];
+    let directives = format!(
+        "hosts hosts.txt {{\n fallthrough\n }}\n cache\n forward silent.test {} {}\n forward . {}",
+        frozen[0].0.local_addr()?,
+        frozen[1].0.local_addr()?,
+        upstream::start()?,
+    );
+    let server = ServerCommand::portolan(build, ".", &directives)
+        .file("hosts.txt", "10.0.0.0 n0.local.test\n")
+        .start()?;
+    server.await_answer("n0.local.test", Ipv4Addr::new(10, 0, 0, 0))?;
+    let mut table = Table::new(
+        "memory under load",
+        "load | peak MB | MB after | right | SERVFAIL | wrong | lost | closed | local names | ",
+    );
+    table.note(format!(
+        "The server started with {:.1} MB. The target is {MAX_MEGABYTES} MB, with no query wrong or lost.",
+        megabytes(server.resident_kib()?)
+    ));
+    let names = options.names.unwrap_or(1_000_000);
+    let result = options.run_parts(PHASES, |_, phase| {
+        let results = phase.run(&server, names)?;
+        let output = server.process.lines().join("\n");
+        ensure!(!output.contains("panic"), "the server panicked:\n{output}");
+        let (tally, local) = (results.tally, results.watched.tally);
+        let is_met = megabytes(results.peak) <= MAX_MEGABYTES
+            && tally.wrong + tally.lost == 0
+            && tally.refused == phase.refused()
+            && local.right == local.queries();
+        table.judged_row(&cells(&phase.description(names), &results), is_met);
+        Ok(())
+    });
+    table.print().and(result)
+}
+
+fn cells(load: &str, results: &PhaseResults) -> String {
+    let (tally, watched) = (results.tally, results.watched);
+    let counts = [
+        tally.right,
+        tally.refused,
+        tally.wrong,
+        tally.lost,
+        tally.closed,
+    ];
+    format!(
+        "{load} | {:.1} | {:.1} | {} | {} of {}, {} ms at most",
+        megabytes(results.peak),
+        megabytes(results.resident),
+        counts.map(|count| count.to_string()).join(" | "),
+        watched.tally.right,
+        watched.tally.queries(),
+        watched.longest.as_millis(),
+    )
 }

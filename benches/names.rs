@@ -115,7 +115,7 @@ pub(crate) fn has_own_address(response: &[u8]) -> bool {
 /// Returns name `number` of the block list. The names are pronounceable, share few prefixes and
 /// are about as long as those of public lists. Queries for them never leave the machine.
 pub(crate) fn listed(number: u32) -> String {
-    // The steps of SplitMix64 make consecutive numbers look unrelated.
+    // This hash, from SplitMix64, makes consecutive numbers look unrelated. It runs for each query.
     let mut bits = (u64::from(number) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);

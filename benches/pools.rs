@@ -1,80 +1,71 @@
-//! A benchmark of the cost of 10,000 targets with TCP checks, and of their effect on local answers.
-//! `--binary PATH` measures another binary, and `--seconds N` changes the duration from 30 s.
+//! The cost of 10,000 pool targets with TCP checks, and their effect on local answers.
 
-#![expect(clippy::print_stdout, reason = "figures are for people")]
-
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::fs;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, TestProcess, allow_open_files, free_port};
+use portolan_testkit::process::free_port;
 use portolan_testkit::wait::{clock, pause};
 use tokio::net::TcpSocket;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 
-fn main() -> anyhow::Result<()> {
-    allow_open_files(4_096)?;
-    let runtime = Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()?;
-    let _entered = runtime.enter();
+use crate::options::{Options, PortolanBuild};
+use crate::servers::{MeasuredServer, ServerCommand};
+use crate::statistics::{microseconds, percentiles};
+use crate::table::Table;
+
+/// The name that is queried during the probes.
+const LOCAL_NAME: &str = "local.example.org";
+
+/// The default interval between the probes of a target.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
+    let count = options.names.unwrap_or(10_000);
+    let time = Duration::from_millis(options.milliseconds.unwrap_or(30_000).into());
     let (port, probes) = listen()?;
-    let _silent = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port))?;
-    let time = Duration::from_secs(option("--seconds").map_or(Ok(30), |it| it.parse())?);
-    println!("Bars for 10,000 targets: 10 % of a core, 50 MB, as many threads as for 10.\n");
-    println!(
-        "| pools x targets | silent | TCP probes/s | core | peak memory | threads | open files | answer: median | 99 % |"
+    let mut table = Table::new(
+        "pools with TCP checks",
+        "pools | targets per pool | probes/s | % of a core | peak MiB | threads | p50 us | p99 us",
     );
-    println!("|---|---|---|---|---|---|---|---|---|");
-    for (pools, size, silent) in [(1, 10, 0), (100, 100, 0), (10_000, 1, 0), (50, 100, 25)] {
-        let (server, client) = start(pools, size, silent, port)?;
+    table.note(
+        "The targets are 10% of a core, 50 MB, and as many threads as for 10 targets.".into(),
+    );
+    for (pools, size) in [(1, 10), (count / 100, 100), (count, 1)] {
+        let server = start(build, pools, size, port)?;
         // All first probes are sent within one interval.
-        pause(Duration::from_secs(10));
-        let (began, used) = (clock(), server.processor_time()?);
+        pause(PROBE_INTERVAL);
+        let (started, before) = (clock(), server.processor_time()?);
         probes.store(0, Ordering::Relaxed);
-        let count =
-            |what| std::fs::read_dir(format!("/proc/{}/{what}", server.pid())).map(Iterator::count);
-        let (mut answers, mut files) = (Vec::new(), 0);
-        while began.elapsed() < time {
-            let asked = clock();
-            client.query("local.example.org", RecordType::A)?;
-            answers.push(asked.elapsed());
-            if answers.len() % 100 == 1 {
-                files = files.max(count("fd")?);
-            }
+        let (client, mut latencies) = (DnsClient::udp(server.address), Vec::new());
+        while started.elapsed() < time {
+            let sent = clock();
+            client.query(LOCAL_NAME, RecordType::A)?;
+            latencies.push(microseconds(sent.elapsed()));
             pause(Duration::from_millis(10));
         }
-        answers.sort();
-        println!(
-            "| {pools} x {size} | {} | {:.0} | {:.1} % | {} MiB | {} | {files} | {:.0?} | {:.0?} |",
-            silent * size,
+        let used = server.processor_time()?.saturating_sub(before);
+        let [p50, p99] = percentiles(latencies, [50, 99]);
+        table.row(format!(
+            "{pools} | {size} | {:.0} | {:.1} | {} | {} | {p50:.0} | {p99:.0}",
             f64::from(probes.load(Ordering::Relaxed)) / time.as_secs_f64(),
-            server
-                .processor_time()?
-                .saturating_sub(used)
-                .div_duration_f64(time)
-                * 100.0,
-            server.peak_kib()? >> 10,
-            count("task")?,
-            answers[answers.len() / 2],
-            answers[answers.len() * 99 / 100],
-        );
+            used.div_duration_f64(time) * 100.0,
+            server.process.peak_kib()? / 1024,
+            fs::read_dir(format!("/proc/{}/task", server.process.pid()))?.count(),
+        ));
     }
-    Ok(())
+    table.print()
 }
 
 /// Accepts and counts connections on all addresses. Returns the port and the counter.
 fn listen() -> anyhow::Result<(u16, Arc<AtomicU32>)> {
-    let (socket, port, probes) = (
-        TcpSocket::new_v4()?,
-        free_port(),
-        Arc::new(AtomicU32::new(0)),
-    );
+    let (socket, port) = (TcpSocket::new_v4()?, free_port());
     socket.bind((Ipv4Addr::UNSPECIFIED, port).into())?;
+    let probes = Arc::new(AtomicU32::new(0));
     let (listener, count) = (socket.listen(4_096)?, Arc::clone(&probes));
     Handle::current().spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -85,41 +76,27 @@ fn listen() -> anyhow::Result<(u16, Arc<AtomicU32>)> {
     Ok((port, probes))
 }
 
-/// Starts a server with `pools` pools of `size` targets each. The checks of `silent` of the pools
-/// get no response.
+/// Starts a server with `pools` pools of `size` targets each, which have loopback addresses.
 fn start(
+    build: &PortolanBuild,
     pools: u32,
     size: u32,
-    silent: u32,
     port: u16,
-) -> anyhow::Result<(TestProcess, DnsClient)> {
-    let dns = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-    let mut text = format!(
-        ".:{} {{\nbind 127.0.0.1\nhosts /dev/null {{\n192.0.2.1 local.example.org\n}}\n",
-        dns.port()
-    );
+) -> anyhow::Result<MeasuredServer> {
+    let address = Ipv4Addr::new(192, 0, 2, 1);
+    let mut directives = format!("hosts /dev/null {{\n {address} {LOCAL_NAME}\n }}\n");
     for pool in 0..pools {
-        let targets =
-            (0..size).map(|it| format!(" {}", Ipv4Addr::from_bits(0x7f10_0000 + pool * size + it)));
-        let kind = if pool % 2 == 0 && pool / 2 < silent {
-            "dns"
-        } else {
-            "tcp"
+        let target = |index| {
+            format!(
+                " {}",
+                Ipv4Addr::from_bits(0x7f10_0000 + pool * size + index)
+            )
         };
-        text += &format!(
-            "pool p{pool}.example.org {{\ntarget{}\ncheck {kind} {port}\n}}\n",
-            targets.collect::<String>()
-        );
+        let targets: String = (0..size).map(target).collect();
+        directives +=
+            &format!("pool p{pool}.example.org {{\n target{targets}\n check tcp {port}\n }}\n");
     }
-    let binary = option("--binary").unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
-    let server = ProcessBuilder::new(std::fs::canonicalize(binary)?)
-        .corefile(&(text + "}"))
-        .start()?;
-    server.wait_for_line("Portolan-")?;
-    Ok((server, DnsClient::udp(dns)))
-}
-
-/// Returns the value of the command-line option `name`.
-fn option(name: &str) -> Option<String> {
-    std::env::args().skip_while(|it| it != name).nth(1)
+    let server = ServerCommand::portolan(build, ".", &directives).start()?;
+    server.await_answer(LOCAL_NAME, address)?;
+    Ok(server)
 }

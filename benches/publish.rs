@@ -1,154 +1,175 @@
-//! A benchmark of how soon a container's record reaches BIND, Knot DNS and PowerDNS, and of the
-//! cost of 10,000 names. `--binary PATH` measures another binary, and `--many` runs only the second
-//! part.
-
-#![expect(clippy::print_stdout, reason = "figures are for people")]
+//! How soon a container's record reaches BIND, Knot DNS and PowerDNS, and what 10,000 published
+//! names cost.
 
 #[path = "../tests/publish/peer.rs"]
 #[expect(dead_code, reason = "tests need more of it")]
 mod peer;
-#[path = "../tests/support.rs"]
-#[expect(dead_code, reason = "tests need more of it")]
-mod support;
 
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use peer::{SECRET, UpdateServer, UpdateServerKind};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::docker::{FakeContainer, FakeDocker};
-use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::{clock, pause};
+use serde_json::Value;
 
-/// The number of containers to start. Every tenth is also stopped.
-const STARTS: usize = 100;
+use self::peer::{SECRET, UpdateServer, UpdateServerKind};
+use crate::options::{Options, PortolanBuild};
+use crate::servers::engine::{self, ContainerEngine};
+use crate::servers::{MeasuredServer, ServerCommand};
+use crate::statistics::{mebibytes, percentiles};
+use crate::table::Table;
 
-fn main() -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Runtime::new()?;
-    let _entered = runtime.enter();
-    let count = if std::env::args().any(|it| it == "--many") {
-        1
-    } else {
-        2
-    };
-    for measure in [many_names, latency].into_iter().take(count) {
-        for kind in UpdateServerKind::all() {
-            let directory = tempfile::tempdir()?;
-            let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
-            println!("{kind:?}: {}", measure(&engine, &kind.start()?)?);
-        }
-    }
-    Ok(())
+/// A function that returns the cells for one server to which names are published.
+type Measurement = fn(&PortolanBuild, &Options, &UpdateServer) -> anyhow::Result<String>;
+
+/// The parts, each with its name on the command line, the columns of its table, and its function.
+const PARTS: [(&str, (&str, Measurement)); 2] = [
+    (
+        "many",
+        (
+            "names | s (target: 10) | added MiB (10) | ms for a plan (50)",
+            many_names,
+        ),
+    ),
+    (
+        "latency",
+        (
+            "median s | p99 s (target: 2) | worst s for a removal (2)",
+            latency,
+        ),
+    ),
+];
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+const NAMES_PER_CONTAINER: u32 = 50;
+
+pub(crate) fn parts() -> Vec<&'static str> {
+    PARTS.map(|(name, _)| name).into()
 }
 
-/// Measures the time from a container's start to its record, and from its removal to the record's
-/// deletion.
-fn latency(engine: &FakeDocker, peer: &UpdateServer) -> anyhow::Result<String> {
-    let _server = start(engine, Some(peer))?;
-    let (mut starts, mut stops) = (Vec::new(), Vec::new());
-    for number in 0..STARTS {
-        let name = format!("n{number}.example.org");
-        let has = || {
-            anyhow::Ok(
-                !DnsClient::udp(peer.addr())
-                    .query(&name, RecordType::A)?
-                    .answers
-                    .is_empty(),
-            )
-        };
-        engine.control().run(container(&name, &name));
-        starts.push(time_until(has)?);
-        if number % 10 == 0 {
-            engine.control().destroy(&name);
-            stops.push(time_until(|| Ok(!has()?))?);
+pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
+    use UpdateServerKind::{Bind, Knot, PowerDns};
+    options.run_parts(PARTS, |name, (columns, measure)| {
+        let mut table = Table::new(
+            &format!("publishing: {name}"),
+            &format!("server | {columns}"),
+        );
+        for kind in [Bind, Knot, PowerDns] {
+            table.row(format!(
+                "{kind:?} | {}",
+                measure(build, options, &kind.start()?)?
+            ));
         }
-    }
-    starts.sort();
-    let (median, late) = (starts[STARTS / 2], starts[STARTS * 99 / 100 - 1]);
-    let stop = stops.into_iter().max().unwrap_or_default();
-    Ok(format!(
-        "start: median {median:.2?}, 99% {late:.2?}; stop: worst {stop:.2?} (bars 2 s)"
-    ))
+        table.print()
+    })
 }
 
-/// Measures the time to publish 10,000 names, and the extra memory compared with a server that only
+/// Measures the time to publish many names, and the extra memory compared with a server that only
 /// serves them.
-fn many_names(engine: &FakeDocker, peer: &UpdateServer) -> anyhow::Result<String> {
-    for id in 0..200 {
-        let names: Vec<_> = (0..50).map(|n| format!("n{n}-{id}.example.org")).collect();
-        engine
-            .control()
-            .put(container(&format!("c{id}"), &names.join(",")));
+fn many_names(
+    build: &PortolanBuild,
+    options: &Options,
+    peer: &UpdateServer,
+) -> anyhow::Result<String> {
+    let containers = options.names.unwrap_or(10_000) / NAMES_PER_CONTAINER;
+    let (engine, count) = (ContainerEngine::start()?, containers * NAMES_PER_CONTAINER);
+    for id in 0..containers {
+        let names = (0..NAMES_PER_CONTAINER).map(|number| format!("n{number}-{id}.example.org"));
+        let names = names.collect::<Vec<_>>().join(",");
+        engine.control().put(container(&format!("c{id}"), &names));
     }
-    let (plain, server) = (start(engine, None)?, start(engine, Some(peer))?);
-    let has = |text: &str| Ok(server.lines().iter().any(|line| line.contains(text)));
-    let time = time_until(|| has("preflight check passed"))?;
+    let (plain, server) = (
+        start(build, &engine, None)?,
+        start(build, &engine, Some(peer))?,
+    );
+    let await_line = |text: &str| {
+        let is_logged = || {
+            server
+                .process
+                .lines()
+                .iter()
+                .any(|line| line.contains(text))
+        };
+        server.poll(text, POLL_INTERVAL, is_logged)
+    };
+    let started = clock();
+    await_line("preflight check passed")?;
+    let seconds = started.elapsed().as_secs_f64();
     // The next cycle reads them all back.
     engine.control().run(container("far", "far.example.net"));
-    time_until(|| has("name left alone"))?;
-    ensure!(peer.records()?.len() > 20_000);
-    pause(Duration::from_secs(5));
-    let more = server
-        .anonymous_kib()?
-        .saturating_sub(plain.anonymous_kib()?);
-    let before = server.processor_time()?;
-    engine.control().run(container("idle", "idle.example.net"));
-    time_until(|| has("idle.example.net."))?;
-    let idle = server.processor_time()? - before;
-    engine.control().run(container("last", "last.example.org"));
-    time_until(|| has("last.example.org."))?;
-    let seconds = |line: &String| {
-        serde_json::from_str::<serde_json::Value>(line).ok()?["plan_seconds"].as_f64()
-    };
-    let plan = Duration::from_secs_f64(
-        server
-            .lines()
-            .iter()
-            .rev()
-            .find_map(seconds)
-            .context("no plan is logged")?,
+    await_line("name left alone")?;
+    // Each name also has a record that marks its owner.
+    ensure!(
+        peer.records()?.len() > 2 * count as usize,
+        "records are missing"
     );
-    Ok(format!(
-        "10,000 names in {time:.1?} (bar 10 s), {more} KiB more (bar 10 MiB), an idle cycle \
-         {idle:.0?} of the processor, a plan {plan:.0?} (bar 50 ms)"
-    ))
+    pause(Duration::from_secs(5));
+    let added =
+        mebibytes(server.process.anonymous_kib()?) - mebibytes(plain.process.anonymous_kib()?);
+    engine.control().run(container("last", "last.example.org"));
+    await_line("last.example.org.")?;
+    let plan_seconds =
+        |line: &String| serde_json::from_str::<Value>(line).ok()?["plan_seconds"].as_f64();
+    let plan = server.process.lines().iter().rev().find_map(plan_seconds);
+    let plan = plan.context("no plan is logged")? * 1e3;
+    Ok(format!("{count} | {seconds:.1} | {added:.1} | {plan:.0}"))
+}
+
+/// Measures the time from a container's start to its record. Every tenth container is also removed.
+fn latency(
+    build: &PortolanBuild,
+    options: &Options,
+    peer: &UpdateServer,
+) -> anyhow::Result<String> {
+    let engine = ContainerEngine::start()?;
+    let (server, client) = (
+        start(build, &engine, Some(peer))?,
+        DnsClient::udp(peer.addr()),
+    );
+    let (mut starts, mut removals) = (Vec::new(), Vec::new());
+    for number in 0..options.rounds.unwrap_or(100) {
+        let name = format!("n{number}.example.org");
+        let seconds_until = |answers: usize| {
+            let started = clock();
+            let holds = || {
+                client
+                    .query(&name, RecordType::A)
+                    .is_ok_and(|it| it.answers.len() == answers)
+            };
+            server.poll(&name, POLL_INTERVAL, holds)?;
+            anyhow::Ok(started.elapsed().as_secs_f64())
+        };
+        engine.control().run(container(&name, &name));
+        starts.push(seconds_until(1)?);
+        if number % 10 == 0 {
+            engine.control().destroy(&name);
+            removals.push(seconds_until(0)?);
+        }
+    }
+    // Of 100 times, this takes the 99th.
+    let ([median, p99], [removal]) = (percentiles(starts, [50, 98]), percentiles(removals, [100]));
+    Ok(format!("{median:.2} | {p99:.2} | {removal:.2}"))
 }
 
 /// Returns a container whose names are both served and published.
 fn container(id: &str, names: &str) -> FakeContainer {
-    FakeContainer::new(id, "joyride.host.name", names).with("portolan.publish", "true")
+    engine::container(id, names).with("portolan.publish", "true")
 }
 
-/// Starts a server that publishes to `peer`, if given.
-fn start(engine: &FakeDocker, peer: Option<&UpdateServer>) -> anyhow::Result<TestProcess> {
-    let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
-    let binary = binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_portolan"));
-    let lines = "owner home\nzone example.org\nkey portolan\nlinger 0s";
-    let publish = peer.map(|peer| format!("publish rfc2136 {} {{\n{lines}\n}}", peer.addr()));
-    let corefile = format!(
-        ".:{} {{\nbind 127.0.0.1\ndocker-cluster {{\ndocker_socket {}\nhost_ip 192.0.2.5\n\
-         linger 0s\n}}\n{}\n}}",
-        free_port(),
-        engine.path().display(),
-        publish.unwrap_or_default()
-    );
-    let launch = ProcessBuilder::new(std::fs::canonicalize(binary).context("no such binary")?);
-    launch
-        .env("PORTOLAN_RFC2136_SECRET", SECRET)
-        .corefile(&corefile)
-        .start()
-}
-
-/// Returns the time until `holds` returns true. Fails after two minutes.
-fn time_until(holds: impl Fn() -> anyhow::Result<bool>) -> anyhow::Result<Duration> {
-    let begin = clock();
-    while !holds()? {
-        ensure!(
-            begin.elapsed() < Duration::from_mins(2),
-            "it does not happen"
-        );
-        pause(Duration::from_millis(20));
+/// Starts a server that publishes to `peer`, if one is given.
+fn start(
+    build: &PortolanBuild,
+    engine: &ContainerEngine,
+    peer: Option<&UpdateServer>,
+) -> anyhow::Result<MeasuredServer> {
+    let mut directives = engine.directive("linger 0s");
+    if let Some(peer) = peer {
+        let properties = "owner home\n zone example.org\n key portolan\n linger 0s";
+        directives += &format!("\n publish rfc2136 {} {{\n {properties}\n }}", peer.addr());
     }
-    Ok(begin.elapsed())
+    let command = ServerCommand::portolan(build, ".", &directives);
+    command.env("PORTOLAN_RFC2136_SECRET", SECRET).start()
 }

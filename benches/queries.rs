@@ -1,143 +1,100 @@
-//! A benchmark of query throughput and CPU cost per query, compared with other DNS servers on the
-//! machine.
+//! The CPU time and the throughput of queries, compared with other DNS servers.
 //!
-//! Each scenario starts all servers with the same names and loads them in turn, round after round,
-//! so that noise affects them equally. The report shows medians over the rounds. The cost of a
-//! query is the CPU time of the server's processes divided by the number of responses. It excludes
-//! other activity on the machine, and is the number to compare.
-//!
-//! All traffic stays on loopback. Servers that are not installed are skipped.
+//! Each part starts all servers with the same names and loads them in turn, round after round, so
+//! that noise affects them equally. The report shows medians over the rounds. The cost of a query
+//! is the CPU time of the server's processes divided by the number of responses. It excludes other
+//! activity on the machine, and is the number to compare.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "a benchmark reports on standard output"
-)]
-
-#[path = "queries/account.rs"]
-mod account;
-#[path = "queries/answers.rs"]
-mod answers;
-#[path = "queries/churn.rs"]
-mod churn;
-#[path = "queries/echo.rs"]
-mod echo;
-#[path = "queries/encrypted.rs"]
-mod encrypted;
-#[path = "queries/features.rs"]
-mod features;
-#[path = "queries/generator.rs"]
-mod generator;
-#[path = "queries/load.rs"]
-mod load;
-#[path = "queries/load_spec.rs"]
-mod load_spec;
-#[path = "queries/machine.rs"]
-mod machine;
-#[path = "queries/names.rs"]
-mod names;
-#[path = "queries/options.rs"]
-mod options;
-#[path = "queries/paced.rs"]
-mod paced;
-#[path = "queries/plot.rs"]
 mod plot;
-#[path = "queries/report.rs"]
 mod report;
-#[path = "queries/resources.rs"]
 mod resources;
-#[path = "queries/rounds.rs"]
 mod rounds;
-#[path = "queries/scenario.rs"]
 mod scenario;
-#[path = "queries/servers.rs"]
-mod servers;
-#[path = "queries/setup.rs"]
 mod setup;
-#[path = "queries/stamped.rs"]
-mod stamped;
-#[path = "queries/stream.rs"]
-mod stream;
-#[path = "queries/targets.rs"]
 mod targets;
 
 use std::fs;
-use std::process::ExitCode;
 
-use crate::options::{QueryBenchOptions, RunMode};
-use crate::resources::ResourceScenario;
-use crate::scenario::QueryScenario;
+use self::resources::RESOURCE_PARTS;
+use self::scenario::QueryScenario;
+use crate::machine;
+use crate::options::Options;
 
-fn main() -> ExitCode {
-    let result = match QueryBenchOptions::parse(std::env::args().skip(1)) {
-        Ok(RunMode::Echo(address, workers)) => echo::run(address, workers),
-        Ok(RunMode::Load(run)) => generator::run(&run),
-        Ok(RunMode::Measure(options)) => measure(&options),
-        Err(error) => Err(error),
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            println!("{error:#}");
-            ExitCode::FAILURE
-        }
-    }
+/// The default number of names that the servers hold.
+const NAMES: u32 = 10_000;
+
+/// The default number of names in the block list.
+const LIST_NAMES: u32 = 500_000;
+
+/// The default number of rounds.
+const ROUNDS: u32 = 40;
+
+/// The default duration of a round, in milliseconds.
+const MILLISECONDS: u32 = 200;
+
+/// The other programs, each with the flag that prints its version.
+const VERSIONS: [(&str, &str); 11] = [
+    ("dnsmasq", "--version"),
+    ("knotd", "--version"),
+    ("nsd", "-v"),
+    ("unbound", "-V"),
+    ("named", "-v"),
+    ("dnsdist", "--version"),
+    ("pdns_recursor", "--version"),
+    ("hickory-dns", "--version"),
+    ("coredns", "-version"),
+    ("etcd", "--version"),
+    ("dnsperf", "-h"),
+];
+
+pub(crate) fn parts() -> Vec<&'static str> {
+    let scenarios = QueryScenario::ALL.map(QueryScenario::word);
+    [&scenarios[..], &RESOURCE_PARTS.map(|(name, _)| name)].concat()
 }
 
-/// Runs the selected scenarios and prints the results.
-fn measure(options: &QueryBenchOptions) -> anyhow::Result<()> {
-    let mut machine = machine::describe();
-    let builds = options.builds.iter();
-    machine.extend(builds.map(|build| format!("{}: {}", build.label, build.origin)));
-    machine.push(format!(
-        "{} names, {} names in the block list, {} rounds of {} ms, interleaved",
-        options.names, options.list_names, options.rounds, options.milliseconds,
-    ));
-    println!("{}", machine.join("\n"));
-    let mut all = Vec::new();
-    for scenario in QueryScenario::ALL {
-        if !options.wants(scenario.word()) {
-            continue;
-        }
-        match rounds::run(scenario, options)? {
-            Some(results) => {
-                println!("{}", report::table(&results));
-                all.push(results);
-            }
-            None => println!(
-                "\n{}: left out, knotd or openssl is not installed",
-                scenario.word()
-            ),
-        }
-    }
-    let mut resources = Vec::new();
-    for scenario in ResourceScenario::ALL {
-        if !options.wants(scenario.word()) {
-            continue;
-        }
-        match scenario.run(options)? {
-            Some(results) => {
-                println!("{}", results.table());
-                resources.push(results);
-            }
-            None => println!(
-                "\n{}: left out, it needs {}",
-                scenario.word(),
-                scenario.requirements()
-            ),
-        }
-    }
-    let answers = options.wants(answers::WORD).then(answers::measure);
-    let answers = answers.transpose()?;
-    if let Some(answers) = &answers {
-        println!("{}", answers::table(answers));
-    }
-    let targets = targets::table(&all, &resources, answers.as_ref());
-    machine.push(machine::load("after"));
-    println!("{}\n{targets}\n{}", report::NOTES, machine::load("after"));
+/// Runs the selected parts, prints their results, and writes the comparison page if that is wanted.
+pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
+    let (settings, load_before) = (describe(options), machine::load("before"));
+    println!("{}", settings.join("\n"));
+    let (mut all, mut resources) = (Vec::new(), Vec::new());
+    let scenarios = QueryScenario::ALL.map(|scenario| (scenario.word(), scenario));
+    let queries_ran = options.run_parts(scenarios, |_, scenario| {
+        let results = rounds::run(scenario, options)?;
+        print!("{}", report::table(&results));
+        all.push(results);
+        Ok(())
+    });
+    let resources_ran = options.run_parts(RESOURCE_PARTS, |_, measure| {
+        let results = measure(options)?;
+        print!("{}", results.table());
+        resources.push(results);
+        Ok(())
+    });
+    let (targets, load_after) = (targets::table(&all, &resources), machine::load("after"));
+    println!("{}\n{targets}\n{load_after}", report::NOTES);
     if let Some(directory) = &options.write {
-        let page = report::page(&machine, &targets, &all, &resources, answers.as_ref());
+        let mut facts = vec![machine::describe()];
+        facts.extend(machine::version("date", "+%F"));
+        facts.extend(VERSIONS.iter().filter_map(|(program, flag)| {
+            Some(format!("{program}: {}", machine::version(program, flag)?))
+        }));
+        facts.extend(settings.into_iter().chain([load_before, load_after]));
+        let page = report::page(&facts, &targets, &all, &resources);
         fs::write(directory.join("peers.md"), page)?;
         fs::write(directory.join("peers.svg"), plot::svg(&all))?;
     }
-    Ok(())
+    queries_ran.and(resources_ran)
+}
+
+/// Returns lines with the binaries and the sizes of this run.
+fn describe(options: &Options) -> Vec<String> {
+    let sizes = format!(
+        "{} names, {} names in the block list, {} rounds of {} ms, interleaved",
+        options.names.unwrap_or(NAMES),
+        options.list_names.unwrap_or(LIST_NAMES),
+        options.rounds.unwrap_or(ROUNDS),
+        options.milliseconds.unwrap_or(MILLISECONDS),
+    );
+    let build = options.first_build();
+    vec![format!("{}: {}", build.label, build.origin), sizes]
 }

@@ -1,59 +1,72 @@
-//! The echo server, and the code that all benchmarked servers share. For a fair comparison all have
-//! the same workers and names, no rate limit, and no query log unless that is what is measured.
+//! Starts and observes the servers that are measured. For a fair comparison all have the same
+//! workers and names, no rate limit, and no query log unless that is what is measured.
 
-#[path = "servers/coredns.rs"]
-mod coredns;
-#[path = "servers/etcd.rs"]
-mod etcd;
-#[path = "servers/peers.rs"]
+mod churn;
+pub(crate) mod echo;
+pub(crate) mod engine;
+pub(crate) mod etcd;
+pub(crate) mod features;
 mod peers;
-#[path = "servers/portolan.rs"]
 mod portolan;
-#[path = "servers/updates.rs"]
-mod updates;
+pub(crate) mod updates;
 
-use std::io::{Read as _, Write as _};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context as _;
-pub(crate) use coredns::{COREDNS, USUAL_COREDNS, coredns};
-pub(crate) use etcd::{ETCD_READERS, etcd, etcd_reader};
-use hickory_proto::op::ResponseCode;
+use anyhow::{Context as _, bail};
+use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
-pub(crate) use peers::{
-    DNSDIST, DNSMASQ, HICKORY, KNOT, NAMED, NSD, RECURSOR, UNBOUND, dnsdist, dnsmasq, hickory,
-    knot, named, nsd, recursor, unbound,
-};
-pub(crate) use portolan::{PortolanVariant, portolan};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, TestProcess};
-use portolan_testkit::wait::{eventually, pause};
-use portolan_testkit::{exposition, process};
-pub(crate) use updates::{KEY_ALGORITHM, KEY_NAME, KEY_SECRET, update_servers};
+use portolan_testkit::exposition;
+use portolan_testkit::http::HttpRequest;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
-use crate::churn::ContainerChurn;
-use crate::encrypted::EncryptedTransport;
-use crate::features::{ForwarderFeature, LOG_FILE};
+use self::churn::ContainerChurn;
+use self::features::{ForwarderFeature, LOG_FILE};
+pub(crate) use self::peers::{
+    COREDNS, DNSDIST, DNSMASQ, ECHO, HICKORY, KNOT, NAMED, NSD, PEERS, RECURSOR, UNBOUND,
+    USUAL_COREDNS, start_peer,
+};
+pub(crate) use self::portolan::{
+    NO_METRICS, NO_SEGMENTS, PORTOLAN, PortolanVariant, start_portolan,
+};
+use crate::load::encrypted::{EncryptedTransport, IDENTITY};
 use crate::machine::CpuAffinity;
-use crate::names::{NameSet, ZONE};
-use crate::{account, encrypted, machine};
+use crate::names::NameSet;
+use crate::{account, machine};
 
-/// A running server that the query benchmark measures.
-pub(crate) struct BenchServer {
+/// A running server that is measured. It is killed when dropped.
+pub(crate) struct MeasuredServer {
     /// The name in reports.
-    name: String,
-    address: SocketAddr,
+    pub(crate) name: String,
+    pub(crate) address: SocketAddr,
     pub(crate) process: TestProcess,
     /// The feature that was added to its configuration, if any.
     pub(crate) feature: Option<ForwarderFeature>,
-    /// The address of Portolan's metrics, if it exports them.
-    metrics: Option<SocketAddr>,
-    /// The container churn, if this server has a fake engine.
-    churn: Option<ContainerChurn>,
+    /// The address of Portolan's metrics and console, if its Corefile has them.
+    pub(crate) http: SocketAddr,
+    /// The engine that changes containers while the server is under load, if it has one.
+    pub(crate) churn: Option<ContainerChurn>,
 }
 
-/// The core, address family, worker count, encryption and extra feature of a benchmarked server.
+/// A builder for a [`MeasuredServer`].
+#[must_use]
+pub(crate) struct ServerCommand {
+    name: String,
+    program: PathBuf,
+    /// The arguments, in the syntax of the shell.
+    arguments: String,
+    /// The shell, with the server's files and environment.
+    shell: ProcessBuilder,
+    placement: ServerPlacement,
+    address: SocketAddr,
+    http: SocketAddr,
+}
+
+/// The core, address family, worker count, encryption and extra feature of a server.
 #[derive(Clone, Copy)]
 pub(crate) struct ServerPlacement {
     pub(crate) core: CpuAffinity,
@@ -67,70 +80,103 @@ pub(crate) struct ServerPlacement {
     pub(crate) feature: Option<ForwarderFeature>,
 }
 
-/// The role of a benchmarked server: serving names locally or forwarding.
+/// The role of a server: serving names locally or forwarding.
 #[derive(Clone, Copy)]
 pub(crate) enum ServerRole<'a> {
     /// Serves these names locally.
     Local(&'a NameSet),
     /// Serves these names from a zone file, if the server reads such files.
     Zone(&'a NameSet),
-    /// Forwards to this port and caches at most this many answers. Unbound's cache cannot be
-    /// disabled.
+    /// Forwards to this port and caches at most this many answers. The caches of Unbound and BIND
+    /// cannot be disabled.
     Forwarder(u16, u32),
 }
 
-/// The program, arguments, files and address with which a server is started.
-struct ServerCommand {
-    name: String,
-    program: String,
-    arguments: String,
-    /// The names and contents of its configuration files.
-    files: Vec<(&'static str, String)>,
-    address: SocketAddr,
-}
-
-impl BenchServer {
-    pub(crate) fn name(&self) -> &str {
-        &self.name
-    }
-
-    pub(crate) fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// Returns whether the server has an engine for container churn.
-    pub(crate) fn has_churn(&self) -> bool {
-        self.churn.is_some()
-    }
-
-    /// Enables or disables container churn, if the server has an engine.
-    pub(crate) fn set_churn(&self, is_on: bool) {
-        if let Some(churn) = &self.churn {
-            churn.set(is_on);
-        }
-    }
-
-    /// Returns whether this is the echo server.
-    pub(crate) fn is_echo(&self) -> bool {
-        self.name == ECHO
-    }
-
-    pub(crate) fn pid(&self) -> u32 {
-        self.process.pid()
+impl MeasuredServer {
+    /// Returns the CPU time of the server's processes so far.
+    pub(crate) fn processor_time(&self) -> anyhow::Result<Duration> {
+        account::processor_time(self.process.pid())
     }
 
     /// Returns the resident memory of the server's processes, in KiB.
     pub(crate) fn resident_kib(&self) -> anyhow::Result<u64> {
-        account::resident_kib(self.pid())
+        account::resident_kib(self.process.pid())
+    }
+
+    /// Resets the peak of the resident memory to its current value (`proc_pid_clear_refs(5)`).
+    pub(crate) fn reset_peak(&self) -> anyhow::Result<()> {
+        let path = format!("/proc/{}/clear_refs", self.process.pid());
+        fs::write(path, "5").context("the kernel does not reset the peak")
+    }
+
+    /// Returns the body of one of Portolan's pages.
+    pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
+        HttpRequest::get(path).send_to(self.http)?.success()
     }
 
     /// Returns the value of one of Portolan's metrics.
     pub(crate) fn metric(&self, family: &str) -> anyhow::Result<f64> {
-        let mut stream = TcpStream::connect(self.metrics.context("no metrics")?)?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text)?;
-        exposition::sum(&text, family, &[])
+        exposition::sum(&self.get("/metrics")?, family, &[])
+    }
+
+    /// Returns a UDP socket that is connected to the server.
+    pub(crate) fn connect(&self) -> anyhow::Result<UdpSocket> {
+        let socket = UdpSocket::bind((self.address.ip(), 0))?;
+        socket.connect(self.address)?;
+        socket.set_read_timeout(Some(TEST_TIMEOUT))?;
+        Ok(socket)
+    }
+
+    /// Returns the response to an A query, if it arrives soon.
+    pub(crate) fn look_up(&self, name: &str) -> Option<Message> {
+        let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
+        client.query(name, RecordType::A).ok()
+    }
+
+    /// Returns whether the server resolves `name` to `address`.
+    pub(crate) fn resolves(&self, name: &str, address: Ipv4Addr) -> bool {
+        let (answers, expected) = (self.look_up(name), RData::A(address.into()));
+        answers.is_some_and(|found| found.answers.iter().any(|record| record.data == expected))
+    }
+
+    /// Returns whether the server answers `name` with NXDOMAIN.
+    pub(crate) fn denies(&self, name: &str) -> bool {
+        let response = self.look_up(name);
+        response.is_some_and(|response| response.metadata.response_code == ResponseCode::NXDomain)
+    }
+
+    /// Waits until the server resolves `name` to `address`.
+    pub(crate) fn await_answer(&self, name: &str, address: Ipv4Addr) -> anyhow::Result<()> {
+        let what = format!("the address of {name}");
+        self.poll(&what, POLL_INTERVAL, || self.resolves(name, address))
+    }
+
+    /// Waits until the server answers `name` with NXDOMAIN.
+    pub(crate) fn await_denial(&self, name: &str) -> anyhow::Result<()> {
+        let what = format!("the denial of {name}");
+        self.poll(&what, POLL_INTERVAL, || self.denies(name))
+    }
+
+    /// Waits until `holds` returns true. Unlike `eventually`, it keeps its interval, so the wait
+    /// can be timed. It fails with the server's last output after two minutes, or if the server
+    /// has exited.
+    pub(crate) fn poll(
+        &self,
+        what: &str,
+        interval: Duration,
+        holds: impl Fn() -> bool,
+    ) -> anyhow::Result<()> {
+        let start = clock();
+        while !holds() {
+            let is_running = self.process.resident_kib().is_ok();
+            if !is_running || start.elapsed() > 2 * TEST_TIMEOUT {
+                let lines = self.process.lines();
+                let output = lines[lines.len().saturating_sub(20)..].join("\n");
+                bail!("{}: still waiting for {what}:\n{output}", self.name);
+            }
+            pause(interval);
+        }
+        Ok(())
     }
 
     /// Gives a server that records queries the time to finish, so that this work is counted.
@@ -139,68 +185,81 @@ impl BenchServer {
             pause(DEFERRED_WORK_TIME);
         }
     }
-
-    /// Waits until the server answers `name` with NXDOMAIN.
-    pub(crate) fn await_blocked(&self, name: &str) -> anyhow::Result<()> {
-        let blocked = eventually(|| self.is_blocked(name).then_some(()));
-        blocked.with_context(|| {
-            let output = self.process.lines().join("\n");
-            format!("{} does not block {name}: {output}", self.name)
-        })
-    }
-
-    /// Returns whether the server answers `name` with NXDOMAIN. The upstream refuses listed names.
-    pub(crate) fn is_blocked(&self, name: &str) -> bool {
-        let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
-        let response = client.query(name, RecordType::A);
-        response.is_ok_and(|it| it.metadata.response_code == ResponseCode::NXDomain)
-    }
-
-    /// Waits until the server resolves `name` to `address`.
-    pub(crate) fn await_answer(&self, name: &str, address: Ipv4Addr) -> anyhow::Result<()> {
-        let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
-        let answered = eventually(|| {
-            let response = client.query(name, RecordType::A).ok()?;
-            let expected = |data: &RData| matches!(data, RData::A(a) if a.0 == address);
-            response
-                .answers
-                .iter()
-                .any(|record| expected(&record.data))
-                .then_some(())
-        });
-        answered.with_context(|| {
-            format!(
-                "{} does not answer: {}",
-                self.name,
-                self.process.lines().join("\n")
-            )
-        })
-    }
 }
 
-/// Starts this program as the echo server.
-pub(crate) fn echo(placement: ServerPlacement) -> anyhow::Result<Option<BenchServer>> {
-    let program = std::env::current_exe().context("where this program is")?;
-    let program = program.to_str().context("a path in UTF-8")?;
-    let address = placement.address();
-    let text = address.to_string();
-    let words = machine::pinned_command(placement.core, program);
-    let (first, rest) = words.split_first().context("no program")?;
-    let process = ProcessBuilder::new(first)
-        .args(rest.iter().map(String::as_str))
-        .args(["--echo", &text, &placement.workers.to_string()])
-        .start()?;
-    let server = BenchServer {
-        name: ECHO.to_owned(),
-        address,
-        process,
-        feature: None,
-        metrics: None,
-        churn: None,
-    };
-    let client = DnsClient::udp(address).timeout(Duration::from_millis(200));
-    eventually(|| client.query(ZONE, RecordType::A).ok()).context("echo does not answer")?;
-    Ok(Some(server))
+impl ServerCommand {
+    /// Creates a command for `program`, and chooses its loopback ports.
+    fn new(name: &str, program: &Path, placement: ServerPlacement) -> Self {
+        let ip: IpAddr = match placement.v6 {
+            true => Ipv6Addr::LOCALHOST.into(),
+            false => Ipv4Addr::LOCALHOST.into(),
+        };
+        let (shell, arguments) = placement.core.command_line("sh");
+        Self {
+            name: name.to_owned(),
+            program: program.to_owned(),
+            arguments: String::new(),
+            shell: ProcessBuilder::new(shell).args(arguments.iter().map(String::as_str)),
+            placement,
+            address: SocketAddr::new(ip, free_port()),
+            http: SocketAddr::from((Ipv4Addr::LOCALHOST, free_port())),
+        }
+    }
+
+    /// Creates a command for an outside program, or fails if that is missing.
+    fn outside(name: &str, program: &str, placement: ServerPlacement) -> anyhow::Result<Self> {
+        Ok(Self::new(name, &machine::find_program(program)?, placement))
+    }
+
+    /// Returns the IP address and the port on which the server must listen.
+    fn endpoint(&self) -> (IpAddr, u16) {
+        (self.address.ip(), self.address.port())
+    }
+
+    /// Sets the arguments, which may use `$PWD` and redirections.
+    fn arguments(mut self, arguments: &str) -> Self {
+        arguments.clone_into(&mut self.arguments);
+        self
+    }
+
+    /// Adds a file to the server's directory.
+    pub(crate) fn file(mut self, name: &str, text: &str) -> Self {
+        self.shell = self.shell.file(name, text);
+        self
+    }
+
+    /// Sets an environment variable.
+    pub(crate) fn env(mut self, name: &str, value: &str) -> Self {
+        self.shell = self.shell.env(name, value);
+        self
+    }
+
+    /// Runs the server under `tool`, which takes `options` before the server's command line.
+    pub(crate) fn under(mut self, tool: &str, options: &str) -> anyhow::Result<Self> {
+        self.arguments = format!("{options} '{}' {}", self.program.display(), self.arguments);
+        self.program = machine::find_program(tool)?;
+        Ok(self)
+    }
+
+    /// Starts the server, without waiting for it to answer.
+    pub(crate) fn start(mut self) -> anyhow::Result<MeasuredServer> {
+        if self.placement.encryption.is_some() {
+            self = self.file("cert.pem", &IDENTITY.certificate);
+            self = self.file("key.pem", &IDENTITY.key);
+        }
+        let command = format!("exec '{}' {}", self.program.display(), self.arguments);
+        Ok(MeasuredServer {
+            name: match self.placement.feature {
+                Some(feature) => format!("{}, {}", self.name, feature.label()),
+                None => self.name,
+            },
+            address: self.address,
+            process: self.shell.args(["-c", &command]).start()?,
+            feature: self.placement.feature,
+            http: self.http,
+            churn: None,
+        })
+    }
 }
 
 impl ServerPlacement {
@@ -220,16 +279,6 @@ impl ServerPlacement {
         self.feature.map(render).unwrap_or_default()
     }
 
-    /// Returns the server blocks that follow the main one in a Corefile.
-    fn blocks(self, role: ServerRole<'_>, address: SocketAddr) -> String {
-        match role {
-            ServerRole::Forwarder(upstream, _) => {
-                self.feature_text(|it| it.blocks(address, upstream))
-            }
-            ServerRole::Local(_) | ServerRole::Zone(_) => String::new(),
-        }
-    }
-
     /// Returns the shell syntax that sends a query log from standard output to its file.
     fn log_redirection(self) -> String {
         match self.feature {
@@ -237,74 +286,10 @@ impl ServerPlacement {
             _ => String::new(),
         }
     }
-
-    /// Returns a loopback address of the right family with a free port.
-    fn address(self) -> SocketAddr {
-        let ip: IpAddr = if self.v6 {
-            Ipv6Addr::LOCALHOST.into()
-        } else {
-            Ipv4Addr::LOCALHOST.into()
-        };
-        SocketAddr::new(ip, process::free_port())
-    }
 }
 
-impl ServerCommand {
-    /// Starts the server, or returns `None` if it is not installed.
-    fn start_if_installed(self, placement: ServerPlacement) -> anyhow::Result<Option<BenchServer>> {
-        let Some(path) = machine::find_program(&self.program) else {
-            return Ok(None);
-        };
-        let program = path.to_str().context("a path in UTF-8")?.to_owned();
-        Self { program, ..self }.start(placement).map(Some)
-    }
-
-    /// Starts the server in a directory with its files. It is started through a shell, so that
-    /// arguments may use `$PWD`.
-    fn start(self, placement: ServerPlacement) -> anyhow::Result<BenchServer> {
-        let words = machine::pinned_command(placement.core, "sh");
-        let (first, rest) = words.split_first().context("no program")?;
-        let command = format!("exec '{}' {}", self.program, self.arguments);
-        let identity = &*encrypted::IDENTITY;
-        let launch = ProcessBuilder::new(first)
-            .file("cert.pem", &identity.certificate)
-            .file("key.pem", &identity.key)
-            .args(rest.iter().map(String::as_str))
-            .args(["-c", &command]);
-        let launch = self
-            .files
-            .iter()
-            .fold(launch, |launch, (name, text)| launch.file(name, text));
-        Ok(BenchServer {
-            name: match placement.feature {
-                Some(feature) => format!("{}, {}", self.name, feature.label()),
-                None => self.name,
-            },
-            feature: placement.feature,
-            metrics: None,
-            address: self.address,
-            process: launch.start()?,
-            churn: None,
-        })
-    }
-}
+/// The interval of polling, unless a measurement needs a finer one.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The time that a server gets after a load to write what it has queued.
 const DEFERRED_WORK_TIME: Duration = Duration::from_millis(250);
-
-/// The report name of the echo server.
-pub(crate) const ECHO: &str = "echo";
-
-/// The report name of Portolan with the default configuration.
-pub(crate) const PORTOLAN: &str = "portolan";
-
-/// The report name of Portolan without metrics.
-pub(crate) const NO_METRICS: &str = "portolan, no metrics";
-
-/// The report name of Portolan without GRO and GSO.
-pub(crate) const NO_SEGMENTS: &str = "portolan, no GSO";
-
-/// The report names of the other servers.
-pub(crate) const PEERS: [&str; 10] = [
-    KNOT, NSD, UNBOUND, DNSMASQ, NAMED, DNSDIST, RECURSOR, HICKORY, COREDNS, ECHO,
-];

@@ -5,12 +5,12 @@ use std::time::Duration;
 use portolan_testkit::cluster::{ContainerChurn, TestCluster};
 use portolan_testkit::wait::{clock, pause};
 
-use crate::experiment::binary;
-use crate::report::ExperimentReport;
+use super::Trial;
+use super::report::ExperimentReport;
 
 /// A disturbance that is applied during the churn experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChurnDisturbance {
+pub(super) enum ChurnDisturbance {
     None,
     /// 2% of the packets to each host are lost.
     Loss,
@@ -37,21 +37,21 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 const RECHECK_DELAY: Duration = Duration::from_secs(46);
 
 /// Applies the changes, measures the time to convergence, and checks the answers again later.
-pub(crate) fn run(
+pub(super) fn run(
     disturbance: ChurnDisturbance,
-    rounds: usize,
+    trial: Trial<'_>,
     report: &mut ExperimentReport,
 ) -> anyhow::Result<()> {
     let mut cluster = if disturbance == ChurnDisturbance::Loss {
-        let mut cluster = TestCluster::on_hosts(binary(), 10)?;
+        let mut cluster = TestCluster::on_hosts(trial.binary, 10)?;
         cluster.network()?.lose(0.02)?;
         cluster
     } else {
-        TestCluster::on_loopback(binary(), 10)?
+        TestCluster::on_loopback(trial.binary, 10)?
     };
     cluster.start()?;
     let all = cluster.all();
-    for round in 0..rounds {
+    for round in 0..trial.rounds {
         let mut churn = ContainerChurn::new(u64::try_from(round)?, 100);
         let start = clock();
         for change in 0..CHANGES {

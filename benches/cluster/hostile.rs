@@ -8,8 +8,8 @@ use portolan_testkit::cluster::{
 };
 use portolan_testkit::wait::pause;
 
-use crate::experiment::binary;
-use crate::report::ExperimentReport;
+use super::Trial;
+use super::report::ExperimentReport;
 
 /// The number of garbage datagrams per round.
 const DATAGRAMS: usize = 100_000;
@@ -23,10 +23,10 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(10);
 const REST: Duration = Duration::from_secs(5);
 
 /// Sends garbage and measures its effect on CPU time and answers.
-pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
-    for round in 0..rounds {
+pub(super) fn run(trial: Trial<'_>, report: &mut ExperimentReport) -> anyhow::Result<()> {
+    for round in 0..trial.rounds {
         let seed = u64::try_from(round)?;
-        let mut cluster = TestCluster::on_loopback(binary(), 3)?;
+        let mut cluster = TestCluster::on_loopback(trial.binary, 3)?;
         cluster.start()?;
         let all = cluster.all();
         let bounds = AnswerBounds::exactly(cluster.expected(&all));

@@ -7,8 +7,8 @@ use anyhow::anyhow;
 use portolan_testkit::cluster::{AnswerDiff, TestCluster};
 use portolan_testkit::wait::{clock, pause};
 
-use crate::experiment::binary;
-use crate::report::ExperimentReport;
+use super::Trial;
+use super::report::ExperimentReport;
 
 /// The numbers of nodes on the two sides of each partition.
 const SHAPES: [(usize, usize); 3] = [(1, 2), (2, 2), (5, 5)];
@@ -30,13 +30,13 @@ struct PartitionResults {
 }
 
 /// Partitions clusters of all shapes in parallel for `seconds`, while names change on both sides.
-pub(crate) fn run(
+pub(super) fn run(
     seconds: u64,
-    rounds: usize,
+    trial: Trial<'_>,
     report: &mut ExperimentReport,
 ) -> anyhow::Result<()> {
     let outcomes: Vec<anyhow::Result<PartitionResults>> = thread::scope(|scope| {
-        let start = |shape| scope.spawn(move || cut(shape, seconds, rounds));
+        let start = |shape| scope.spawn(move || cut(shape, seconds, trial));
         let running = SHAPES.map(start);
         let end = |running: thread::ScopedJoinHandle<'_, _>| {
             running.join().unwrap_or_else(|_| Err(anyhow!("panicked")))
@@ -46,25 +46,32 @@ pub(crate) fn run(
     for ((left, right), outcome) in SHAPES.into_iter().zip(outcomes) {
         let outcome = outcome?;
         let bar = Some(Duration::from_secs(5));
-        report.extend(&format!("{left}|{right} apart"), outcome.apart, None);
-        report.extend(&format!("{left}|{right} healed"), outcome.healed, bar);
-        outcome
-            .verdicts
-            .iter()
-            .for_each(|verdict| report.add_verdict(verdict));
+        report.extend(
+            &format!("{left} and {right} nodes, apart"),
+            outcome.apart,
+            None,
+        );
+        report.extend(
+            &format!("{left} and {right} nodes, healed"),
+            outcome.healed,
+            bar,
+        );
+        for verdict in &outcome.verdicts {
+            report.add_verdict(verdict);
+        }
     }
     Ok(())
 }
 
 /// Repeatedly partitions and heals a cluster of one shape.
-fn cut(shape: (usize, usize), seconds: u64, rounds: usize) -> anyhow::Result<PartitionResults> {
+fn cut(shape: (usize, usize), seconds: u64, trial: Trial<'_>) -> anyhow::Result<PartitionResults> {
     let (left, right) = shape;
     let mut outcome = PartitionResults::default();
-    let mut cluster = TestCluster::on_hosts(binary(), left + right)?;
+    let mut cluster = TestCluster::on_hosts(trial.binary, left + right)?;
     cluster.start()?;
     let all = cluster.all();
     let sides = [all[..left].to_vec(), all[left..].to_vec()];
-    for round in 0..rounds {
+    for round in 0..trial.rounds {
         let start = clock();
         cluster.network()?.split(left)?;
         for side in &sides {

@@ -1,20 +1,17 @@
 //! The result table of the cluster benchmark.
 
-use std::fs;
 use std::time::Duration;
 
 use portolan_testkit::cluster::{AnswerDiff, DurationSeries};
 
-use crate::experiment::ClusterExperiment;
+use crate::table::Table;
 
 /// The timings and error counts of one experiment.
+#[derive(Default)]
 pub(crate) struct ExperimentReport {
-    experiment: ClusterExperiment,
     rows: Vec<TimingRow>,
     /// Error counters, each with its kind, its count and a first example.
     error_counts: Vec<(&'static str, usize, String)>,
-    /// The error that ended the experiment early, if any.
-    failure: Option<String>,
 }
 
 /// One measured quantity in the result table, with its target.
@@ -27,15 +24,6 @@ struct TimingRow {
 }
 
 impl ExperimentReport {
-    pub(crate) fn new(experiment: ClusterExperiment) -> Self {
-        Self {
-            experiment,
-            rows: Vec::new(),
-            error_counts: Vec::new(),
-            failure: None,
-        }
-    }
-
     /// Adds a time to the row `what`, creating the row if necessary.
     pub(crate) fn add(&mut self, what: &str, time: Duration, bar: Option<Duration>) {
         self.extend(what, [time], bar);
@@ -84,72 +72,25 @@ impl ExperimentReport {
         }
     }
 
-    /// Records the error that ended the experiment early.
-    pub(crate) fn fail(&mut self, error: &anyhow::Error) {
-        self.failure = Some(format!("{error:#}"));
-    }
-
-    /// Prints the rows and returns whether all targets were met.
-    pub(crate) fn print(&self) -> bool {
-        let mut is_kept = self.failure.is_none();
-        let word = self.experiment.word();
-        for row in &self.rows {
-            let (median, worst) = (row.series.median(), row.series.worst());
-            let (bar, verdict) = match row.bar {
-                Some(bar) if worst <= bar => (seconds(bar), "kept"),
-                Some(bar) => {
-                    is_kept = false;
-                    (seconds(bar), "MISSED")
-                }
-                None => (String::new(), ""),
-            };
-            println!(
-                "{word:<14} {:<34} {:>9} {:>9} {:>6} {bar:>9} {verdict}",
-                row.what,
-                seconds(median),
-                seconds(worst),
-                row.series.len(),
-            );
-        }
-        for (kind, count, example) in &self.error_counts {
-            let verdict = if *count == 0 { "kept" } else { "MISSED" };
-            println!("{word:<14} {kind:<34} {count:>9} {:>26} {verdict}", "");
-            if *count > 0 {
-                is_kept = false;
-                println!("    {}", example.replace('\n', "\n    "));
+    pub(crate) fn table(&self, experiment: &str) -> Table {
+        let mut table = Table::new(
+            experiment,
+            "measurement | median s | worst s | runs | target | ",
+        );
+        for TimingRow { what, series, bar } in &self.rows {
+            let [median, worst] = [series.median(), series.worst()].map(|time| time.as_secs_f64());
+            let cells = format!("{what} | {median:.3} | {worst:.3} | {}", series.len());
+            match bar.map(|bar| bar.as_secs_f64()) {
+                Some(bar) => table.judged_row(&format!("{cells} | {bar}"), worst <= bar),
+                None => table.row(format!("{cells} | | ")),
             }
         }
-        if let Some(failure) = &self.failure {
-            println!("{word:<14} FAILED: {failure}");
+        for (kind, count, example) in &self.error_counts {
+            table.judged_row(&format!("{kind}: {count} | | | | 0"), *count == 0);
+            if *count > 0 && !example.is_empty() {
+                table.note(format!("An example of {kind}: {example}"));
+            }
         }
-        is_kept
+        table
     }
-}
-
-/// Prints the table header.
-pub(crate) fn print_head() {
-    println!(
-        "\n{:<14} {:<34} {:>9} {:>9} {:>6} {:>9}",
-        "experiment", "what", "median s", "worst s", "tries", "bar"
-    );
-}
-
-/// Prints the CPU model, core count, kernel version and load average.
-pub(crate) fn describe() {
-    let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    let information = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = information
-        .lines()
-        .find_map(|line| line.strip_prefix("model name")?.split_once(": "))
-        .map_or("unknown processor", |(_, model)| model);
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    println!("{model}, {cores} cores, Linux {}", kernel.trim());
-    let average = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let minute = average.split(' ').next().unwrap_or("unknown");
-    println!("load average of the last minute: {minute}");
-}
-
-/// Formats a duration as seconds with three decimals.
-fn seconds(time: Duration) -> String {
-    format!("{:.3}", time.as_secs_f64())
 }

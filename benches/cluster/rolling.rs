@@ -2,8 +2,8 @@
 
 use portolan_testkit::cluster::{TestCluster, restart_all};
 
-use crate::experiment::binary;
-use crate::report::ExperimentReport;
+use super::Trial;
+use super::report::ExperimentReport;
 
 const NODES: usize = 5;
 
@@ -13,9 +13,9 @@ const CONTAINERS: usize = 20;
 /// The query rate at each node, in queries per second.
 const RATE: u32 = 500;
 
-/// Performs `rounds` rolling restarts.
-pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
-    let mut cluster = TestCluster::on_loopback(binary(), NODES)?;
+/// Performs one rolling restart in each round.
+pub(super) fn run(trial: Trial<'_>, report: &mut ExperimentReport) -> anyhow::Result<()> {
+    let mut cluster = TestCluster::on_loopback(trial.binary, NODES)?;
     for number in cluster.all() {
         let node = cluster.node_mut(number);
         for container in 0..CONTAINERS {
@@ -27,7 +27,7 @@ pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Resul
         node.put("pair", &[&format!("pair{}.cluster.test", number / 2)]);
     }
     cluster.start()?;
-    for _ in 0..rounds {
+    for _ in 0..trial.rounds {
         let rolled = restart_all(&mut cluster, RATE)?;
         let example = rolled.wrong.first().cloned().unwrap_or_default();
         report.count("lost queries", rolled.lost, "");

@@ -5,8 +5,8 @@ use std::time::Duration;
 use portolan_testkit::cluster::{ExpectedRecords, TestCluster};
 use portolan_testkit::wait::{clock, pause};
 
-use crate::experiment::binary;
-use crate::report::ExperimentReport;
+use super::Trial;
+use super::report::ExperimentReport;
 
 /// The number of names in the burst experiment.
 const MANY: usize = 10_000;
@@ -15,18 +15,18 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts and stops a container on each node in turn, and records the time until the slowest node
 /// reflects it.
-pub(crate) fn run(
+pub(super) fn run(
     nodes: usize,
     bar_millis: u64,
-    rounds: usize,
+    trial: Trial<'_>,
     report: &mut ExperimentReport,
 ) -> anyhow::Result<()> {
     let bar = Some(Duration::from_millis(bar_millis));
-    let mut cluster = TestCluster::on_loopback(binary(), nodes)?;
+    let mut cluster = TestCluster::on_loopback(trial.binary, nodes)?;
     report.add("joined", cluster.start()?, None);
     pause(Duration::from_secs(2));
     let all = cluster.all();
-    for round in 0..rounds {
+    for round in 0..trial.rounds {
         let number = round % nodes;
         let name = format!("round{round}.cluster.test");
         let host_ip = cluster.node(number).settings.host_ip;
@@ -45,13 +45,13 @@ pub(crate) fn run(
 
 /// Adds 10,000 names to one of 10 nodes and removes them again. Measures the time from that node
 /// serving the change until all others do.
-pub(crate) fn burst(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
+pub(super) fn burst(trial: Trial<'_>, report: &mut ExperimentReport) -> anyhow::Result<()> {
     let bar = Some(Duration::from_secs(1));
-    let mut cluster = TestCluster::on_loopback(binary(), 10)?;
+    let mut cluster = TestCluster::on_loopback(trial.binary, 10)?;
     cluster.start()?;
     let others = cluster.all_but(0);
     let names: Vec<String> = (0..MANY).map(|n| format!("many{n}.cluster.test")).collect();
-    for _ in 0..rounds {
+    for _ in 0..trial.rounds {
         for (what, is_there) in [("10,000 added", true), ("10,000 removed", false)] {
             let origin = cluster.node_mut(0);
             origin.stop_engine();

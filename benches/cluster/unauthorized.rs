@@ -5,8 +5,8 @@ use std::time::Duration;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::wait::pause;
 
-use crate::experiment::binary;
-use crate::report::ExperimentReport;
+use super::Trial;
+use super::report::ExperimentReport;
 
 /// The key of each node: two members, a wrong key, no key, and the members' key again.
 const KEYS: [Option<&str>; 5] = [
@@ -24,9 +24,9 @@ const LABELS: [&str; 5] = ["home", "home", "home", "home", "lab"];
 const JOIN_ATTEMPT_TIME: Duration = Duration::from_secs(30);
 
 /// Counts the names that leak between the cluster and the unauthorized nodes.
-pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
-    for _ in 0..rounds {
-        let mut cluster = TestCluster::on_loopback(binary(), KEYS.len())?;
+pub(super) fn run(trial: Trial<'_>, report: &mut ExperimentReport) -> anyhow::Result<()> {
+    for _ in 0..trial.rounds {
+        let mut cluster = TestCluster::on_loopback(trial.binary, KEYS.len())?;
         for (number, (key, label)) in KEYS.into_iter().zip(LABELS).enumerate() {
             let settings = &mut cluster.node_mut(number).settings;
             settings.property(&format!("cluster_label {label}"));

@@ -8,12 +8,12 @@ use portolan_testkit::cluster::{AnswerBounds, TestCluster};
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::pause;
 
-use crate::experiment::binary;
-use crate::report::ExperimentReport;
+use super::Trial;
+use super::report::ExperimentReport;
 
 /// The way in which a node drops out of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NodeFailure {
+pub(super) enum NodeFailure {
     /// The node shuts down gracefully on SIGTERM.
     Leave,
     /// The node is killed with SIGKILL.
@@ -66,12 +66,12 @@ impl NodeFailure {
 }
 
 /// Repeatedly takes the node down and brings it back, and measures both.
-pub(crate) fn run(
+pub(super) fn run(
     end: NodeFailure,
-    rounds: usize,
+    trial: Trial<'_>,
     report: &mut ExperimentReport,
 ) -> anyhow::Result<()> {
-    let mut cluster = TestCluster::on_hosts(binary(), VICTIM + 1)?;
+    let mut cluster = TestCluster::on_hosts(trial.binary, VICTIM + 1)?;
     for number in [1, VICTIM] {
         cluster.node_mut(number).put("shared", &[SHARED]);
     }
@@ -79,7 +79,7 @@ pub(crate) fn run(
     let all = cluster.all();
     let others = cluster.all_but(VICTIM);
     let (apart, together) = (cluster.expected(&others), cluster.expected(&all));
-    for round in 0..rounds {
+    for round in 0..trial.rounds {
         pause(Duration::from_secs(2));
         let bounds = AnswerBounds::exactly(together.clone());
         bounds.set(apart.clone(), together.clone());

@@ -14,16 +14,14 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::generator::QueryGenerator;
-use crate::load_spec::LoadResults;
+use super::generator::QueryGenerator;
+use super::spec::LoadResults;
+use crate::machine;
 use crate::names::ZONE;
 
 /// The certificate and key that all servers use.
 pub(crate) static IDENTITY: LazyLock<PemIdentity> =
     LazyLock::new(|| PemIdentity::self_signed(&[ZONE]).expect("the zone is a name"));
-
-/// The environment variable that passes the certificate to the client process.
-pub(crate) const CERTIFICATE: &str = "PORTOLAN_BENCH_CERTIFICATE";
 
 /// A TLS or HTTP/2 client connection with one query outstanding.
 struct EncryptedConnection {
@@ -57,7 +55,7 @@ pub(crate) fn run_load(
 ) -> anyhow::Result<LoadResults> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(
-        std::env::var(CERTIFICATE)?.as_bytes(),
+        IDENTITY.certificate.as_bytes(),
     )?)?;
     let mut config = ClientConfig::builder()
         .with_root_certificates(roots)
@@ -79,22 +77,16 @@ pub(crate) fn run_load(
             connection.send(queries)?;
         }
     }
-    counts.microseconds = start.elapsed().as_micros().try_into()?;
+    counts.duration = start.elapsed();
     Ok(counts)
 }
 
 /// Performs full handshakes back to back for a second or two.
 pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<LoadResults> {
     let start = clock();
-    let output = Command::new("openssl")
-        .args([
-            "s_time",
-            "-new",
-            "-time",
-            "1",
-            "-connect",
-            &address(plain).to_string(),
-        ])
+    let output = Command::new(machine::find_program("openssl")?)
+        .args(["s_time", "-new", "-time", "1", "-connect"])
+        .arg(address(plain).to_string())
         .output()?;
     let text = String::from_utf8_lossy(&output.stdout);
     let count = text
@@ -102,7 +94,7 @@ pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<LoadResults> {
         .find_map(|line| line.split_once(" connections in ")?.0.parse().ok());
     Ok(LoadResults {
         good: count.with_context(|| format!("no count in {output:?}"))?,
-        microseconds: start.elapsed().as_micros().try_into()?,
+        duration: start.elapsed(),
         ..LoadResults::default()
     })
 }

@@ -1,19 +1,21 @@
-//! The load generator, which runs as a child process and queries one server.
+//! The load generator, which queries one server.
 //!
 //! Each socket keeps a fixed number of queries outstanding and sends a new one for each response.
 //! Sockets are served in turn, because servers answer in turn. Bursts are sent and received with
 //! one system call (`UDP_SEGMENT`, `recvmmsg`), so that the client is cheaper than the server.
 
 use std::io::{IoSlice, IoSliceMut};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::UdpSocket;
 use std::os::fd::AsRawFd as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use nix::sys::socket::{ControlMessage, MsgFlags, MultiHeaders, recvmmsg, sendmsg};
+use portolan_testkit::wait::clock;
 
-use crate::load_spec::{LoadResults, LoadShape, LoadSpec, NameSelection};
-use crate::{encrypted, names, paced, stamped, stream};
+use super::spec::{LoadResults, LoadShape, LoadSpec, NameSelection};
+use super::{NXDOMAIN, QUERY_TIMEOUT, encrypted, paced, stamped, stream};
+use crate::names;
 
 /// A generator of queries, which it writes back to back into a buffer. The queries of a burst must
 /// be equally long.
@@ -29,16 +31,9 @@ pub(crate) struct QueryGenerator {
     length: u16,
 }
 
-/// Generates the load and prints the results for the parent process.
-#[expect(clippy::print_stdout, reason = "the parent reads it")]
-pub(crate) fn run(run: &LoadSpec) -> anyhow::Result<()> {
-    println!("{}", generate_load(run)?);
-    Ok(())
-}
-
 /// Generates the load and returns the results.
-fn generate_load(run: &LoadSpec) -> anyhow::Result<LoadResults> {
-    let length = Duration::from_millis(run.milliseconds);
+pub(super) fn run(run: &LoadSpec) -> anyhow::Result<LoadResults> {
+    let length = Duration::from_millis(run.milliseconds.into());
     let mut queries = QueryGenerator::new(run.selection, run.edns);
     let (count, window) = match run.shape {
         LoadShape::Many => (192, 1),
@@ -50,13 +45,9 @@ fn generate_load(run: &LoadSpec) -> anyhow::Result<LoadResults> {
         LoadShape::Handshakes => return encrypted::shake_hands(run.server),
         LoadShape::Tcp => return stream::run_load(run.server, 32, &mut queries, length),
     };
-    let any: IpAddr = match run.server {
-        SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-        SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-    };
     let mut sockets = Vec::new();
     for _ in 0..count {
-        let socket = UdpSocket::bind((any, 0))?;
+        let socket = UdpSocket::bind((run.server.ip(), 0))?;
         socket.connect(run.server)?;
         socket.set_read_timeout(Some(QUERY_TIMEOUT))?;
         sockets.push(socket);
@@ -82,7 +73,7 @@ fn run_closed_loop(
     for socket in sockets {
         queries.send(socket, window)?;
     }
-    let start = now();
+    let start = clock();
     let end = if length.is_zero() {
         LONGEST_PASS
     } else {
@@ -103,7 +94,7 @@ fn run_closed_loop(
             }
             let received = usize::try_from(counts.good + counts.bad - before)?;
             if received == 0 {
-                counts.lost += u64::try_from(window)?;
+                counts.lost += u32::try_from(window)?;
                 // A server that has stalled must not cost one timeout for each socket.
                 if start.elapsed() >= end && before > 0 || start.elapsed() >= LONGEST_PASS {
                     break;
@@ -120,7 +111,7 @@ fn run_closed_loop(
         };
         counts.add(queries, buffer.get(..length).unwrap_or_default());
     }
-    counts.microseconds = u64::try_from(start.elapsed().as_micros())?;
+    counts.duration = start.elapsed();
     Ok(counts)
 }
 
@@ -170,7 +161,7 @@ impl QueryGenerator {
             NameSelection::Known(count)
             | NameSelection::Verified(count)
             | NameSelection::Absent(count)
-            | NameSelection::Listed(count) => counts.good + counts.bad >= u64::from(count),
+            | NameSelection::Listed(count) => counts.good + counts.bad >= count,
             NameSelection::Unknown(_) => false,
         }
     }
@@ -253,22 +244,11 @@ impl LoadResults {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
-fn now() -> Instant {
-    Instant::now()
-}
-
 /// The number of queries per burst. Eight bursts fit in a server's default receive buffer.
 const BURST: usize = 24;
 
-/// The time after which a query is counted as lost.
-const QUERY_TIMEOUT: Duration = Duration::from_millis(300);
-
 /// The longest time that is spent on querying each name once.
 const LONGEST_PASS: Duration = Duration::from_secs(20);
-
-/// The response code for a name that does not exist (RFC 1035 §4.1.1).
-const NXDOMAIN: u8 = 3;
 
 /// An OPT record with a payload size of 1,232 bytes and no options.
 const OPT: &[u8] = &[0, 0, 41, 4, 208, 0, 0, 0, 0, 0, 0];

@@ -15,9 +15,9 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt};
 use nix::sys::time::TimeSpec;
 use portolan_testkit::wait::clock;
 
-use crate::generator::QueryGenerator;
-use crate::load_spec::LoadResults;
-use crate::paced::{QUERY_TIMEOUT, percentile};
+use super::QUERY_TIMEOUT;
+use super::generator::QueryGenerator;
+use super::spec::LoadResults;
 
 /// Sends one query every `pause` for the duration `length`.
 pub(crate) fn run_load(
@@ -30,9 +30,9 @@ pub(crate) fn run_load(
     socket.set_nonblocking(true)?;
     setsockopt(socket, ReceiveTimestampns, &true)?;
     let mut sent_at = vec![None; usize::from(u16::MAX) + 1];
-    let (mut counts, mut latencies) = (LoadResults::default(), Vec::new());
+    let mut counts = LoadResults::default();
     let (mut buffer, mut control) = ([0; 1500], nix::cmsg_space!(TimeSpec));
-    let (start, mut due, mut sent) = (clock(), Duration::ZERO, 0_u64);
+    let (start, mut due, mut sent) = (clock(), Duration::ZERO, 0);
     while (due < length || counts.good + counts.bad < sent)
         && start.elapsed() < length + QUERY_TIMEOUT
     {
@@ -60,15 +60,12 @@ pub(crate) fn run_load(
         );
         let [i0, i1, ..] = buffer;
         if let Some(sent_at) = sent_at[usize::from(u16::from_be_bytes([i0, i1]))].take() {
-            latencies.push(arrived.saturating_sub(sent_at));
+            counts.latencies.push(arrived.saturating_sub(sent_at));
             counts.add(queries, &buffer[..size]);
         }
     }
-    latencies.sort_unstable();
     counts.lost = sent.saturating_sub(counts.good + counts.bad);
-    counts.microseconds = u64::try_from(length.as_micros())?;
-    counts.p50 = percentile(&latencies, 50);
-    counts.p99 = percentile(&latencies, 99);
+    counts.duration = length;
     Ok(counts)
 }
 

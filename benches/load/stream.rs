@@ -2,12 +2,13 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::wait::clock;
 
-use crate::generator::QueryGenerator;
-use crate::load_spec::LoadResults;
+use super::generator::QueryGenerator;
+use super::spec::LoadResults;
 
 /// Sends queries over `connections` connections for the duration `length`.
 pub(crate) fn run_load(
@@ -28,7 +29,7 @@ pub(crate) fn run_load(
     for stream in &mut streams {
         send(stream, queries, &mut frame)?;
     }
-    let start = now();
+    let start = clock();
     let mut buffer = [0; 1500];
     while start.elapsed() < length {
         for stream in &mut streams {
@@ -36,7 +37,7 @@ pub(crate) fn run_load(
             send(stream, queries, &mut frame)?;
         }
     }
-    counts.microseconds = u64::try_from(start.elapsed().as_micros())?;
+    counts.duration = start.elapsed();
     Ok(counts)
 }
 
@@ -71,11 +72,6 @@ fn send(
     frame.extend_from_slice(&length.to_be_bytes());
     frame.extend_from_slice(queries.octets());
     Ok(stream.write_all(frame)?)
-}
-
-#[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
-fn now() -> Instant {
-    Instant::now()
 }
 
 /// The time without a response after which a server is considered broken.

@@ -10,11 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use portolan_testkit::wait::{clock, pause};
 
-use crate::question::QueryKind;
-use crate::tally::OutcomeCounts;
-
-/// The hosts file.
-pub(crate) const LOCAL: &str = "10.0.0.0 n0.local.test\n";
+use super::question::QueryKind;
+use super::tally::OutcomeCounts;
 
 /// The interval between the monitor's queries.
 const MONITOR_INTERVAL: Duration = Duration::from_millis(20);
@@ -47,7 +44,7 @@ impl LocalNameMonitor {
     /// Stops the thread and returns its results.
     pub(crate) fn stop(self) -> anyhow::Result<MonitorResults> {
         self.stop.store(true, Ordering::Relaxed);
-        self.thread.join().ok().context("the one who watches")?
+        self.thread.join().ok().context("the monitor panicked")?
     }
 }
 

@@ -1,17 +1,17 @@
 //! TCP loads: clients that read large answers, do not read them, send half a message, or stay idle.
 
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_testkit::client::stream_from;
-use portolan_testkit::wait::{clock, pause};
+use portolan_testkit::wait::pause;
 
-use crate::client::address;
-use crate::question::QueryKind;
-use crate::tally::OutcomeCounts;
+use super::client::address;
+use super::question::QueryKind;
+use super::tally::OutcomeCounts;
 
 /// The number of connections per client address, which is below the server's limit.
 const PER_CLIENT: usize = 200;
@@ -129,10 +129,7 @@ pub(crate) fn send_half(mut streams: Vec<TcpStream>) -> anyhow::Result<OutcomeCo
 
 /// Waits for `wait`, then counts the closed connections. Those still open are counted as lost.
 fn closed(streams: Vec<TcpStream>, wait: Duration) -> anyhow::Result<OutcomeCounts> {
-    let deadline = clock() + wait;
-    while clock() < deadline {
-        pause(Duration::from_millis(100));
-    }
+    pause(wait);
     let mut tally = OutcomeCounts::default();
     for mut stream in streams {
         stream.set_read_timeout(Some(Duration::from_millis(1)))?;
@@ -141,13 +138,7 @@ fn closed(streams: Vec<TcpStream>, wait: Duration) -> anyhow::Result<OutcomeCoun
             match stream.read(&mut buffer) {
                 Ok(0) => break false,
                 Ok(_) => {}
-                Err(error) => {
-                    let kind = error.kind();
-                    break matches!(
-                        kind,
-                        std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut
-                    );
-                }
+                Err(error) => break error.kind() == ErrorKind::WouldBlock,
             }
         };
         if is_open {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_testkit::wait::{clock, pause};
 
-use crate::client::{address, datagrams_from, receive};
-use crate::question::QueryKind;
-use crate::tally::OutcomeCounts;
+use super::client::{address, datagrams_from, receive};
+use super::question::QueryKind;
+use super::tally::OutcomeCounts;
 
 /// The number of concurrent clients.
 const CLIENTS: u8 = 8;

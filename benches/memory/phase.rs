@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_testkit::wait::pause;
 
-use crate::client::{LocalNameMonitor, MonitorResults};
-use crate::connections::ClientGroup;
-use crate::server::MeasuredServer;
-use crate::tally::OutcomeCounts;
-use crate::{connections, datagrams};
+use super::client::{LocalNameMonitor, MonitorResults};
+use super::connections::ClientGroup;
+use super::tally::OutcomeCounts;
+use super::{connections, datagrams};
+use crate::servers::MeasuredServer;
 
 /// The number of queries to silent upstreams. It exceeds the server's limit on waiting queries.
 const SILENT: u32 = 8_000;
@@ -52,33 +52,19 @@ pub(crate) struct PhaseResults {
     pub(crate) resident: u64,
 }
 
+/// The phases in the order in which they run, by their names on the command line.
+pub(crate) const PHASES: [(&str, LoadPhase); 8] = [
+    ("names", LoadPhase::Names),
+    ("large", LoadPhase::Large),
+    ("same", LoadPhase::Same),
+    ("deaf", LoadPhase::NonReading),
+    ("waiting", LoadPhase::Waiting),
+    ("half", LoadPhase::Half),
+    ("idle", LoadPhase::Idle),
+    ("all", LoadPhase::All),
+];
+
 impl LoadPhase {
-    /// All phases, in the order in which they run.
-    pub(crate) const ALL: [Self; 8] = [
-        Self::Names,
-        Self::Large,
-        Self::Same,
-        Self::NonReading,
-        Self::Waiting,
-        Self::Half,
-        Self::Idle,
-        Self::All,
-    ];
-
-    /// Returns the phase's name on the command line.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            Self::Names => "names",
-            Self::Large => "large",
-            Self::Same => "same",
-            Self::NonReading => "deaf",
-            Self::Waiting => "waiting",
-            Self::Half => "half",
-            Self::Idle => "idle",
-            Self::All => "all",
-        }
-    }
-
     /// Returns the phase's description for the report.
     pub(crate) fn description(self, names: u32) -> String {
         match self {
@@ -106,7 +92,7 @@ impl LoadPhase {
     /// Runs the phase and measures memory use.
     pub(crate) fn run(self, site: &MeasuredServer, names: u32) -> anyhow::Result<PhaseResults> {
         site.reset_peak()?;
-        let watch = LocalNameMonitor::start(site.addr)?;
+        let watch = LocalNameMonitor::start(site.address)?;
         let tally = self.load(site, names)?;
         let peak = site.process.peak_kib()?;
         // Let connections close and waiting queries time out.
@@ -121,7 +107,7 @@ impl LoadPhase {
 
     /// Generates the phase's load.
     fn load(self, site: &MeasuredServer, names: u32) -> anyhow::Result<OutcomeCounts> {
-        let server = site.addr;
+        let server = site.address;
         let open = |base, count| connections::open(server, base, count);
         match self {
             Self::Names => datagrams::once(server, 0..names),
@@ -153,7 +139,7 @@ fn reading_and_non_reading(
     non_reading: usize,
     first: u32,
 ) -> anyhow::Result<OutcomeCounts> {
-    let server = site.addr;
+    let server = site.address;
     let mut reading = connections::open(server, ClientGroup::Reading, reading)?;
     let non_reading = connections::open(server, ClientGroup::NonReading, non_reading)?;
     // Cache the answers that will not be read, so that their queries take no permits from those
@@ -172,7 +158,7 @@ fn reading_and_non_reading(
 
 /// Runs all loads at once, with as many connections as the server allows.
 fn all(site: &MeasuredServer, names: u32) -> anyhow::Result<OutcomeCounts> {
-    let server = site.addr;
+    let server = site.address;
     let idle = connections::open(server, ClientGroup::Idle, 200)?;
     let half = connections::open(server, ClientGroup::Half, 300)?;
     let tally = thread::scope(|scope| {

@@ -2,7 +2,7 @@
 
 use std::ops::AddAssign;
 
-use crate::question::ResponseVerdict;
+use super::question::ResponseVerdict;
 
 /// The numbers of queries and connections with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,6 +20,11 @@ pub(crate) struct OutcomeCounts {
 }
 
 impl OutcomeCounts {
+    /// Returns the number of queries, whatever their outcome.
+    pub(crate) fn queries(self) -> usize {
+        self.right + self.refused + self.wrong + self.lost
+    }
+
     pub(crate) fn add(&mut self, verdict: ResponseVerdict) {
         match verdict {
             ResponseVerdict::Right => self.right += 1,

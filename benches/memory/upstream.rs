@@ -1,35 +1,19 @@
-//! The upstreams of the memory benchmark: one that answers every name, and frozen ones.
+//! An upstream that answers every name, fast enough for a million of them.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::{io, thread};
 
-use anyhow::Context as _;
+use portolan_testkit::process::free_port;
 
-use crate::question::respond;
+use super::question::respond;
 
 /// The number of threads that answer UDP queries.
 const THREADS: usize = 2;
 
-/// UDP and TCP sockets that are never read, like those of a suspended server.
-pub(crate) struct FrozenUpstream {
-    pub(crate) addr: SocketAddr,
-    _sockets: (UdpSocket, TcpListener),
-}
-
-impl FrozenUpstream {
-    pub(crate) fn start() -> anyhow::Result<Self> {
-        let (udp, tcp) = open()?;
-        Ok(Self {
-            addr: udp.local_addr()?,
-            _sockets: (udp, tcp),
-        })
-    }
-}
-
 /// Starts the upstream that answers every name. It runs until the process exits.
 pub(crate) fn start() -> anyhow::Result<SocketAddr> {
-    let (udp, tcp) = open()?;
+    let (udp, tcp) = bind()?;
     let addr = udp.local_addr()?;
     for _ in 0..THREADS {
         let udp = udp.try_clone()?;
@@ -45,14 +29,9 @@ pub(crate) fn start() -> anyhow::Result<SocketAddr> {
 }
 
 /// Binds a UDP socket and a TCP listener to the same free port.
-fn open() -> anyhow::Result<(UdpSocket, TcpListener)> {
-    for _ in 0..50 {
-        let udp = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-        if let Ok(tcp) = TcpListener::bind(udp.local_addr()?) {
-            return Ok((udp, tcp));
-        }
-    }
-    None.context("no port is free for UDP and TCP")
+pub(crate) fn bind() -> anyhow::Result<(UdpSocket, TcpListener)> {
+    let address = (Ipv4Addr::LOCALHOST, free_port());
+    Ok((UdpSocket::bind(address)?, TcpListener::bind(address)?))
 }
 
 /// Answers UDP queries. Receive errors refer to earlier responses and are ignored.

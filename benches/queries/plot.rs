@@ -1,10 +1,10 @@
 //! An SVG bar chart with one group of bars per scenario and one for memory.
 
-use std::fmt::Write as _;
-
-use crate::rounds::ScenarioResults;
-use crate::scenario::QueryScenario;
-use crate::{report, servers};
+use super::rounds::ScenarioResults;
+use super::scenario::QueryScenario;
+use crate::load::RoundSample;
+use crate::servers;
+use crate::statistics::mebibytes;
 
 /// A titled group of bars that share a scale.
 struct BarGroup {
@@ -34,10 +34,7 @@ pub(crate) fn svg(all: &[ScenarioResults]) -> String {
     for group in groups {
         y += LINE;
         let title = &group.title;
-        line(
-            &mut text,
-            &format!("<text x=\"{MARGIN}\" y=\"{y}\" font-weight=\"bold\">{title}</text>"),
-        );
+        text += &format!("<text x=\"{MARGIN}\" y=\"{y}\" font-weight=\"bold\">{title}</text>\n");
         let lengths = group.bars.iter().map(|(_, length)| *length);
         let most = lengths.fold(f64::MIN_POSITIVE, f64::max);
         for (name, length) in group.bars {
@@ -56,13 +53,10 @@ pub(crate) fn svg(all: &[ScenarioResults]) -> String {
                 10.0..100.0 => 1,
                 _ => 0,
             };
-            line(
-                &mut text,
-                &format!(
-                    "<text x=\"{MARGIN}\" y=\"{y}\">{name}</text>\
-                     <rect x=\"{LABEL}\" y=\"{top}\" width=\"{width:.1}\" height=\"14\" \
-                     fill=\"{fill}\"/><text x=\"{after:.1}\" y=\"{y}\">{length:.digits$}</text>",
-                ),
+            text += &format!(
+                "<text x=\"{MARGIN}\" y=\"{y}\">{name}</text>\
+                 <rect x=\"{LABEL}\" y=\"{top}\" width=\"{width:.1}\" height=\"14\" \
+                 fill=\"{fill}\"/><text x=\"{after:.1}\" y=\"{y}\">{length:.digits$}</text>\n",
             );
         }
         y += LINE;
@@ -75,15 +69,15 @@ impl BarGroup {
     /// Builds the group for a scenario's main metric.
     fn for_scenario(results: &ScenarioResults) -> Self {
         let title = results.scenario.title();
-        let (what, length): (_, fn(&_) -> _) = match results.scenario {
-            QueryScenario::Latency => ("us until half of the responses", report::p50),
-            QueryScenario::Churn => ("us until 99 of 100 responses", report::p99),
-            _ => ("us of processor time a response", report::cost),
+        let (what, length): (_, fn(&RoundSample) -> f64) = match results.scenario {
+            QueryScenario::Latency => ("us until half of the responses", |it| it.p50),
+            QueryScenario::Churn => ("us until 99 of 100 responses", |it| it.p99),
+            _ => ("us of processor time a response", |it| it.cost),
         };
         let bars = results
             .rows
             .iter()
-            .map(|row| (row.name.clone(), length(row)));
+            .map(|row| (row.name.clone(), row.median(length)));
         Self {
             title: format!("{title}: {what}"),
             bars: bars.collect(),
@@ -96,14 +90,10 @@ impl BarGroup {
         Self {
             title: "100,000 local names: MiB of resident memory".to_owned(),
             bars: bars
-                .map(|row| (row.name.clone(), report::mebibytes(row.resident_kib)))
+                .map(|row| (row.name.clone(), mebibytes(row.resident_kib)))
                 .collect(),
         }
     }
-}
-
-fn line(text: &mut String, line: &str) {
-    writeln!(text, "{line}").expect("a string takes all");
 }
 
 const WIDTH: usize = 860;

@@ -1,10 +1,10 @@
-//! The Markdown tables of the query benchmark.
+//! The tables of the CPU time and latency of queries, and the comparison page.
 
-use crate::answers;
-use crate::answers::AnswerCosts;
+use super::resources::ResourceResults;
+use super::rounds::{ScenarioResults, ServerResults};
 use crate::load::RoundSample;
-use crate::resources::ResourceResults;
-use crate::rounds::{ScenarioResults, ServerResults};
+use crate::statistics::{mebibytes, median, quartiles};
+use crate::table::Table;
 
 /// The legend of the tables.
 pub(crate) const NOTES: &str = "
@@ -21,146 +21,99 @@ MiB        Resident memory at the end, summed over the server's processes. Share
            for each process.
 echo       A server that returns each packet unchanged, 32 at a time, to show the kernel's cost.";
 
-/// Renders a Markdown page with all tables.
+/// Renders the comparison page, which begins with a list of `facts` about the run.
 pub(crate) fn page(
-    machine: &[String],
-    targets: &str,
+    facts: &[String],
+    targets: &Table,
     all: &[ScenarioResults],
     resources: &[ResourceResults],
-    answers: Option<&AnswerCosts>,
 ) -> String {
-    let machine = machine.iter().map(|line| format!("- {line}\n"));
     let tables = all.iter().map(table);
-    let head =
-        "# Peers\n\nWritten by `just bench-peers`; see the [benchmark method](benchmarks.md).\n\n";
-    [head.to_owned()]
-        .into_iter()
-        .chain(machine)
-        .chain([targets.to_owned(), "\n![Peers](peers.svg)\n".to_owned()])
-        .chain(tables)
-        .chain(resources.iter().map(ResourceResults::table))
-        .chain(answers.map(answers::table))
-        .chain([format!("\n```text{NOTES}\n```\n")])
-        .collect()
+    let tables = tables.chain(resources.iter().map(ResourceResults::table));
+    format!(
+        "# Peers\n\nWritten by `just bench-peers`; see the [benchmark method](benchmarks.md).\n\n\
+         - {}\n{targets}\n![Peers](peers.svg)\n{}\n```text{NOTES}\n```\n",
+        facts.join("\n- "),
+        tables.map(|table| table.to_string()).collect::<String>(),
+    )
 }
 
-/// Renders the Markdown table of one scenario, followed by its notes.
-pub(crate) fn table(results: &ScenarioResults) -> String {
-    let table = if results.scenario.is_timed() {
+/// Returns the table of one scenario, with its notes.
+pub(crate) fn table(results: &ScenarioResults) -> Table {
+    let mut table = if results.scenario.is_timed() {
         timed_table(results)
     } else {
         cost_table(results)
     };
-    if results.notes.is_empty() {
-        return table;
+    for note in &results.notes {
+        table.note(note.clone());
     }
-    format!("{table}\n{}\n", results.notes.join(" "))
+    table
 }
 
-/// Renders the Markdown table of a scenario that measures CPU time.
-fn cost_table(results: &ScenarioResults) -> String {
-    // If the reference peer is missing, compare with the first build.
-    let peer = results
-        .row(results.scenario.peer())
-        .or_else(|| results.rows.first());
-    let mut text = format!(
-        "\n## {}\n\n| server | us/query | quartiles | x {} | qps | client us | lost % | MiB |\n\
-         |---|---|---|---|---|---|---|---|\n",
-        results.scenario.title(),
-        peer.map_or("", |peer| &peer.name),
+/// Returns the table of a scenario that measures CPU time.
+fn cost_table(results: &ScenarioResults) -> Table {
+    // If the reference peer is not selected, compare with the first build.
+    let peer = results.row(results.scenario.peer());
+    let peer = peer.unwrap_or_else(|| &results.rows[0]);
+    let columns = format!(
+        "server | us/query | quartiles | x {} | qps | {LAST_COLUMNS}",
+        peer.name
     );
+    let mut table = Table::new(results.scenario.title(), &columns);
     for row in &results.rows {
-        let (lower, upper) = quartiles(row.samples.iter().map(|sample| sample.cost));
-        let ratio = peer.map(|peer| median(ratios(row, peer, |sample| sample.cost)));
-        let line = format!(
-            "| {} | {:.2} | {lower:.2} to {upper:.2} | {} | {:.0} | {:.1} | {:.2} | {:.1} |\n",
+        let [lower, upper] = quartiles(row.samples.iter().map(|sample| sample.cost));
+        table.row(format!(
+            "{} | {:.2} | {lower:.2} to {upper:.2} | {:.3} | {:.0} | {}",
             row.name,
-            cost(row),
-            ratio.map_or_else(String::new, |ratio| format!("{ratio:.3}")),
-            median(row.samples.iter().map(|sample| sample.qps)),
-            median(row.samples.iter().map(|sample| sample.client_cost)),
-            median(row.samples.iter().map(|sample| sample.lost)),
-            mebibytes(row.resident_kib),
-        );
-        text += &line;
+            row.median(|sample| sample.cost),
+            median(ratios(row, peer, |sample| sample.cost)),
+            row.median(|sample| sample.qps),
+            last_cells(row),
+        ));
     }
-    text
+    table
 }
 
-/// Renders the Markdown table of a latency scenario.
-fn timed_table(results: &ScenarioResults) -> String {
-    let mut text = format!(
-        "\n## {}\n\n| server | p50 | p99 | p99, quartiles | qps | us/query | client us | lost % | \
-         MiB |\n|---|---|---|---|---|---|---|---|---|\n",
-        results.scenario.title(),
-    );
+/// Returns the table of a scenario that measures latency.
+fn timed_table(results: &ScenarioResults) -> Table {
+    let columns = format!("server | p50 | p99 | p99, quartiles | qps | us/query | {LAST_COLUMNS}");
+    let mut table = Table::new(results.scenario.title(), &columns);
     for row in &results.rows {
-        let (lower, upper) = quartiles(row.samples.iter().map(|sample| sample.p99));
-        text += &format!(
-            "| {} | {:.0} | {:.0} | {lower:.0} to {upper:.0} | {:.0} | {:.2} | {:.1} | {:.2} | {:.1} |\n",
+        let [lower, upper] = quartiles(row.samples.iter().map(|sample| sample.p99));
+        table.row(format!(
+            "{} | {:.0} | {:.0} | {lower:.0} to {upper:.0} | {:.0} | {:.2} | {}",
             row.name,
-            p50(row),
-            p99(row),
-            median(row.samples.iter().map(|sample| sample.qps)),
-            cost(row),
-            median(row.samples.iter().map(|sample| sample.client_cost)),
-            median(row.samples.iter().map(|sample| sample.lost)),
-            mebibytes(row.resident_kib),
-        );
+            row.median(|sample| sample.p50),
+            row.median(|sample| sample.p99),
+            row.median(|sample| sample.qps),
+            row.median(|sample| sample.cost),
+            last_cells(row),
+        ));
     }
-    text
+    table
 }
 
-/// Returns a server's median CPU time per response, in microseconds.
-pub(crate) fn cost(row: &ServerResults) -> f64 {
-    median(row.samples.iter().map(|sample| sample.cost))
-}
+/// The columns with which both kinds of table end.
+const LAST_COLUMNS: &str = "client us | lost % | MiB";
 
-/// Returns the median over all rounds of a server's p50 latency, in microseconds.
-pub(crate) fn p50(row: &ServerResults) -> f64 {
-    median(row.samples.iter().map(|sample| sample.p50))
-}
-
-/// Returns the median over all rounds of a server's p99 latency, in microseconds.
-pub(crate) fn p99(row: &ServerResults) -> f64 {
-    median(row.samples.iter().map(|sample| sample.p99))
+fn last_cells(row: &ServerResults) -> String {
+    format!(
+        "{:.1} | {:.2} | {:.1}",
+        row.median(|sample| sample.client_cost),
+        row.median(|sample| sample.lost),
+        mebibytes(row.resident_kib),
+    )
 }
 
 /// Returns the ratio of the peer's value to our own for each round.
 pub(crate) fn ratios(
     own: &ServerResults,
     peer: &ServerResults,
-    metric: impl Fn(&RoundSample) -> f64,
-) -> impl Iterator<Item = f64> {
+    metric: fn(&RoundSample) -> f64,
+) -> Vec<f64> {
     let pairs = own.samples.iter().zip(&peer.samples);
-    pairs.map(move |(own, peer)| metric(peer) / metric(own))
-}
-
-/// Returns the median. For an even count it is the mean of the two middle values.
-pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
-    let values = sorted(values);
-    let middle = values.len() / 2;
-    let upper = values.get(middle).copied().unwrap_or(f64::NAN);
-    if values.len() % 2 == 1 {
-        return upper;
-    }
-    let lower = middle.checked_sub(1).and_then(|below| values.get(below));
-    lower.copied().unwrap_or(f64::NAN).midpoint(upper)
-}
-
-/// Returns the lower and upper quartiles.
-pub(crate) fn quartiles(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
-    let values = sorted(values);
-    let at = |index: usize| values.get(index).copied().unwrap_or(f64::NAN);
-    (at(values.len() / 4), at(values.len() * 3 / 4))
-}
-
-fn sorted(values: impl IntoIterator<Item = f64>) -> Vec<f64> {
-    let mut values: Vec<f64> = values.into_iter().collect();
-    values.sort_by(f64::total_cmp);
-    values
-}
-
-pub(crate) fn mebibytes(kib: u64) -> f64 {
-    f64::from(u32::try_from(kib).unwrap_or(u32::MAX)) / 1024.0
+    pairs
+        .map(|(own, peer)| metric(peer) / metric(own))
+        .collect()
 }

@@ -1,44 +1,40 @@
 //! Measurements of single features: their memory, disk space and search time, dynamic updates, and
 //! answers from etcd. They are taken only for the first Portolan binary.
 
-#[path = "resources/etcd.rs"]
 mod etcd;
-#[path = "resources/history.rs"]
 mod history;
-#[path = "resources/lists.rs"]
 mod lists;
-#[path = "resources/updates.rs"]
 mod updates;
 
 use std::time::Duration;
 
 use portolan_testkit::wait::pause;
 
-use crate::features::ForwarderFeature;
+use super::{NAMES, setup};
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
-use crate::options::QueryBenchOptions;
-use crate::servers::{BenchServer, PortolanVariant, ServerPlacement, ServerRole};
-use crate::{load, servers};
+use crate::options::Options;
+use crate::servers::features::ForwarderFeature;
+use crate::servers::{
+    MeasuredServer, PORTOLAN, PortolanVariant, ServerPlacement, ServerRole, start_peer,
+    start_portolan,
+};
+use crate::table::Table;
 
-/// A measurement of the resources that a feature takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResourceScenario {
-    /// The memory of a block list, at rest and while it is replaced.
-    ListMemory,
-    /// The memory, disk space and search time of the query history.
-    HistorySize,
-    /// The memory of forwarded zones.
-    ForwardMemory,
-    /// The rate and latency of durable dynamic updates.
-    Updates,
-    /// The cost of answers from etcd's keys.
-    Etcd,
-}
+type Measurement = fn(&Options) -> anyhow::Result<ResourceResults>;
+
+/// The measurements, by their names on the command line.
+pub(crate) const RESOURCE_PARTS: [(&str, Measurement); 5] = [
+    ("blocklist-size", lists::measure_block_list),
+    ("querylog-size", history::measure),
+    ("forwards-size", lists::measure_forwarded_zones),
+    ("updates", updates::measure),
+    ("etcd", etcd::measure),
+];
 
 /// The figures of one resource scenario.
 pub(crate) struct ResourceResults {
-    pub(crate) title: String,
+    title: String,
     pub(crate) figures: Vec<ResourceFigure>,
     /// Whether the table has a column for each quantity, rather than a row for each figure.
     has_columns: bool,
@@ -54,65 +50,9 @@ pub(crate) struct ResourceFigure {
 
 /// Starts caching forwarders in front of one upstream.
 struct ForwarderFactory<'a> {
-    options: &'a QueryBenchOptions,
+    options: &'a Options,
     names: NameSet,
-    upstream: BenchServer,
-}
-
-impl ResourceScenario {
-    pub(crate) const ALL: [Self; 5] = [
-        Self::ListMemory,
-        Self::HistorySize,
-        Self::ForwardMemory,
-        Self::Updates,
-        Self::Etcd,
-    ];
-
-    /// Returns the scenario's name on the command line.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            Self::ListMemory => "blocklist-size",
-            Self::HistorySize => "querylog-size",
-            Self::ForwardMemory => "forwards-size",
-            Self::Updates => "updates",
-            Self::Etcd => "etcd",
-        }
-    }
-
-    /// Describes the requirements of the scenario, which is skipped if one is missing.
-    pub(crate) fn requirements(self) -> &'static str {
-        match self {
-            Self::ListMemory | Self::HistorySize | Self::ForwardMemory => "knotd",
-            Self::Updates => "dnsperf, root privileges, and a TMPDIR that is on a disk",
-            Self::Etcd => "etcd and etcdctl",
-        }
-    }
-
-    /// Takes the measurements. Returns `None` if one of the requirements is missing.
-    pub(crate) fn run(
-        self,
-        options: &QueryBenchOptions,
-    ) -> anyhow::Result<Option<ResourceResults>> {
-        let measure = match self {
-            Self::ListMemory => lists::measure_block_list,
-            Self::HistorySize => history::measure,
-            Self::ForwardMemory => lists::measure_forwarded_zones,
-            Self::Updates => return updates::measure(options),
-            Self::Etcd => return etcd::measure(options),
-        };
-        let names = NameSet::new(options.names);
-        let Some(upstream) = servers::knot(&names, ServerPlacement::on(CpuAffinity::First))? else {
-            return Ok(None);
-        };
-        let (name, address) = names.sample();
-        upstream.await_answer(&name, address)?;
-        let factory = ForwarderFactory {
-            options,
-            names,
-            upstream,
-        };
-        measure(&factory).map(Some)
-    }
+    upstream: MeasuredServer,
 }
 
 impl ResourceResults {
@@ -132,8 +72,8 @@ impl ResourceResults {
         }
     }
 
-    fn add(&mut self, server: &BenchServer, quantity: &'static str, value: f64) {
-        self.add_row(server.name(), [(quantity, value)]);
+    fn add(&mut self, server: &MeasuredServer, quantity: &'static str, value: f64) {
+        self.add_row(&server.name, [(quantity, value)]);
     }
 
     fn add_row(&mut self, server: &str, figures: impl IntoIterator<Item = (&'static str, f64)>) {
@@ -146,89 +86,90 @@ impl ResourceResults {
         }
     }
 
-    /// Renders the figures as a Markdown table.
-    pub(crate) fn table(&self) -> String {
+    pub(crate) fn table(&self) -> Table {
         if self.has_columns {
             return self.table_with_columns();
         }
-        let head = format!(
-            "\n## {}\n\n| server | quantity | value |\n|---|---|---|\n",
-            self.title
-        );
-        let rows = self.figures.iter();
-        let rows =
-            rows.map(|it| format!("| {} | {} | {:.1} |\n", it.server, it.quantity, it.value));
-        [head].into_iter().chain(rows).collect()
+        let mut table = Table::new(&self.title, "server | quantity | value");
+        for figure in &self.figures {
+            let (server, quantity) = (&figure.server, figure.quantity);
+            table.row(format!("{server} | {quantity} | {:.1}", figure.value));
+        }
+        table
     }
 
-    /// Renders a row for each server, with three digits or more for values from 1.
-    fn table_with_columns(&self) -> String {
-        let mut text = format!("\n## {}\n\n", self.title);
-        let rows = self.figures.chunk_by(|a, b| a.server == b.server);
-        for (index, row) in rows.enumerate() {
-            if index == 0 {
-                let quantities: Vec<_> = row.iter().map(|it| it.quantity).collect();
-                let rule = "---|".repeat(row.len());
-                text += &format!("| server | {} |\n|---|{rule}\n", quantities.join(" | "));
-            }
-            let values = row.iter().map(|it| match it.value {
-                0.0 | 100.0.. => format!("{:.0}", it.value),
-                10.0.. => format!("{:.1}", it.value),
-                _ => format!("{:.2}", it.value),
+    /// Returns a table with a row for each server, and three digits or more for values from 1.
+    fn table_with_columns(&self) -> Table {
+        let rows = || self.figures.chunk_by(|a, b| a.server == b.server);
+        let quantities: Vec<_> = rows().take(1).flatten().map(|it| it.quantity).collect();
+        let mut table = Table::new(&self.title, &format!("server | {}", quantities.join(" | ")));
+        for row in rows() {
+            let values = row.iter().map(|figure| match figure.value {
+                0.0 | 100.0.. => format!(" | {:.0}", figure.value),
+                10.0.. => format!(" | {:.1}", figure.value),
+                _ => format!(" | {:.2}", figure.value),
             });
-            let server = row.first().map(|it| it.server.clone());
-            let cells: Vec<_> = server.into_iter().chain(values).collect();
-            text += &format!("| {} |\n", cells.join(" | "));
+            table.row(row[0].server.clone() + &values.collect::<String>());
         }
-        text
+        table
     }
 }
 
-impl ForwarderFactory<'_> {
-    /// Starts the server `name` and waits until it answers. Returns `None` for a peer that is not
-    /// selected or not installed.
+impl<'a> ForwarderFactory<'a> {
+    /// Starts the upstream.
+    fn new(options: &'a Options) -> anyhow::Result<Self> {
+        let names = NameSet::new(options.names.unwrap_or(NAMES));
+        Ok(Self {
+            options,
+            upstream: setup::start_upstream(&names)?,
+            names,
+        })
+    }
+
+    /// Returns whether `name` is Portolan or a selected peer.
+    fn is_selected(&self, name: &str) -> bool {
+        name == PORTOLAN || self.options.has_peer(name)
+    }
+
+    /// Starts the server `name` and waits until it answers.
     fn start(
         &self,
         name: &str,
         feature: Option<ForwarderFeature>,
-    ) -> anyhow::Result<Option<BenchServer>> {
-        let cache_size = self.names.count().saturating_mul(4);
-        let role = ServerRole::Forwarder(self.upstream.address().port(), cache_size);
+    ) -> anyhow::Result<MeasuredServer> {
+        let role = ServerRole::Forwarder(self.upstream.address.port(), self.names.count() * 4);
         let placement = ServerPlacement {
             feature,
             ..ServerPlacement::on(CpuAffinity::Second)
         };
-        let server = match (name, self.options.builds.first()) {
-            (servers::PORTOLAN, Some(build)) => Some(servers::portolan(
-                build,
-                role,
-                placement,
-                PortolanVariant::Default,
-            )?),
-            (servers::DNSMASQ, _) if self.options.has_peer(name) => {
-                servers::dnsmasq(role, placement)?
-            }
-            (servers::UNBOUND, _) if self.options.has_peer(name) => {
-                servers::unbound(role, placement)?
-            }
-            _ => None,
+        let build = self.options.first_build();
+        let server = match name {
+            PORTOLAN => start_portolan(build, role, placement, PortolanVariant::Default)?,
+            _ => start_peer(name, role, placement)?,
         };
-        if let Some(server) = &server {
-            let (name, address) = self.names.sample();
-            server.await_answer(&name, address)?;
-        }
+        let (name, address) = self.names.sample();
+        server.await_answer(&name, address)?;
         Ok(server)
     }
 }
 
 /// Returns a server's anonymous memory in bytes, once it has had the time to free what it no longer
 /// needs.
-fn settled_bytes(server: &BenchServer) -> anyhow::Result<f64> {
+fn settled_bytes(server: &MeasuredServer) -> anyhow::Result<f64> {
     pause(SETTLING_TIME);
-    Ok(load::number(server.process.anonymous_kib()?) * 1024.0)
+    Ok(server.process.anonymous_kib()? as f64 * 1024.0)
 }
 
 const SETTLING_TIME: Duration = Duration::from_millis(1200);
+
+/// Returns the number of rounds for updates and etcd, and their duration in milliseconds. They are
+/// longer than those of queries, because some servers take 100 ms for a response.
+fn long_rounds(options: &Options) -> (u32, u32) {
+    (
+        options.rounds.unwrap_or(7),
+        options.milliseconds.unwrap_or(700),
+    )
+}
 
 pub(crate) const BYTES_PER_NAME: &str = "bytes of memory per name";
 pub(crate) const LIST_MIB: &str = "MiB of memory for the list";

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use portolan_testkit::wait::clock;
 
-use crate::features::{ForwarderFeature, LOG_FILE};
+use super::scenario::QueryScenario;
+use super::{MILLISECONDS, NAMES, ROUNDS};
 use crate::load::RoundSample;
-use crate::load_spec::{LoadShape, LoadSpec, NameSelection};
+use crate::load::spec::{LoadShape, LoadSpec, NameSelection};
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
-use crate::options::QueryBenchOptions;
-use crate::scenario::QueryScenario;
-use crate::servers::BenchServer;
-use crate::{load, names};
+use crate::options::Options;
+use crate::servers::features::{ForwarderFeature, LOG_FILE};
+use crate::servers::{ECHO, MeasuredServer};
+use crate::{load, names, statistics};
 
 /// The measurements of all servers in one scenario.
 pub(crate) struct ScenarioResults {
@@ -37,7 +38,7 @@ pub(crate) struct ServerResults {
 
 /// A server and load setting that is measured once per round, with its samples so far.
 struct MeasurementSeries<'a> {
-    server: &'a BenchServer,
+    server: &'a MeasuredServer,
     load: SeriesLoad,
     /// The interval between queries of an open-loop load.
     pause: Duration,
@@ -66,12 +67,19 @@ impl ScenarioResults {
     }
 }
 
+impl ServerResults {
+    /// Returns the median of a quantity over all rounds.
+    pub(crate) fn median(&self, quantity: fn(&RoundSample) -> f64) -> f64 {
+        statistics::median(self.samples.iter().map(quantity))
+    }
+}
+
 impl MeasurementSeries<'_> {
     /// Returns the name of the row.
     fn name(&self) -> String {
-        let server = self.server.name();
+        let server = &self.server.name;
         match self.load {
-            SeriesLoad::Usual => server.to_owned(),
+            SeriesLoad::Usual => server.clone(),
             SeriesLoad::Churning => format!("{server}, 100 changes/s"),
             SeriesLoad::Blocked(_) => format!("{server}, blocked names"),
         }
@@ -94,7 +102,7 @@ impl MeasurementSeries<'_> {
         }
         let file = File::open(self.server.process.directory().join(LOG_FILE))?;
         let lines = BufReader::new(file).split(b'\n').count();
-        Ok(Some(load::number(lines as u64)))
+        Ok(Some(lines as f64))
     }
 
     /// Describes what `work` counted in all rounds. A server that skipped this work
@@ -103,7 +111,7 @@ impl MeasurementSeries<'_> {
         let Some(work) = self.work()?.map(|work| work - self.work_before) else {
             return Ok(None);
         };
-        let name = self.server.name();
+        let name = &self.server.name;
         Ok(Some(if self.load == SeriesLoad::Churning {
             let rate = work / self.elapsed.as_secs_f64();
             format!("`{name}` applied {rate:.0} changes per second.")
@@ -116,20 +124,16 @@ impl MeasurementSeries<'_> {
     }
 }
 
-/// Measures a scenario. Returns `None` if a required program is not installed.
-pub(crate) fn run(
-    scenario: QueryScenario,
-    options: &QueryBenchOptions,
-) -> anyhow::Result<Option<ScenarioResults>> {
-    let names = scenario.names(options.names);
-    let Some(stage) = scenario.start_servers(&names, options)? else {
-        return Ok(None);
-    };
+/// Measures a scenario.
+pub(crate) fn run(scenario: QueryScenario, options: &Options) -> anyhow::Result<ScenarioResults> {
+    let names = scenario.names(options.names.unwrap_or(NAMES));
+    let stage = scenario.start_servers(&names, options)?;
     let (name, address) = scenario.sample(&names);
-    for server in stage.servers.iter().filter(|server| !server.is_echo()) {
+    for server in stage.servers.iter().filter(|server| server.name != ECHO) {
         server.await_answer(&name, address)?;
         if let Some(ForwarderFeature::Blocklist(_)) = server.feature {
-            server.await_blocked(&names::listed(0))?;
+            // The upstream refuses listed names, so only the list can deny them.
+            server.await_denial(&names::listed(0))?;
         }
     }
     let mut turns = Vec::new();
@@ -138,7 +142,7 @@ pub(crate) fn run(
         let pause = pause(scenario, server, &names, stage.client, cost)?;
         let second = match server.feature {
             Some(ForwarderFeature::Blocklist(count)) => Some(SeriesLoad::Blocked(count)),
-            _ => server.has_churn().then_some(SeriesLoad::Churning),
+            _ => server.churn.is_some().then_some(SeriesLoad::Churning),
         };
         for load in [SeriesLoad::Usual].into_iter().chain(second) {
             let mut series = MeasurementSeries {
@@ -153,14 +157,11 @@ pub(crate) fn run(
             turns.push(series);
         }
     }
-    let milliseconds = u64::from(options.milliseconds);
-    for round in 1..=scenario.rounds(options.rounds) {
-        // Rotate which server goes first.
-        let start = usize::try_from(round)? % turns.len();
-        let (last, first) = turns.split_at_mut(start);
-        for turn in first.iter_mut().chain(last) {
+    let milliseconds = options.milliseconds.unwrap_or(MILLISECONDS);
+    for round in 1..=scenario.rounds(options.rounds.unwrap_or(ROUNDS)) {
+        for turn in load::in_turn(&mut turns, round) {
             let run = LoadSpec {
-                server: turn.server.address(),
+                server: turn.server.address,
                 shape: scenario.shape(turn.pause),
                 selection: match turn.load {
                     SeriesLoad::Blocked(count) => NameSelection::Listed(count),
@@ -170,9 +171,11 @@ pub(crate) fn run(
                 milliseconds,
             };
             let start = clock();
-            turn.server.set_churn(turn.load == SeriesLoad::Churning);
+            let churn = turn.server.churn.as_ref();
+            let churn = churn.filter(|_| turn.load == SeriesLoad::Churning);
+            churn.inspect(|churn| churn.set(true));
             let sample = load::measure(turn.server, &run, stage.client);
-            turn.server.set_churn(false);
+            churn.inspect(|churn| churn.set(false));
             turn.elapsed += start.elapsed();
             turn.samples.push(sample?);
         }
@@ -186,18 +189,18 @@ pub(crate) fn run(
             resident_kib: turn.server.resident_kib()?,
         })
     });
-    Ok(Some(ScenarioResults {
+    Ok(ScenarioResults {
         scenario,
         rows: rows.collect::<anyhow::Result<_>>()?,
         notes,
-    }))
+    })
 }
 
 /// Returns the interval between open-loop queries. `cost` is the server's CPU time per response
 /// under a closed-loop load, in microseconds.
 fn pause(
     scenario: QueryScenario,
-    server: &BenchServer,
+    server: &MeasuredServer,
     names: &NameSet,
     client: CpuAffinity,
     cost: f64,
@@ -209,7 +212,7 @@ fn pause(
     let mut pause = half_load_interval(cost);
     for _ in 0..2 {
         let run = LoadSpec {
-            server: server.address(),
+            server: server.address,
             shape: scenario.shape(pause),
             selection: scenario.selection(names, 0),
             edns: false,
@@ -228,13 +231,14 @@ fn half_load_interval(cost: f64) -> Duration {
 /// Warms up a server's caches and returns its CPU time per response, in microseconds.
 fn warm_up(
     scenario: QueryScenario,
-    server: &BenchServer,
+    server: &MeasuredServer,
     names: &NameSet,
     client: CpuAffinity,
 ) -> anyhow::Result<f64> {
-    let is_short = scenario.is_timed() || scenario == QueryScenario::Tcp || scenario.is_miss();
+    let is_short =
+        scenario.is_timed() || matches!(scenario, QueryScenario::Tcp | QueryScenario::CacheMiss);
     let run = LoadSpec {
-        server: server.address(),
+        server: server.address,
         shape: match scenario {
             QueryScenario::Tcp => LoadShape::Tcp,
             _ => LoadShape::Many,
@@ -246,15 +250,12 @@ fn warm_up(
     let cost = load::measure(server, &run, client)?.cost;
     // dnsdist caches answers separately for each transport.
     if let shape @ LoadShape::Encrypted(_) = scenario.shape(PAUSE) {
-        load::measure(
-            server,
-            &LoadSpec {
-                shape,
-                milliseconds: 3000,
-                ..run
-            },
-            client,
-        )?;
+        let run = LoadSpec {
+            shape,
+            milliseconds: 3000,
+            ..run
+        };
+        load::measure(server, &run, client)?;
     }
     Ok(cost)
 }

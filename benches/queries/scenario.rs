@@ -1,10 +1,10 @@
-//! The scenarios of the query benchmark and their loads.
+//! The configurations and loads under which queries are measured.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use crate::encrypted::EncryptedTransport;
-use crate::load_spec::{LoadShape, NameSelection};
+use crate::load::encrypted::EncryptedTransport;
+use crate::load::spec::{LoadShape, NameSelection};
 use crate::names::NameSet;
 use crate::{names, servers};
 
@@ -225,11 +225,6 @@ impl QueryScenario {
             Self::Nxdomain => NameSelection::Absent(names.count()),
             _ => NameSelection::Known(names.count()),
         }
-    }
-
-    /// Returns whether every name is queried only once.
-    pub(crate) fn is_miss(self) -> bool {
-        self == Self::CacheMiss
     }
 
     /// Returns a name that the servers resolve, and its address.

@@ -1,173 +1,108 @@
 //! Starts the servers that take part in each scenario.
 
-use crate::features::ForwarderFeature;
+use super::LIST_NAMES;
+use super::scenario::QueryScenario;
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
-use crate::options::{PortolanBuild, QueryBenchOptions};
-use crate::scenario::QueryScenario;
-use crate::servers::{BenchServer, PortolanVariant, ServerPlacement, ServerRole};
-use crate::{machine, servers};
+use crate::options::Options;
+use crate::servers::features::ForwarderFeature;
+use crate::servers::{
+    COREDNS, DNSDIST, DNSMASQ, ECHO, HICKORY, KNOT, MeasuredServer, NAMED, NSD, PORTOLAN,
+    PortolanVariant, RECURSOR, ServerPlacement, ServerRole, UNBOUND, USUAL_COREDNS, start_peer,
+    start_portolan,
+};
 
 /// The running servers of a scenario, and the core for its client.
 pub(crate) struct ScenarioSetup {
     /// The servers that are measured.
-    pub(crate) servers: Vec<BenchServer>,
+    pub(crate) servers: Vec<MeasuredServer>,
     /// Their upstream, in forwarding scenarios.
-    _upstream: Option<BenchServer>,
+    _upstream: Option<MeasuredServer>,
     /// The core that the client runs on.
     pub(crate) client: CpuAffinity,
 }
 
-/// A builder that starts the servers that the options select.
-struct ServerListBuilder<'a> {
-    options: &'a QueryBenchOptions,
-    started: Vec<BenchServer>,
-}
-
-impl<'a> ServerListBuilder<'a> {
-    fn new(options: &'a QueryBenchOptions) -> Self {
-        Self {
-            options,
-            started: Vec::new(),
-        }
-    }
-
-    /// Starts a server for each Portolan build.
-    fn add_builds(
-        &mut self,
-        start: impl Fn(&PortolanBuild) -> anyhow::Result<BenchServer>,
-    ) -> anyhow::Result<()> {
-        for build in &self.options.builds {
-            self.started.push(start(build)?);
-        }
-        Ok(())
-    }
-
-    /// Starts the peer `name` if it is selected and installed.
-    fn add(
-        &mut self,
-        name: &str,
-        start: impl FnOnce() -> anyhow::Result<Option<BenchServer>>,
-    ) -> anyhow::Result<()> {
-        if self.options.has_peer(name) {
-            self.started.extend(start()?);
-        }
-        Ok(())
-    }
-}
-
 impl QueryScenario {
-    /// Starts the servers. Returns `None` if a required program is not installed.
+    /// Starts each Portolan binary and the selected peers.
     pub(crate) fn start_servers(
         self,
         names: &NameSet,
-        options: &QueryBenchOptions,
-    ) -> anyhow::Result<Option<ScenarioSetup>> {
-        let encryption = self.encryption();
-        if self == Self::Handshake && !machine::is_installed("openssl") {
-            return Ok(None);
+        options: &Options,
+    ) -> anyhow::Result<ScenarioSetup> {
+        let forwarders = self.forwarders(options.list_names.unwrap_or(LIST_NAMES));
+        if forwarders.is_empty() {
+            return self.start_local_servers(names, options);
         }
-        let forwards = matches!(self, Self::CacheHit | Self::CacheMiss) || self.compares_features();
-        if encryption.is_none() && !forwards {
-            return self.start_local_servers(names, options).map(Some);
-        }
-        // Knot is the upstream and shares the client's core.
-        let Some(upstream) = servers::knot(names, ServerPlacement::on(CpuAffinity::First))? else {
-            return Ok(None);
-        };
-        let (name, address) = self.sample(names);
-        upstream.await_answer(&name, address)?;
+        let upstream = start_upstream(names)?;
         let cache_size = match self {
             // Disable the cache. Otherwise a cache full of unused names would be measured, and
             // dnsmasq's becomes slow.
             Self::CacheMiss => 0,
-            _ => names.count().saturating_mul(4),
+            _ => names.count() * 4,
         };
-        let role = ServerRole::Forwarder(upstream.address().port(), cache_size);
-        let placement = ServerPlacement {
-            encryption,
-            ..ServerPlacement::on(CpuAffinity::Second)
-        };
-        let mut servers = ServerListBuilder::new(options);
-        servers.add_builds(|build| {
-            servers::portolan(build, role, placement, PortolanVariant::Default)
-        })?;
-        if self.compares_features() {
-            self.add_feature_servers(&mut servers, role)?;
-        } else {
-            servers.add(servers::UNBOUND, || servers::unbound(role, placement))?;
-            servers.add(servers::DNSDIST, || servers::dnsdist(role, placement))?;
+        let role = ServerRole::Forwarder(upstream.address.port(), cache_size);
+        let mut servers = Vec::new();
+        for (name, feature) in [(PORTOLAN, None)].into_iter().chain(forwarders) {
+            let placement = ServerPlacement {
+                encryption: self.encryption(),
+                feature,
+                ..ServerPlacement::on(CpuAffinity::Second)
+            };
+            if name == PORTOLAN {
+                for build in &options.builds {
+                    servers.push(start_portolan(
+                        build,
+                        role,
+                        placement,
+                        PortolanVariant::Default,
+                    )?);
+                }
+            } else if options.has_peer(name) {
+                servers.push(start_peer(name, role, placement)?);
+            }
         }
-        if matches!(self, Self::CacheHit | Self::CacheMiss) {
-            servers.add(servers::DNSMASQ, || servers::dnsmasq(role, placement))?;
-            servers.add(servers::NAMED, || servers::named(role, names, placement))?;
-            servers.add(servers::RECURSOR, || servers::recursor(role, placement))?;
-            servers.add(servers::HICKORY, || servers::hickory(role, placement))?;
-            servers.add(servers::COREDNS, || {
-                servers::coredns(role, placement, false)
-            })?;
-        }
-        Ok(Some(ScenarioSetup {
-            servers: servers.started,
+        Ok(ScenarioSetup {
+            servers,
             _upstream: Some(upstream),
             client: CpuAffinity::First,
-        }))
+        })
     }
 
-    /// Starts the forwarders that are compared with the bare one.
-    fn add_feature_servers(
-        self,
-        servers: &mut ServerListBuilder<'_>,
-        role: ServerRole<'_>,
-    ) -> anyhow::Result<()> {
+    /// Returns the forwarders that are compared with a bare Portolan, each with its feature. There
+    /// are none in a scenario with local names.
+    fn forwarders(self, list_names: u32) -> Vec<(&'static str, Option<ForwarderFeature>)> {
         use ForwarderFeature::{
             Blocklist, DenyForAll, DenyForNamedClients, ForwardBlocks, ForwardLines, Log,
             ManyRules, QueryHistory, Rules,
         };
-        let with = |feature| ServerPlacement {
-            feature,
-            ..ServerPlacement::on(CpuAffinity::Second)
-        };
-        let list = Blocklist(servers.options.list_names);
-        let (lines, blocks) = (
-            ForwardLines(FORWARDED_ZONES),
-            ForwardBlocks(FORWARDED_ZONES),
-        );
-        let own: &[_] = match self {
-            Self::Rules => &[Rules, ManyRules],
-            Self::Log => &[Log],
-            Self::Forwards => &[lines, blocks],
-            Self::Blocklist => &[list],
-            Self::QueryHistory => &[QueryHistory],
-            _ => &[DenyForAll, DenyForNamedClients],
-        };
-        for &feature in own {
-            servers.add_builds(|build| {
-                servers::portolan(build, role, with(Some(feature)), PortolanVariant::Default)
-            })?;
-        }
-        let unbound = |feature| move || servers::unbound(role, with(feature));
-        let dnsmasq = |feature| move || servers::dnsmasq(role, with(Some(feature)));
-        let coredns = |feature| move || servers::coredns(role, with(Some(feature)), false);
+        let alike =
+            |names: &[&'static str], feature| names.iter().map(|name| (*name, feature)).collect();
         match self {
-            Self::Rules => {
-                servers.add(servers::UNBOUND, unbound(None))?;
-                servers.add(servers::COREDNS, coredns(Rules))
-            }
-            Self::Log => {
-                servers.add(servers::DNSMASQ, dnsmasq(Log))?;
-                servers.add(servers::COREDNS, coredns(Log))
-            }
-            Self::Forwards => {
-                servers.add(servers::UNBOUND, unbound(Some(lines)))?;
-                servers.add(servers::DNSMASQ, dnsmasq(lines))
-            }
-            Self::Blocklist => {
-                servers.add(servers::DNSMASQ, dnsmasq(list))?;
-                servers.add(servers::UNBOUND, unbound(Some(list)))
-            }
-            Self::QueryHistory => servers.add(servers::DNSMASQ, dnsmasq(Log)),
-            _ => Ok(()),
+            Self::CacheHit | Self::CacheMiss => alike(
+                &[UNBOUND, DNSDIST, DNSMASQ, NAMED, RECURSOR, HICKORY, COREDNS],
+                None,
+            ),
+            Self::Tls | Self::Https | Self::Handshake => alike(&[UNBOUND, DNSDIST], None),
+            Self::Log => alike(&[PORTOLAN, DNSMASQ, COREDNS], Some(Log)),
+            Self::Blocklist => alike(&[PORTOLAN, DNSMASQ, UNBOUND], Some(Blocklist(list_names))),
+            Self::Rules => vec![
+                (PORTOLAN, Some(Rules)),
+                (PORTOLAN, Some(ManyRules)),
+                (UNBOUND, None),
+                (COREDNS, Some(Rules)),
+            ],
+            Self::Forwards => vec![
+                (PORTOLAN, Some(ForwardLines(FORWARDED_ZONES))),
+                (PORTOLAN, Some(ForwardBlocks(FORWARDED_ZONES))),
+                (UNBOUND, Some(ForwardLines(FORWARDED_ZONES))),
+                (DNSMASQ, Some(ForwardLines(FORWARDED_ZONES))),
+            ],
+            Self::QueryHistory => vec![(PORTOLAN, Some(QueryHistory)), (DNSMASQ, Some(Log))],
+            Self::Clients => vec![
+                (PORTOLAN, Some(DenyForAll)),
+                (PORTOLAN, Some(DenyForNamedClients)),
+            ],
+            _ => Vec::new(),
         }
     }
 
@@ -175,76 +110,83 @@ impl QueryScenario {
     fn start_local_servers(
         self,
         names: &NameSet,
-        options: &QueryBenchOptions,
+        options: &Options,
     ) -> anyhow::Result<ScenarioSetup> {
         let role = match self {
             Self::Zone | Self::Nxdomain => ServerRole::Zone(names),
             _ => ServerRole::Local(names),
         };
-        let is_zone = matches!(role, ServerRole::Zone(_));
-        let placement = ServerPlacement {
+        let (core, client, workers) = match self {
+            Self::Two => (CpuAffinity::Any, CpuAffinity::Any, 2),
             // Knot always pins itself to the first core, so all servers use that one.
-            core: if self == Self::Two {
-                CpuAffinity::Any
-            } else {
-                CpuAffinity::First
-            },
-            v6: self == Self::V6,
-            encryption: None,
-            feature: None,
-            workers: if self == Self::Two { 2 } else { 1 },
+            _ => (CpuAffinity::First, CpuAffinity::Second, 1),
         };
-        let mut servers = ServerListBuilder::new(options);
+        let placement = ServerPlacement {
+            v6: self == Self::V6,
+            workers,
+            ..ServerPlacement::on(core)
+        };
         let variants: &[_] = match self {
             Self::Many => &[PortolanVariant::Default, PortolanVariant::NoMetrics],
             Self::Few => &[PortolanVariant::Default, PortolanVariant::NoSegments],
             Self::Churn => &[PortolanVariant::Churn],
             _ => &[PortolanVariant::Default],
         };
+        let mut servers = Vec::new();
         for variant in variants {
-            servers.add_builds(|build| servers::portolan(build, role, placement, *variant))?;
-        }
-        if self == Self::Many {
-            servers.add(servers::COREDNS, || servers::coredns(role, placement, true))?;
-        }
-        if self != Self::Churn {
-            servers.add(servers::KNOT, || servers::knot(names, placement))?;
-            servers.add(servers::NSD, || servers::nsd(names, placement))?;
-            // The time that hickory takes to deny a name grows with the size of the zone.
-            if self != Self::Nxdomain {
-                servers.add(servers::HICKORY, || servers::hickory(role, placement))?;
-            }
-            if !is_zone {
-                servers.add(servers::UNBOUND, || servers::unbound(role, placement))?;
-            }
-            // CoreDNS closes a connection after 128 queries, and the client does not reconnect.
-            if self != Self::Tcp {
-                servers.add(servers::COREDNS, || {
-                    servers::coredns(role, placement, false)
-                })?;
+            for build in &options.builds {
+                servers.push(start_portolan(build, role, placement, *variant)?);
             }
         }
-        // The slower servers skip some scenarios to save time.
-        if !matches!(self, Self::Churn | Self::Edns | Self::V6) {
-            servers.add(servers::NAMED, || servers::named(role, names, placement))?;
-        }
-        // dnsmasq has one thread and forks for each connection.
-        if matches!(self, Self::Many | Self::Few | Self::Large | Self::Latency) {
-            servers.add(servers::DNSMASQ, || servers::dnsmasq(role, placement))?;
-        }
-        if !matches!(self, Self::Churn | Self::Tcp | Self::Nxdomain) {
-            servers.add(servers::ECHO, || servers::echo(placement))?;
+        for name in [
+            USUAL_COREDNS,
+            KNOT,
+            NSD,
+            HICKORY,
+            UNBOUND,
+            COREDNS,
+            NAMED,
+            DNSMASQ,
+            ECHO,
+        ] {
+            if self.has_local_peer(name) && options.has_peer(name) {
+                servers.push(start_peer(name, role, placement)?);
+            }
         }
         Ok(ScenarioSetup {
-            servers: servers.started,
+            servers,
             _upstream: None,
-            client: if self == Self::Two {
-                CpuAffinity::Any
-            } else {
-                CpuAffinity::Second
-            },
+            client,
         })
     }
+
+    /// Returns whether a peer takes part in this scenario with local names.
+    fn has_local_peer(self, name: &str) -> bool {
+        match name {
+            _ if self == Self::Churn => false,
+            USUAL_COREDNS => self == Self::Many,
+            // The time that hickory takes to deny a name grows with the size of the zone.
+            HICKORY => self != Self::Nxdomain,
+            UNBOUND => !matches!(self, Self::Zone | Self::Nxdomain),
+            // CoreDNS closes a connection after 128 queries, and the client does not reconnect.
+            COREDNS => self != Self::Tcp,
+            // BIND skips some scenarios to save time.
+            NAMED => !matches!(self, Self::Edns | Self::V6),
+            // dnsmasq has one thread and forks for each connection.
+            DNSMASQ => matches!(self, Self::Many | Self::Few | Self::Large | Self::Latency),
+            ECHO => !matches!(self, Self::Tcp | Self::Nxdomain),
+            _ => true,
+        }
+    }
+}
+
+/// Starts Knot DNS as the upstream of forwarders. It shares the first core with their client.
+pub(crate) fn start_upstream(names: &NameSet) -> anyhow::Result<MeasuredServer> {
+    let placement = ServerPlacement::on(CpuAffinity::First);
+    let upstream = start_peer(KNOT, ServerRole::Zone(names), placement)?;
+    let (name, address) = names.sample();
+    upstream.await_answer(&name, address)?;
+    Ok(upstream)
 }
 
 /// The number of forwarded zones in the scenario `forwards`.

@@ -1,6 +1,5 @@
 //! Container churn on a fake engine, applied while a server is under load.
 
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -8,15 +7,18 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_testkit::docker::{EngineControl, FakeContainer, FakeDocker};
+use portolan_testkit::docker::EngineControl;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
-use crate::machine;
+use super::engine::{ContainerEngine, container};
+use crate::machine::CpuAffinity;
 
 /// A fake engine that starts and stops containers continuously while enabled. It stays off the
 /// server's core, so that only the server's own work can delay a query.
 pub(crate) struct ContainerChurn {
+    /// The directive that serves the engine's containers.
+    pub(super) directive: String,
     /// Whether churn is enabled.
     is_on: Arc<AtomicBool>,
     /// Dropping this sender stops the thread.
@@ -26,19 +28,20 @@ pub(crate) struct ContainerChurn {
 }
 
 impl ContainerChurn {
-    /// Starts an engine with its socket at `path`, with churn disabled.
-    pub(crate) fn start(path: &Path) -> anyhow::Result<Self> {
+    /// Starts an engine with churn disabled.
+    pub(super) fn start() -> anyhow::Result<Self> {
         let is_on = Arc::new(AtomicBool::new(false));
-        let (on, path) = (Arc::clone(&is_on), path.to_owned());
+        let on = Arc::clone(&is_on);
         let (end, ended) = oneshot::channel();
         let (started, has_started) = mpsc::sync_channel(1);
         let thread = thread::Builder::new().name("engine".to_owned());
         let thread = thread.spawn(move || {
-            machine::leave_server_core()?;
+            CpuAffinity::Spare.pin_thread()?;
             let runtime = Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
-                let engine = FakeDocker::start(path)?;
-                started.send(())?;
+                let engine = ContainerEngine::start()?;
+                // Lingering names would expire while another server is being measured.
+                started.send(engine.directive("linger 0"))?;
                 tokio::select! {
                     () = change_containers(engine.control(), &on) => {}
                     _ = ended => {}
@@ -46,11 +49,12 @@ impl ContainerChurn {
                 Ok(())
             })
         })?;
-        if has_started.recv().is_err() {
+        let Ok(directive) = has_started.recv() else {
             let result = thread.join().ok().context("the engine panicked")?;
             return Err(result.err().context("the engine stopped")?);
-        }
+        };
         Ok(Self {
+            directive,
             is_on,
             end: Some(end),
             thread: Some(thread),
@@ -82,11 +86,11 @@ async fn change_containers(control: EngineControl, is_on: &AtomicBool) {
             continue;
         }
         // Each container is removed by the change after the one that started it.
-        let container = number / 2 % CONTAINERS;
-        let id = format!("{container:064x}");
+        let index = number / 2 % CONTAINERS;
+        let id = format!("{index:064x}");
         if number.is_multiple_of(2) {
-            let name = format!("churn{container}.example.org");
-            control.run(FakeContainer::new(&id, "coredns.host.name", &name));
+            let name = format!("churn{index}.example.org");
+            control.run(container(&id, &name));
         } else {
             control.destroy(&id);
         }

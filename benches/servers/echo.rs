@@ -14,6 +14,23 @@ use nix::sys::socket::{
     SockaddrLike, bind, recvmmsg, sendmmsg, setsockopt, socket,
 };
 
+use super::{ECHO, MeasuredServer, POLL_INTERVAL, ServerCommand, ServerPlacement};
+use crate::names::ZONE;
+
+/// The argument that makes this program the echo server. An address and a thread count follow.
+pub(crate) const FLAG: &str = "--echo";
+
+/// Starts this program as the echo server, and waits until it answers.
+pub(super) fn start(placement: ServerPlacement) -> anyhow::Result<MeasuredServer> {
+    let command = ServerCommand::new(ECHO, &std::env::current_exe()?, placement);
+    let arguments = format!("{FLAG} '{}' {}", command.address, placement.workers);
+    let server = command.arguments(&arguments).start()?;
+    server.poll("a response", POLL_INTERVAL, || {
+        server.look_up(ZONE).is_some()
+    })?;
+    Ok(server)
+}
+
 /// Answers forever in `workers` threads, each with its own socket.
 pub(crate) fn run(address: SocketAddr, workers: u32) -> anyhow::Result<()> {
     let work = move || match address {

@@ -1,4 +1,4 @@
-//! An etcd server with `SkyDNS` keys, and the DNS servers that answer from it.
+//! An etcd server with SkyDNS keys, and the DNS servers that answer from it.
 
 use std::io::{Seek as _, Write as _};
 use std::net::SocketAddr;
@@ -6,38 +6,27 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 
-use super::{BenchServer, COREDNS, PORTOLAN, ServerCommand, ServerPlacement};
+use super::{COREDNS, MeasuredServer, PORTOLAN, ServerCommand, ServerPlacement, peers};
 use crate::machine;
 use crate::names::{NameSet, ZONE};
-use crate::options::QueryBenchOptions;
+use crate::options::PortolanBuild;
 
-/// Starts etcd and stores one key for each of `names`. Returns `None` if etcd or etcdctl is not
-/// installed.
-pub(crate) fn etcd(
-    names: &NameSet,
-    placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let Some(etcdctl) = machine::find_program("etcdctl") else {
-        return Ok(None);
-    };
-    let (address, peer) = (placement.address(), placement.address());
-    let command = ServerCommand {
-        name: "etcd".to_owned(),
-        program: "etcd".to_owned(),
-        arguments: format!(
-            "--name bench --data-dir data --max-txn-ops {KEYS_PER_TRANSACTION} \
-             --listen-client-urls http://{address} --advertise-client-urls http://{address} \
-             --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
-             --initial-cluster bench=http://{peer} --logger zap --log-level error"
-        ),
-        files: Vec::new(),
-        address,
-    };
-    let Some(server) = command.start_if_installed(placement)? else {
-        return Ok(None);
-    };
+/// Starts etcd and stores one key for each of `names`.
+pub(crate) fn start(names: &NameSet, placement: ServerPlacement) -> anyhow::Result<MeasuredServer> {
+    let etcdctl = machine::find_program("etcdctl")?;
+    let command = ServerCommand::outside("etcd", "etcd", placement)?;
+    let address = command.address;
+    let peer = SocketAddr::new(address.ip(), free_port());
+    let arguments = format!(
+        "--name bench --data-dir data --max-txn-ops {KEYS_PER_TRANSACTION} \
+         --listen-client-urls http://{address} --advertise-client-urls http://{address} \
+         --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
+         --initial-cluster bench=http://{peer} --logger zap --log-level error"
+    );
+    let server = command.arguments(&arguments).start()?;
     eventually(|| commit(&etcdctl, address, &[]))
         .with_context(|| format!("etcd does not start: {}", server.process.lines().join("\n")))?;
     let requests = names.etcd_requests();
@@ -45,42 +34,23 @@ pub(crate) fn etcd(
     for requests in requests.chunks(KEYS_PER_TRANSACTION) {
         commit(&etcdctl, address, requests)?;
     }
-    Ok(Some(server))
+    Ok(server)
 }
 
-/// Starts the DNS server `name` with the `etcd` directive. Returns `None` for CoreDNS if it is not
-/// selected or not installed.
-pub(crate) fn etcd_reader(
+/// Starts the DNS server `name`, one of [`READERS`], with the `etcd` directive.
+pub(crate) fn start_reader(
     name: &str,
-    etcd: &BenchServer,
+    build: &PortolanBuild,
+    etcd: &MeasuredServer,
     placement: ServerPlacement,
-    options: &QueryBenchOptions,
-) -> anyhow::Result<Option<BenchServer>> {
+) -> anyhow::Result<MeasuredServer> {
     let exact = if name == EXACT_PORTOLAN { "exact" } else { "" };
     let directive = format!("etcd {{\n endpoint http://{}\n {exact}\n }}", etcd.address);
-    if name != COREDNS {
-        let command = super::portolan::with_directives(name, &directive, placement, options)?;
-        return command.start(placement).map(Some);
-    }
-    let Some(program) = machine::find_program(COREDNS).filter(|_| options.has_peer(COREDNS)) else {
-        return Ok(None);
+    let command = match name {
+        COREDNS => peers::coredns_without_corefile(name, placement)?.server_block(ZONE, &directive),
+        _ => ServerCommand::compared_portolan(name, build, &directive, placement),
     };
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
-    let corefile = format!("{ZONE}:{port} {{\n bind {ip}\n {directive}\n}}\n");
-    ServerCommand {
-        name: COREDNS.to_owned(),
-        program: "env".to_owned(),
-        arguments: format!(
-            "GOMAXPROCS={} '{}' -quiet -conf Corefile",
-            placement.workers,
-            program.display(),
-        ),
-        files: vec![("Corefile", corefile)],
-        address,
-    }
-    .start(placement)
-    .map(Some)
+    command.start()
 }
 
 /// Commits `requests`, which are lines of `etcdctl txn`, in one transaction.
@@ -107,8 +77,8 @@ fn commit(etcdctl: &Path, etcd: SocketAddr, requests: &[&str]) -> anyhow::Result
     Ok(())
 }
 
-/// The report names of the servers that [`etcd_reader`] starts.
-pub(crate) const ETCD_READERS: [&str; 3] = [PORTOLAN, EXACT_PORTOLAN, COREDNS];
+/// The report names of the servers that answer from etcd.
+pub(crate) const READERS: [&str; 3] = [PORTOLAN, EXACT_PORTOLAN, COREDNS];
 
 /// The report name of Portolan with `etcd { exact }`.
 const EXACT_PORTOLAN: &str = "portolan, exact";

@@ -30,7 +30,7 @@ pub(crate) enum ForwarderFeature {
 
 impl ForwarderFeature {
     /// Returns the text that follows the server's name in reports.
-    pub(crate) fn label(self) -> &'static str {
+    pub(super) fn label(self) -> &'static str {
         match self {
             Self::Rules => "3 rules",
             Self::ManyRules => "3,000 rules",

@@ -1,108 +1,162 @@
 //! The third-party servers that Portolan is compared with.
 
-use super::{BenchServer, ServerCommand, ServerPlacement, ServerRole};
-use crate::encrypted;
-use crate::encrypted::EncryptedTransport;
-use crate::features::{ForwarderFeature, LOG_FILE};
+use anyhow::bail;
+
+use super::features::{ForwarderFeature, LOG_FILE};
+use super::portolan::forwarding_directives;
+use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole, echo};
+use crate::load::encrypted::{self, EncryptedTransport};
 use crate::names::{NameSet, ZONE};
 
-/// Starts dnsmasq with a hosts file or as a caching forwarder.
-pub(crate) fn dnsmasq(
+pub(crate) const COREDNS: &str = "coredns";
+pub(crate) const DNSDIST: &str = "dnsdist";
+pub(crate) const DNSMASQ: &str = "dnsmasq";
+pub(crate) const ECHO: &str = "echo";
+pub(crate) const HICKORY: &str = "hickory";
+pub(crate) const KNOT: &str = "knot";
+pub(crate) const NAMED: &str = "named";
+pub(crate) const NSD: &str = "nsd";
+pub(crate) const RECURSOR: &str = "recursor";
+pub(crate) const UNBOUND: &str = "unbound";
+
+/// The report name of CoreDNS with its typical plugins.
+pub(crate) const USUAL_COREDNS: &str = "coredns, prometheus errors cache";
+
+/// The names that `--peers` accepts.
+pub(crate) const PEERS: [&str; 10] = [
+    KNOT, NSD, UNBOUND, DNSMASQ, NAMED, DNSDIST, RECURSOR, HICKORY, COREDNS, ECHO,
+];
+
+/// Starts the peer with this report name. Fails if its program is missing.
+pub(crate) fn start_peer(
+    name: &str,
     role: ServerRole<'_>,
     placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
-    let (arguments, files) = match role {
-        ServerRole::Local(names) | ServerRole::Zone(names) => (
-            "-C /dev/null --addn-hosts=\"$PWD/hosts.txt\" --local-ttl=60".to_owned(),
-            vec![("hosts.txt", names.hosts())],
+) -> anyhow::Result<MeasuredServer> {
+    use ServerRole::{Forwarder, Local, Zone};
+    let command = match (name, role) {
+        (COREDNS | USUAL_COREDNS, _) => coredns(name, role, placement),
+        (DNSDIST, Forwarder(upstream, cache_size)) => dnsdist(upstream, cache_size, placement),
+        (DNSMASQ, _) => dnsmasq(role, placement),
+        (ECHO, _) => return echo::start(placement),
+        (HICKORY, _) => hickory(role, placement),
+        (KNOT, Local(names) | Zone(names)) => knot(names, KNOT_WITHOUT_JOURNAL, "", placement),
+        (NAMED, _) => named_in_role(role, placement),
+        (NSD, Local(names) | Zone(names)) => nsd(names, placement),
+        (RECURSOR, Forwarder(upstream, cache_size)) => recursor(upstream, cache_size, placement),
+        (UNBOUND, _) => unbound(role, placement),
+        _ => bail!("{name} cannot take this role"),
+    };
+    command?.start()
+}
+
+/// Configures CoreDNS with only the necessary plugins or, by its `name`, with the typical ones.
+fn coredns(
+    name: &str,
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+) -> anyhow::Result<ServerCommand> {
+    let command = coredns_without_corefile(name, placement)?;
+    let (command, stage) = match role {
+        ServerRole::Local(names) => (
+            command.file("hosts.txt", &names.hosts()),
+            "hosts hosts.txt {\n ttl 60\n no_reverse\n reload 0\n }".to_owned(),
+        ),
+        ServerRole::Zone(names) => (
+            command.file("zone.txt", &names.zone()),
+            format!("file zone.txt {ZONE}"),
         ),
         ServerRole::Forwarder(upstream, cache_size) => (
+            command,
+            forwarding_directives(upstream, cache_size, placement)
+                + " {\n max_concurrent 20000\n }",
+        ),
+    };
+    let usual = match name {
+        USUAL_COREDNS => "prometheus $HTTP\n errors\n cache\n",
+        _ => "",
+    };
+    Ok(command.server_block(".", &format!("{usual} {stage}")))
+}
+
+pub(super) fn coredns_without_corefile(
+    name: &str,
+    placement: ServerPlacement,
+) -> anyhow::Result<ServerCommand> {
+    let arguments = format!("-quiet -conf Corefile {}", placement.log_redirection());
+    let command = ServerCommand::outside(name, "coredns", placement)?.arguments(&arguments);
+    Ok(command.env("GOMAXPROCS", &placement.workers.to_string()))
+}
+
+/// Configures dnsmasq with a hosts file or as a caching forwarder.
+fn dnsmasq(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(DNSMASQ, "dnsmasq", placement)?;
+    let (ip, port) = command.endpoint();
+    let (command, arguments) = match role {
+        ServerRole::Local(names) | ServerRole::Zone(names) => (
+            command.file("hosts.txt", &names.hosts()),
+            "-C /dev/null --addn-hosts=\"$PWD/hosts.txt\" --local-ttl=60".to_owned(),
+        ),
+        ServerRole::Forwarder(upstream, cache_size) => (
+            command.file(
+                "dnsmasq.conf",
+                &placement.feature_text(|it| it.for_dnsmasq(upstream)),
+            ),
             format!(
                 "-C dnsmasq.conf --server=127.0.0.1#{upstream} --cache-size={cache_size} \
                  --dns-forward-max=10000"
             ),
-            vec![(
-                "dnsmasq.conf",
-                placement.feature_text(|it| it.for_dnsmasq(upstream)),
-            )],
         ),
     };
     let log = match placement.feature {
         Some(ForwarderFeature::Log) => format!("\"$PWD/{LOG_FILE}\""),
         _ => "-".to_owned(),
     };
-    ServerCommand {
-        name: DNSMASQ.to_owned(),
-        program: "dnsmasq".to_owned(),
-        arguments: format!(
-            "-k --user=root --no-resolv --no-hosts --pid-file= --log-facility={log} \
-             --bind-interfaces --listen-address={ip} --port={port} {arguments}"
-        ),
-        files,
-        address,
-    }
-    .start_if_installed(placement)
+    Ok(command.arguments(&format!(
+        "-k --user=root --no-resolv --no-hosts --pid-file= --log-facility={log} \
+         --bind-interfaces --listen-address={ip} --port={port} {arguments}"
+    )))
 }
 
-/// Starts Knot as an authoritative server. It pins itself to the first core.
-pub(crate) fn knot(
+/// Configures Knot DNS as an authoritative server, with further `zone_settings` and further
+/// `sections` before that of the zone. It pins itself to the first core.
+pub(super) fn knot(
     names: &NameSet,
+    zone_settings: &str,
+    sections: &str,
     placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
-    let workers = placement.workers;
+) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(KNOT, "knotd", placement)?.arguments("-c knot.conf");
+    let ((ip, port), workers) = (command.endpoint(), placement.workers);
     let configuration = format!(
         "server:\n  rundir: .\n  listen: {ip}@{port}\n  udp-workers: {workers}\n  tcp-workers: 1\n  \
-         background-workers: 1\nlog:\n- target: stderr\n  any: warning\n\
-         database:\n  storage: .\nzone:\n- domain: {ZONE}\n  storage: .\n  file: zone.txt\n  \
-         journal-content: none\n  zonefile-sync: -1\n"
+         background-workers: 1\nlog:\n- target: stderr\n  any: warning\ndatabase:\n  storage: .\n\
+         {sections}zone:\n- domain: {ZONE}\n  storage: .\n  file: zone.txt\n{zone_settings}"
     );
-    ServerCommand {
-        name: KNOT.to_owned(),
-        program: "knotd".to_owned(),
-        arguments: "-c knot.conf".to_owned(),
-        files: vec![("zone.txt", names.zone()), ("knot.conf", configuration)],
-        address,
-    }
-    .start_if_installed(placement)
+    let command = command.file("zone.txt", &names.zone());
+    Ok(command.file("knot.conf", &configuration))
 }
 
-/// Starts NSD as an authoritative server. Debian's default rate limit of 200 per second is
+/// Configures NSD as an authoritative server. Debian's default rate limit of 200 per second is
 /// disabled, and so are the NS records that it adds to each response.
-pub(crate) fn nsd(
-    names: &NameSet,
-    placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
-    let workers = placement.workers;
+fn nsd(names: &NameSet, placement: ServerPlacement) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(NSD, "nsd", placement)?.arguments("-d -c nsd.conf");
+    let ((ip, port), workers) = (command.endpoint(), placement.workers);
     let configuration = format!(
-        "server:\n  server-count: {workers}\n  reuseport: yes\n  ip-address: {ip}@{port}\n  username: \"\"\n  \
-         chroot: \"\"\n  zonesdir: \".\"\n  database: \"\"\n  pidfile: \"\"\n  \
+        "server:\n  server-count: {workers}\n  reuseport: yes\n  ip-address: {ip}@{port}\n  \
+         username: \"\"\n  chroot: \"\"\n  zonesdir: \".\"\n  database: \"\"\n  pidfile: \"\"\n  \
          zonelistfile: \"zones.list\"\n  xfrdfile: \"xfrd.state\"\n  xfrdir: \".\"\n  \
-         minimal-responses: yes\n  rrl-ratelimit: 0\n  rrl-whitelist-ratelimit: 0\nremote-control:\n  control-enable: no\n\
-         zone:\n  name: {ZONE}\n  zonefile: zone.txt\n"
+         minimal-responses: yes\n  rrl-ratelimit: 0\n  rrl-whitelist-ratelimit: 0\n\
+         remote-control:\n  control-enable: no\nzone:\n  name: {ZONE}\n  zonefile: zone.txt\n"
     );
-    ServerCommand {
-        name: NSD.to_owned(),
-        program: "nsd".to_owned(),
-        arguments: "-d -c nsd.conf".to_owned(),
-        files: vec![("zone.txt", names.zone()), ("nsd.conf", configuration)],
-        address,
-    }
-    .start_if_installed(placement)
+    let command = command.file("zone.txt", &names.zone());
+    Ok(command.file("nsd.conf", &configuration))
 }
 
-/// Starts Unbound with local data or as a caching forwarder.
-pub(crate) fn unbound(
-    role: ServerRole<'_>,
-    placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
+/// Configures Unbound with local data or as a caching forwarder.
+fn unbound(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(UNBOUND, "unbound", placement)?;
+    let ((ip, port), workers) = (command.endpoint(), placement.workers);
     let role = match role {
         ServerRole::Local(names) | ServerRole::Zone(names) => {
             format!("  local-zone: \"{ZONE}.\" static\n{}", names.local_data())
@@ -114,9 +168,8 @@ pub(crate) fn unbound(
             placement.feature_text(|it| it.for_unbound(upstream)),
         ),
     };
-    let workers = placement.workers;
     let tls = placement.encryption.map_or_else(String::new, |encryption| {
-        let port = encrypted::address(address).port();
+        let port = encrypted::address(command.address).port();
         let kind = match encryption {
             EncryptedTransport::Tls => "tls",
             EncryptedTransport::Https => "https",
@@ -128,111 +181,93 @@ pub(crate) fn unbound(
     });
     let configuration = format!(
         "server:\n{tls}  interface: {ip}\n  port: {port}\n  username: \"\"\n  chroot: \"\"\n  \
-         directory: \".\"\n  pidfile: \"\"\n  use-syslog: no\n  num-threads: {workers}\n  incoming-num-tcp: 100\n  \
-         so-reuseport: yes\n  msg-cache-slabs: {workers}\n  rrset-cache-slabs: {workers}\n  \
-         infra-cache-slabs: {workers}\n  module-config: \"iterator\"\n  minimal-responses: yes\n{role}\
+         directory: \".\"\n  pidfile: \"\"\n  use-syslog: no\n  num-threads: {workers}\n  \
+         incoming-num-tcp: 100\n  so-reuseport: yes\n  msg-cache-slabs: {workers}\n  \
+         rrset-cache-slabs: {workers}\n  infra-cache-slabs: {workers}\n  \
+         module-config: \"iterator\"\n  minimal-responses: yes\n{role}\
          remote-control:\n  control-enable: no\n"
     );
-    ServerCommand {
-        name: UNBOUND.to_owned(),
-        program: "unbound".to_owned(),
-        arguments: "-d -c unbound.conf".to_owned(),
-        files: vec![("unbound.conf", configuration)],
-        address,
-    }
-    .start_if_installed(placement)
+    let command = command.arguments("-d -c unbound.conf");
+    Ok(command.file("unbound.conf", &configuration))
 }
 
-/// Starts BIND as an authoritative server or as a caching forwarder.
-pub(crate) fn named(
+/// Configures BIND as an authoritative server or as a caching forwarder.
+fn named_in_role(
     role: ServerRole<'_>,
-    names: &NameSet,
     placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
-    let (role, zone) = match role {
-        ServerRole::Local(_) | ServerRole::Zone(_) => (
-            "  recursion no;\n".to_owned(),
-            format!("zone \"{ZONE}\" {{ type primary; file \"zone.txt\"; }};\n"),
-        ),
-        // BIND's cache cannot be disabled.
-        ServerRole::Forwarder(upstream, _) => (
-            format!(
-                "  recursion yes;\n  forward only;\n  dnssec-validation no;\n  \
-                 recursive-clients 20000;\n  \
-                 forwarders {{ 127.0.0.1 port {upstream}; }};\n"
-            ),
-            String::new(),
-        ),
-    };
+) -> anyhow::Result<ServerCommand> {
+    match role {
+        ServerRole::Local(names) | ServerRole::Zone(names) => {
+            let zone = format!("zone \"{ZONE}\" {{ type primary; file \"zone.txt\"; }};");
+            Ok(named("recursion no;", &zone, placement)?.file("zone.txt", &names.zone()))
+        }
+        ServerRole::Forwarder(upstream, _) => {
+            let options = format!(
+                "recursion yes; forward only; recursive-clients 20000; \
+                 forwarders {{ 127.0.0.1 port {upstream}; }};"
+            );
+            named(&options, "", placement)
+        }
+    }
+}
+
+/// Configures BIND with further `options` and `statements`.
+pub(super) fn named(
+    options: &str,
+    statements: &str,
+    placement: ServerPlacement,
+) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(NAMED, "named", placement)?;
+    let (ip, port) = command.endpoint();
     let listen = if placement.v6 {
-        format!("listen-on {{ none; }};\n  listen-on-v6 port {port} {{ {ip}; }};")
+        format!("listen-on {{ none; }}; listen-on-v6 port {port} {{ {ip}; }};")
     } else {
-        format!("listen-on port {port} {{ {ip}; }};\n  listen-on-v6 {{ none; }};")
+        format!("listen-on port {port} {{ {ip}; }}; listen-on-v6 {{ none; }};")
     };
     let configuration = format!(
-        "options {{\n  directory \".\";\n  pid-file none;\n  session-keyfile none;\n  \
-         managed-keys-directory \".\";\n  {listen}\n  minimal-responses yes;\n  notify no;\n{role}}};\n\
-         controls {{ }};\nlogging {{ category default {{ null; }}; }};\n{zone}"
+        "options {{ directory \".\"; pid-file none; session-keyfile none; \
+         managed-keys-directory \".\"; {listen} minimal-responses yes; notify no; \
+         dnssec-validation no; {options} }};\n\
+         controls {{ }};\nlogging {{ category default {{ null; }}; }};\n{statements}\n"
     );
-    ServerCommand {
-        name: NAMED.to_owned(),
-        program: "named".to_owned(),
-        arguments: format!("-f -n {} -c named.conf", placement.workers),
-        files: vec![("zone.txt", names.zone()), ("named.conf", configuration)],
-        address,
-    }
-    .start_if_installed(placement)
+    let command = command.arguments(&format!("-f -n {} -c named.conf", placement.workers));
+    Ok(command.file("named.conf", &configuration))
 }
 
-/// Starts dnsdist as a caching load balancer. Returns `None` for other roles.
-pub(crate) fn dnsdist(
-    role: ServerRole<'_>,
+/// Configures dnsdist as a caching load balancer.
+fn dnsdist(
+    upstream: u16,
+    cache_size: u32,
     placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let ServerRole::Forwarder(upstream, cache_size) = role else {
-        return Ok(None);
-    };
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
+) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(DNSDIST, "dnsdist", placement)?;
+    let (address, other) = (command.address, encrypted::address(command.address));
     let cache = match cache_size {
         0 => String::new(),
-        cache_size => format!("getPool(\"\"):setCache(newPacketCache({cache_size}))\n"),
+        _ => format!("getPool(''):setCache(newPacketCache({cache_size}))\n"),
     };
-    let other = encrypted::address(address);
     let tls = match placement.encryption {
         None => String::new(),
-        Some(EncryptedTransport::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')\n"),
-        Some(EncryptedTransport::Https) => {
-            format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')\n")
-        }
+        Some(EncryptedTransport::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')"),
+        Some(EncryptedTransport::Https) => format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')"),
     };
     // Disable the security poll, which would contact PowerDNS's servers.
     let configuration = format!(
-        "setSecurityPollSuffix(\"\")\nsetLocal(\"{ip}:{port}\")\nsetMaxUDPOutstanding(65535)\n\
-         newServer{{address=\"127.0.0.1:{upstream}\", sockets=8, healthCheckMode=\"up\"}}\n{cache}{tls}"
+        "setSecurityPollSuffix('')\nsetLocal('{address}')\nsetMaxUDPOutstanding(65535)\n\
+         newServer{{address='127.0.0.1:{upstream}', sockets=8, healthCheckMode='up'}}\n{cache}{tls}"
     );
-    ServerCommand {
-        name: DNSDIST.to_owned(),
-        program: "dnsdist".to_owned(),
-        arguments: "--supervised --disable-syslog -C dnsdist.conf".to_owned(),
-        files: vec![("dnsdist.conf", configuration)],
-        address,
-    }
-    .start_if_installed(placement)
+    let command = command.arguments("--supervised --disable-syslog -C dnsdist.conf");
+    Ok(command.file("dnsdist.conf", &configuration))
 }
 
-/// Starts the `PowerDNS` Recursor as a caching forwarder. Returns `None` for other roles.
-pub(crate) fn recursor(
-    role: ServerRole<'_>,
+/// Configures the PowerDNS Recursor as a caching forwarder.
+fn recursor(
+    upstream: u16,
+    cache_size: u32,
     placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let ServerRole::Forwarder(upstream, cache_size) = role else {
-        return Ok(None);
-    };
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
+) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(RECURSOR, "pdns_recursor", placement)?;
+    let (ip, port) = command.endpoint();
     let cache = match cache_size {
         0 => "disable-packetcache=yes\n",
         _ => "",
@@ -242,67 +277,37 @@ pub(crate) fn recursor(
          security-poll-suffix=\n{cache}dnssec=off\ndont-query=\nquiet=yes\n\
          forward-zones-recurse=.=127.0.0.1:{upstream}\n"
     );
-    ServerCommand {
-        name: RECURSOR.to_owned(),
-        program: "pdns_recursor".to_owned(),
-        arguments: "--config-dir=. --daemon=no --disable-syslog".to_owned(),
-        files: vec![("recursor.conf", configuration)],
-        address,
-    }
-    .start_if_installed(placement)
+    let command = command.arguments("--config-dir=. --daemon=no --disable-syslog");
+    Ok(command.file("recursor.conf", &configuration))
 }
 
-/// Starts `hickory-dns`, the program built on the hickory-server library, as an authoritative
+/// Configures `hickory-dns`, the program built on the hickory-server library, as an authoritative
 /// server or as a caching forwarder. `-q` turns off its query log.
-pub(crate) fn hickory(
-    role: ServerRole<'_>,
-    placement: ServerPlacement,
-) -> anyhow::Result<Option<BenchServer>> {
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
-    let (zone, files) = match role {
+fn hickory(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<ServerCommand> {
+    let command = ServerCommand::outside(HICKORY, "hickory-dns", placement)?;
+    let ((ip, port), workers) = (command.endpoint(), placement.workers);
+    let (command, zone) = match role {
         ServerRole::Local(names) | ServerRole::Zone(names) => (
+            command.file("zone.txt", &names.zone()),
             format!("zone = '{ZONE}'\nzone_type = 'Primary'\nfile = 'zone.txt'\n"),
-            vec![("zone.txt", names.zone())],
         ),
         ServerRole::Forwarder(upstream, cache_size) => (
+            command,
             format!(
                 "zone = '.'\nzone_type = 'External'\n[zones.stores]\ntype = 'forward'\n\
                  options = {{ cache_size = {cache_size}, max_active_requests = 10000 }}\n\
                  [[zones.stores.name_servers]]\nip = '127.0.0.1'\n\
                  connections = [{{ port = {upstream}, protocol = {{ type = 'udp' }} }}]\n"
             ),
-            Vec::new(),
         ),
     };
     let family = if placement.v6 { "ipv6" } else { "ipv4" };
-    let workers = placement.workers;
     let configuration = format!(
         "listen_addrs_{family} = ['{ip}']\nlisten_port = {port}\ndirectory = '.'\n\
          drop_privileges = false\nudp_socket = {{ sockets = {workers} }}\n[[zones]]\n{zone}"
     );
-    ServerCommand {
-        name: HICKORY.to_owned(),
-        program: "hickory-dns".to_owned(),
-        arguments: format!("-q --workers {workers} -c hickory.toml"),
-        files: [files, vec![("hickory.toml", configuration)]].concat(),
-        address,
-    }
-    .start_if_installed(placement)
+    let command = command.arguments(&format!("-q --workers {workers} -c hickory.toml"));
+    Ok(command.file("hickory.toml", &configuration))
 }
 
-pub(crate) const HICKORY: &str = "hickory";
-
-pub(crate) const KNOT: &str = "knot";
-
-pub(crate) const NSD: &str = "nsd";
-
-pub(crate) const UNBOUND: &str = "unbound";
-
-pub(crate) const DNSDIST: &str = "dnsdist";
-
-pub(crate) const DNSMASQ: &str = "dnsmasq";
-
-pub(crate) const NAMED: &str = "named";
-
-pub(crate) const RECURSOR: &str = "recursor";
+const KNOT_WITHOUT_JOURNAL: &str = "  journal-content: none\n  zonefile-sync: -1\n";

@@ -1,21 +1,14 @@
-//! Portolan as a benchmarked server.
+//! Portolan as a measured server.
 
-use std::net::{Ipv4Addr, SocketAddr};
-
-use anyhow::Context as _;
-use portolan_testkit::process;
-
-use super::{
-    BenchServer, NO_METRICS, NO_SEGMENTS, PORTOLAN, ServerCommand, ServerPlacement, ServerRole,
-};
-use crate::churn::ContainerChurn;
-use crate::encrypted::EncryptedTransport;
-use crate::features::{ForwarderFeature, LIST_FILE};
+use super::churn::ContainerChurn;
+use super::features::{ForwarderFeature, LIST_FILE, block_list};
+use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole};
+use crate::load::encrypted::{self, EncryptedTransport};
+use crate::machine::CpuAffinity;
 use crate::names::ZONE;
-use crate::options::{PortolanBuild, QueryBenchOptions};
-use crate::{encrypted, features};
+use crate::options::PortolanBuild;
 
-/// A configuration variant of Portolan in the query benchmark.
+/// A configuration variant of Portolan in the comparison of queries.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PortolanVariant {
     /// The default configuration, with metrics.
@@ -28,116 +21,118 @@ pub(crate) enum PortolanVariant {
     Churn,
 }
 
-/// Starts Portolan with its default features, modified by `variant`.
-pub(crate) fn portolan(
+impl ServerCommand {
+    /// Creates a command for Portolan on any core, with `directives` in a server block for `zone`.
+    /// `$HTTP` in them stands for the address of the server's metrics and console.
+    pub(crate) fn portolan(build: &PortolanBuild, zone: &str, directives: &str) -> Self {
+        let placement = ServerPlacement::on(CpuAffinity::Any);
+        Self::new(&build.label, &build.path, placement).server_block(zone, directives)
+    }
+
+    /// Creates a command for Portolan as it is compared with peers: with metrics, and with the
+    /// workers of `placement`. `directives` serve the benchmark's zone.
+    pub(super) fn compared_portolan(
+        name: &str,
+        build: &PortolanBuild,
+        directives: &str,
+        placement: ServerPlacement,
+    ) -> Self {
+        let workers = placement.workers;
+        let directives =
+            format!("errors\n prometheus $HTTP\n multisocket {workers}\n {directives}");
+        Self::new(name, &build.path, placement).server_block(ZONE, &directives)
+    }
+
+    /// Adds a Corefile with one server block.
+    pub(super) fn server_block(self, zone: &str, directives: &str) -> Self {
+        let (ip, port) = self.endpoint();
+        let directives = directives.replace("$HTTP", &self.http.to_string());
+        let corefile = format!("{zone}:{port} {{\n bind {ip}\n {directives}\n}}\n");
+        self.file("Corefile", &corefile)
+    }
+}
+
+/// Starts Portolan in `role`, with its default features as modified by `variant`.
+pub(crate) fn start_portolan(
     build: &PortolanBuild,
     role: ServerRole<'_>,
     placement: ServerPlacement,
     variant: PortolanVariant,
-) -> anyhow::Result<BenchServer> {
-    let address = placement.address();
-    let (ip, port) = (address.ip(), address.port());
-    let socket = std::env::temp_dir().join(format!("portolan-bench-{port}.sock"));
-    let metrics = (variant != PortolanVariant::NoMetrics)
-        .then(|| SocketAddr::from((Ipv4Addr::LOCALHOST, process::free_port())));
-    let prometheus = metrics.map_or_else(String::new, |it| format!("prometheus {it}"));
-    let segmentation = match variant {
-        PortolanVariant::NoSegments => "off",
-        _ => "on",
+) -> anyhow::Result<MeasuredServer> {
+    let (name, segmentation) = match variant {
+        PortolanVariant::Default | PortolanVariant::Churn => (PORTOLAN, "on"),
+        PortolanVariant::NoMetrics => (NO_METRICS, "on"),
+        PortolanVariant::NoSegments => (NO_SEGMENTS, "off"),
     };
-    let containers = match variant {
-        // Lingering names would expire while another server is being measured.
-        PortolanVariant::Churn => format!(
-            "docker-cluster {{\n docker_socket unix://{}\n host_ip 192.0.2.7\n linger 0\n }}",
-            socket.display()
-        ),
-        _ => String::new(),
+    let name = name.replace(PORTOLAN, &build.label);
+    let mut command = ServerCommand::new(&name, &build.path, placement);
+    let (ip, port) = command.endpoint();
+    let prometheus = match variant {
+        PortolanVariant::NoMetrics => String::new(),
+        _ => format!("prometheus {}", command.http),
     };
-    let churn = (variant == PortolanVariant::Churn).then(|| ContainerChurn::start(&socket));
-    let other = encrypted::address(address).port();
+    let other = encrypted::address(command.address).port();
     let (key, tls) = match placement.encryption {
         None => (String::new(), ""),
         Some(EncryptedTransport::Tls) => (format!("tls://.:{other}"), "tls cert.pem key.pem"),
         Some(EncryptedTransport::Https) => (format!("https://.:{other}"), "tls cert.pem key.pem"),
     };
-    let (stage, blocks) = (
-        stage(role, placement, variant),
-        placement.blocks(role, address),
-    );
+    let churn = (variant == PortolanVariant::Churn).then(ContainerChurn::start);
+    let churn = churn.transpose()?;
+    let mut blocks = String::new();
+    let stage = match role {
+        ServerRole::Local(names) => {
+            command = command.file("hosts.txt", &names.hosts());
+            match &churn {
+                Some(churn) => format!(
+                    "hosts hosts.txt {{\n fallthrough\n }}\n {}",
+                    churn.directive
+                ),
+                None => "hosts hosts.txt".to_owned(),
+            }
+        }
+        ServerRole::Zone(names) => {
+            command = command.file("zone.txt", &names.zone());
+            format!("file zone.txt {ZONE}")
+        }
+        ServerRole::Forwarder(upstream, cache_size) => {
+            if let Some(ForwarderFeature::Blocklist(count)) = placement.feature {
+                command = command.file(LIST_FILE, &block_list(count));
+            }
+            blocks = placement.feature_text(|feature| feature.blocks(command.address, upstream));
+            forwarding_directives(upstream, cache_size, placement)
+        }
+    };
     let corefile = format!(
         ".:{port} {key} {{\n {tls}\n bind {ip}\n errors\n {prometheus}\n multisocket {} {{\n \
-         segmentation {segmentation}\n }}\n {containers}\n {stage}\n}}\n{blocks}",
+         segmentation {segmentation}\n }}\n {stage}\n}}\n{blocks}",
         placement.workers
     );
-    let data = match (role, placement.feature) {
-        (ServerRole::Local(names), _) => Some(("hosts.txt", names.hosts())),
-        (ServerRole::Zone(names), _) => Some(("zone.txt", names.zone())),
-        (_, Some(ForwarderFeature::Blocklist(count))) => {
-            Some((LIST_FILE, features::block_list(count)))
-        }
-        _ => None,
-    };
-    let name = match variant {
-        PortolanVariant::Default | PortolanVariant::Churn => PORTOLAN,
-        PortolanVariant::NoMetrics => NO_METRICS,
-        PortolanVariant::NoSegments => NO_SEGMENTS,
-    };
-    let server = ServerCommand {
-        name: name.replace(PORTOLAN, &build.label),
-        program: build.path.to_str().context("a path in UTF-8")?.to_owned(),
-        arguments: placement.log_redirection(),
-        files: data.into_iter().chain([("Corefile", corefile)]).collect(),
-        address,
-    }
-    .start(placement)?;
-    Ok(BenchServer {
-        churn: churn.transpose()?,
-        metrics,
-        ..server
-    })
+    let command = command.arguments(&placement.log_redirection());
+    let server = command.file("Corefile", &corefile).start()?;
+    Ok(MeasuredServer { churn, ..server })
 }
 
-/// Returns the command that runs the first Portolan binary with its default features, and with
-/// `directives` in a server block for the zone.
-pub(super) fn with_directives(
-    name: &str,
-    directives: &str,
+/// Returns the directives of a forwarder, for Portolan or CoreDNS. `forward` comes last, so that
+/// properties can follow.
+pub(super) fn forwarding_directives(
+    upstream: u16,
+    cache_size: u32,
     placement: ServerPlacement,
-    options: &QueryBenchOptions,
-) -> anyhow::Result<ServerCommand> {
-    let build = options.builds.first().context("no binary")?;
-    let address = placement.address();
-    let (ip, port, metrics) = (address.ip(), address.port(), process::free_port());
-    let corefile = format!(
-        "{ZONE}:{port} {{\n bind {ip}\n errors\n prometheus 127.0.0.1:{metrics}\n \
-         multisocket {}\n {directives}\n}}\n",
-        placement.workers
-    );
-    Ok(ServerCommand {
-        name: name.to_owned(),
-        program: build.path.to_str().context("a path in UTF-8")?.to_owned(),
-        arguments: String::new(),
-        files: vec![("Corefile", corefile)],
-        address,
-    })
+) -> String {
+    let cache = match cache_size {
+        0 => String::new(),
+        _ => format!("cache 3600 {{\n success {cache_size}\n }}\n"),
+    };
+    let feature = placement.feature_text(|feature| feature.directives(upstream));
+    format!("{cache}{feature}forward . 127.0.0.1:{upstream}")
 }
 
-/// Returns the directives that answer queries.
-fn stage(role: ServerRole<'_>, placement: ServerPlacement, variant: PortolanVariant) -> String {
-    match role {
-        // Names that are not in the file may belong to containers.
-        ServerRole::Local(_) if variant == PortolanVariant::Churn => {
-            "hosts hosts.txt {\n fallthrough\n }".to_owned()
-        }
-        ServerRole::Local(_) => "hosts hosts.txt".to_owned(),
-        ServerRole::Zone(_) => format!("file zone.txt {ZONE}"),
-        ServerRole::Forwarder(upstream, cache_size) => {
-            let cache = match cache_size {
-                0 => String::new(),
-                cache_size => format!("cache 3600 {{\n success {cache_size}\n }}"),
-            };
-            let feature = placement.feature_text(|it| it.directives(upstream));
-            format!("{feature}forward . 127.0.0.1:{upstream}\n {cache}")
-        }
-    }
-}
+/// The report name of Portolan with the default configuration.
+pub(crate) const PORTOLAN: &str = "portolan";
+
+/// The report name of Portolan without metrics.
+pub(crate) const NO_METRICS: &str = "portolan, no metrics";
+
+/// The report name of Portolan without GRO and GSO.
+pub(crate) const NO_SEGMENTS: &str = "portolan, no GSO";

@@ -2,18 +2,18 @@
 
 use portolan_testkit::wait::clock;
 
-use super::{ANSWER_COST, ResourceResults};
-use crate::load::RoundSample;
-use crate::load_spec::{LoadShape, LoadSpec, NameSelection};
+use super::{ANSWER_COST, ResourceResults, long_rounds};
+use crate::load::spec::{LoadShape, LoadSpec, NameSelection};
+use crate::load::{self, RoundSample};
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
-use crate::options::QueryBenchOptions;
-use crate::servers::{BenchServer, ETCD_READERS, ServerPlacement};
-use crate::{account, load, report, servers};
+use crate::options::Options;
+use crate::servers::{COREDNS, MeasuredServer, ServerPlacement, etcd};
+use crate::statistics::{self, mebibytes, microseconds};
 
 /// A DNS server that answers from etcd, with its measurements so far.
 struct ReaderSeries {
-    server: BenchServer,
+    server: MeasuredServer,
     /// The time from the start of the server to its first correct answer, in milliseconds.
     start_time: f64,
     samples: Vec<RoundSample>,
@@ -21,43 +21,42 @@ struct ReaderSeries {
     etcd_costs: Vec<f64>,
 }
 
-/// Queries the servers in alternating rounds. Returns `None` if etcd is not installed.
-pub(super) fn measure(options: &QueryBenchOptions) -> anyhow::Result<Option<ResourceResults>> {
-    let names = NameSet::new(options.keys);
-    let Some(etcd) = servers::etcd(&names, ServerPlacement::on(CpuAffinity::Second))? else {
-        return Ok(None);
-    };
+/// Queries the servers in alternating rounds.
+pub(super) fn measure(options: &Options) -> anyhow::Result<ResourceResults> {
+    let names = NameSet::new(options.names.unwrap_or(100_000));
+    let etcd = etcd::start(&names, ServerPlacement::on(CpuAffinity::Second))?;
     let (sample, address) = names.sample();
     let mut all = Vec::new();
-    for name in ETCD_READERS {
-        let (start, placement) = (clock(), ServerPlacement::on(CpuAffinity::First));
-        if let Some(server) = servers::etcd_reader(name, &etcd, placement, options)? {
-            server.await_answer(&sample, address)?;
-            all.push(ReaderSeries {
-                server,
-                start_time: start.elapsed().as_secs_f64() * 1e3,
-                samples: Vec::new(),
-                etcd_costs: Vec::new(),
-            });
+    for name in etcd::READERS {
+        if name == COREDNS && !options.has_peer(name) {
+            continue;
         }
+        let (start, placement) = (clock(), ServerPlacement::on(CpuAffinity::First));
+        let server = etcd::start_reader(name, options.first_build(), &etcd, placement)?;
+        server.await_answer(&sample, address)?;
+        all.push(ReaderSeries {
+            server,
+            start_time: statistics::milliseconds(start.elapsed()),
+            samples: Vec::new(),
+            etcd_costs: Vec::new(),
+        });
     }
+    let (rounds, milliseconds) = long_rounds(options);
     // Round 0 is the warm-up.
-    for round in 0..=options.rounds {
-        let start = usize::try_from(round)? % all.len();
-        let (last, first) = all.split_at_mut(start);
-        for series in first.iter_mut().chain(last) {
+    for round in 0..=rounds {
+        for series in load::in_turn(&mut all, round) {
             let run = LoadSpec {
-                server: series.server.address(),
+                server: series.server.address,
                 shape: LoadShape::Many,
                 selection: NameSelection::Verified(names.count()),
                 edns: false,
-                milliseconds: u64::from(options.milliseconds),
+                milliseconds,
             };
-            let before = account::processor_time(etcd.pid())?;
+            let before = etcd.processor_time()?;
             let sample = load::measure(&series.server, &run, CpuAffinity::Second)?;
-            let used = account::processor_time(etcd.pid())?.saturating_sub(before);
+            let used = etcd.processor_time()?.saturating_sub(before);
             if round > 0 {
-                let etcd_cost = used.as_secs_f64() * 1e6 / sample.responses;
+                let etcd_cost = microseconds(used) / sample.responses;
                 series.etcd_costs.push(etcd_cost);
                 series.samples.push(sample);
             }
@@ -69,25 +68,28 @@ pub(super) fn measure(options: &QueryBenchOptions) -> anyhow::Result<Option<Reso
     );
     let mut results = ResourceResults::with_columns(title);
     for series in &all {
-        results.add_row(series.server.name(), series.figures()?);
+        results.add_row(&series.server.name, series.figures()?);
     }
-    Ok(Some(results))
+    Ok(results)
 }
 
 impl ReaderSeries {
     /// Returns the quantities of the server's row, with their values.
     fn figures(&self) -> anyhow::Result<[(&'static str, f64); 7]> {
         let median =
-            |value: fn(&RoundSample) -> f64| report::median(self.samples.iter().map(value));
+            |value: fn(&RoundSample) -> f64| statistics::median(self.samples.iter().map(value));
         let process = &self.server.process;
         Ok([
             (ANSWER_COST, median(|it| it.cost)),
-            ("etcd us/answer", report::median(self.etcd_costs.clone())),
+            (
+                "etcd us/answer",
+                statistics::median(self.etcd_costs.clone()),
+            ),
             ("qps", median(|it| it.qps)),
             ("lost %", median(|it| it.lost)),
             ("ms to the first answer", self.start_time),
-            ("MiB", report::mebibytes(process.resident_kib()?)),
-            ("peak MiB", report::mebibytes(process.peak_kib()?)),
+            ("MiB", mebibytes(process.resident_kib()?)),
+            ("peak MiB", mebibytes(process.peak_kib()?)),
         ])
     }
 }

@@ -13,20 +13,22 @@ use super::{
     DISK_PER_QUERY, ForwarderFactory, HISTORY_ENTRIES, MEMORY_PER_QUERY, ResourceResults,
     SEARCH_TIME, settled_bytes,
 };
-use crate::features::{ForwarderFeature, HISTORY_DIRECTORY, LOG_FILE};
-use crate::generator::QueryGenerator;
-use crate::load_spec::NameSelection;
-use crate::servers::{BenchServer, DNSMASQ, PORTOLAN};
-use crate::{load, report};
+use crate::load::generator::QueryGenerator;
+use crate::load::spec::NameSelection;
+use crate::options::Options;
+use crate::servers::features::{ForwarderFeature, HISTORY_DIRECTORY, LOG_FILE};
+use crate::servers::{DNSMASQ, MeasuredServer, PORTOLAN};
+use crate::statistics::{median, milliseconds};
 
 /// Sends the same queries to both servers, and measures what they keep of them.
-pub(super) fn measure(factory: &ForwarderFactory<'_>) -> anyhow::Result<ResourceResults> {
+pub(super) fn measure(options: &Options) -> anyhow::Result<ResourceResults> {
+    let factory = ForwarderFactory::new(options)?;
     let names = factory.names.count();
     let queries = f64::from(names) * f64::from(CLIENTS);
     let title = format!("the record of {names} names queried by each of {CLIENTS} clients");
     let mut results = ResourceResults::new(title);
-    let start = |feature| -> anyhow::Result<BenchServer> {
-        let server = factory.start(PORTOLAN, feature)?.context("no binary")?;
+    let start = |feature| -> anyhow::Result<MeasuredServer> {
+        let server = factory.start(PORTOLAN, feature)?;
         query_from_each_client(&server, names)?;
         Ok(server)
     };
@@ -36,8 +38,8 @@ pub(super) fn measure(factory: &ForwarderFactory<'_>) -> anyhow::Result<Resource
     let entries = server.metric("portolan_querylog_entries")?;
     results.add(&server, HISTORY_ENTRIES, entries);
 
-    let build = factory.options.builds.first().context("no binary")?;
-    let at = format!("portolan/{}", server.address().port());
+    let build = options.first_build();
+    let at = format!("portolan/{}", server.address.port());
     let search = |text: &str| {
         let arguments = ["queries", text, "--at", &at];
         Command::new(&build.path).args(arguments).output()
@@ -56,9 +58,10 @@ pub(super) fn measure(factory: &ForwarderFactory<'_>) -> anyhow::Result<Resource
     server.process.signal(Signal::SIGTERM)?;
     server.process.wait()?;
     let stored = size_of_files(&server.process.directory().join(HISTORY_DIRECTORY))?;
-    results.add(&server, DISK_PER_QUERY, load::number(stored) / queries);
+    results.add(&server, DISK_PER_QUERY, stored as f64 / queries);
 
-    if let Some(server) = factory.start(DNSMASQ, Some(ForwarderFeature::Log))? {
+    if options.has_peer(DNSMASQ) {
+        let server = factory.start(DNSMASQ, Some(ForwarderFeature::Log))?;
         query_from_each_client(&server, names)?;
         let log = server.process.directory().join(LOG_FILE);
         let grep = || {
@@ -71,18 +74,18 @@ pub(super) fn measure(factory: &ForwarderFactory<'_>) -> anyhow::Result<Resource
         results.add(
             &server,
             DISK_PER_QUERY,
-            load::number(size_of_files(&log)?) / queries,
+            size_of_files(&log)? as f64 / queries,
         );
     }
     Ok(results)
 }
 
 /// Queries each name once from each client address, so that no query repeats another.
-fn query_from_each_client(server: &BenchServer, names: u32) -> anyhow::Result<()> {
+fn query_from_each_client(server: &MeasuredServer, names: u32) -> anyhow::Result<()> {
     let mut buffer = [0; 1500];
     for client in 1..=CLIENTS {
         let socket = UdpSocket::bind((Ipv4Addr::new(127, 0, 1, client), 0))?;
-        socket.connect(server.address())?;
+        socket.connect(server.address)?;
         socket.set_read_timeout(Some(TEST_TIMEOUT))?;
         let mut queries = QueryGenerator::new(NameSelection::Known(names), false);
         for _ in 0..names {
@@ -90,7 +93,7 @@ fn query_from_each_client(server: &BenchServer, names: u32) -> anyhow::Result<()
             socket.send(queries.octets())?;
             let length = socket.recv(&mut buffer)?;
             let is_answered = queries.is_expected(&buffer[..length]);
-            ensure!(is_answered, "{} sent an error", server.name());
+            ensure!(is_answered, "{} sent an error", server.name);
         }
     }
     Ok(())
@@ -102,12 +105,12 @@ fn median_milliseconds(run: impl Fn() -> std::io::Result<Output>) -> anyhow::Res
     for _ in 0..SEARCHES {
         let start = clock();
         let output = run()?;
-        times.push(start.elapsed().as_secs_f64() * 1e3);
+        times.push(milliseconds(start.elapsed()));
         // grep exits with 1 if nothing matches.
         let has_searched = output.status.success() || output.stdout == b"0\n";
         ensure!(has_searched, "the search failed: {output:?}");
     }
-    Ok(report::median(times))
+    Ok(median(times))
 }
 
 /// Returns the size of a file, or of all files below a directory, in bytes.

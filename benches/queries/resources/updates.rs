@@ -13,12 +13,14 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::wait::clock;
 use tempfile::NamedTempFile;
 
-use super::{ResourceResults, UPDATE_RATE, WORST_LATENCY};
+use super::{ResourceResults, UPDATE_RATE, WORST_LATENCY, long_rounds};
 use crate::machine::CpuAffinity;
 use crate::names::{NameSet, ZONE};
-use crate::options::QueryBenchOptions;
-use crate::servers::{BenchServer, KEY_ALGORITHM, KEY_NAME, KEY_SECRET, ServerPlacement};
-use crate::{load, machine, names, report, servers};
+use crate::options::Options;
+use crate::servers::updates::{KEY_ALGORITHM, KEY_NAME, KEY_SECRET, start_primaries};
+use crate::servers::{MeasuredServer, ServerPlacement};
+use crate::statistics::{self, median, percentiles, quartiles};
+use crate::{load, machine, names};
 
 /// A numbered list of updates in a file for dnsperf. Each replaces the address of one name with
 /// an address that no recent update has used.
@@ -35,18 +37,18 @@ struct UpdateSample {
     seconds: f64,
 }
 
-/// Updates the servers in alternating rounds. Returns `None` if dnsperf is not installed or may
-/// not have real-time priority, or if the servers would store their files in memory.
-pub(super) fn measure(options: &QueryBenchOptions) -> anyhow::Result<Option<ResourceResults>> {
+/// Updates the servers in alternating rounds.
+pub(super) fn measure(options: &Options) -> anyhow::Result<ResourceResults> {
     let is_in_memory = statfs(&std::env::temp_dir())?.filesystem_type() == TMPFS_MAGIC;
-    let probe = real_time_command(Path::new("true"))?.output();
-    let is_possible = !is_in_memory && probe.is_ok_and(|it| it.status.success());
-    let Some(dnsperf) = machine::find_program("dnsperf").filter(|_| is_possible) else {
-        return Ok(None);
-    };
-    let names = NameSet::new(NAMES);
-    let servers =
-        servers::update_servers(&names, ServerPlacement::on(CpuAffinity::First), options)?;
+    ensure!(!is_in_memory, "TMPDIR must be on a disk, not in memory");
+    let probe = real_time_command(Path::new("true")).output()?;
+    ensure!(
+        probe.status.success(),
+        "dnsperf needs real-time priority: run this as root"
+    );
+    let dnsperf = machine::find_program("dnsperf")?;
+    let (names, (rounds, milliseconds)) = (NameSet::new(NAMES), long_rounds(options));
+    let servers = start_primaries(&names, ServerPlacement::on(CpuAffinity::First), options)?;
     let (name, address) = names.sample();
     for server in &servers {
         server.await_answer(&name, address)?;
@@ -58,48 +60,38 @@ pub(super) fn measure(options: &QueryBenchOptions) -> anyhow::Result<Option<Reso
     let mut lists = (0..).map(UpdateList::create);
     for outstanding in OUTSTANDING {
         let mut all: Vec<_> = servers.iter().map(|it| (it, Vec::new())).collect();
-        for (round, list) in (0..options.rounds).zip(&mut lists) {
+        for (round, list) in (0..rounds).zip(&mut lists) {
             let list = list?;
-            let start = usize::try_from(round)? % all.len();
-            let (last, first) = all.split_at_mut(start);
-            for (server, samples) in first.iter_mut().chain(last) {
-                let sample = list.send(&dnsperf, server, outstanding, options.milliseconds)?;
+            for (server, samples) in load::in_turn(&mut all, round) {
+                let sample = list.send(&dnsperf, server, outstanding, milliseconds)?;
                 list.ensure_applied(server, &sample)?;
                 samples.push(sample);
             }
         }
         for (server, samples) in &all {
-            let name = format!("{}, {outstanding} outstanding", server.name());
+            let name = format!("{}, {outstanding} outstanding", server.name);
             results.add_row(&name, figures(samples));
         }
     }
-    Ok(Some(results))
+    Ok(results)
 }
 
 /// Returns the quantities of one row, with their values.
 fn figures(samples: &[UpdateSample]) -> [(&'static str, f64); 8] {
     let rates = || samples.iter().map(|it| it.acknowledged() / it.seconds);
-    let (lower, upper) = report::quartiles(rates());
-    let mut latencies: Vec<f64> = samples
-        .iter()
-        .flat_map(|it| &it.latencies)
-        .copied()
-        .collect();
-    latencies.sort_by(f64::total_cmp);
-    let percentile = |percent: usize| {
-        let index = latencies.len().saturating_sub(1) * percent / 100;
-        latencies.get(index).copied().unwrap_or(f64::NAN)
-    };
+    let [lower, upper] = quartiles(rates());
+    let latencies = || samples.iter().flat_map(|it| &it.latencies).copied();
+    let [p50, p99, worst] = percentiles(latencies(), [50, 99, 100]);
     // By Little's law, this shows whether dnsperf kept the server busy.
     let seconds: f64 = samples.iter().map(|it| it.seconds).sum();
-    let outstanding = latencies.iter().sum::<f64>() / 1e3 / seconds;
+    let outstanding = latencies().sum::<f64>() / 1e3 / seconds;
     [
-        (UPDATE_RATE, report::median(rates())),
+        (UPDATE_RATE, median(rates())),
         ("lower quartile", lower),
         ("upper quartile", upper),
-        ("p50 ms", percentile(50)),
-        ("p99 ms", percentile(99)),
-        (WORST_LATENCY, percentile(100)),
+        ("p50 ms", p50),
+        ("p99 ms", p99),
+        (WORST_LATENCY, worst),
         ("mean outstanding", outstanding),
         ("failed", samples.iter().map(UpdateSample::failed).sum()),
     ]
@@ -133,13 +125,13 @@ impl UpdateList {
     fn send(
         &self,
         dnsperf: &Path,
-        server: &BenchServer,
+        server: &MeasuredServer,
         outstanding: u32,
         milliseconds: u32,
     ) -> anyhow::Result<UpdateSample> {
-        let address = server.address();
+        let address = server.address;
         let log = NamedTempFile::new_in(MEMORY_DIRECTORY)?;
-        let output = real_time_command(dnsperf)?
+        let output = real_time_command(dnsperf)
             .stdout(log.reopen()?)
             .args(["-u", "-v", "-n", "1", "-q", &outstanding.to_string()])
             .args(["-l", &(f64::from(milliseconds) / 1e3).to_string()])
@@ -157,15 +149,15 @@ impl UpdateList {
         ensure!(
             !sample.latencies.is_empty(),
             "{} accepts no update. Response codes: {}",
-            server.name(),
+            server.name,
             statistic(&text, "Response codes:")?
         );
         Ok(sample)
     }
 
     /// Checks that each name has the address of its last update, unless that update has failed.
-    fn ensure_applied(&self, server: &BenchServer, sample: &UpdateSample) -> anyhow::Result<()> {
-        let client = DnsClient::udp(server.address());
+    fn ensure_applied(&self, server: &MeasuredServer, sample: &UpdateSample) -> anyhow::Result<()> {
+        let client = DnsClient::udp(server.address);
         let mut missing = 0_u32;
         for index in sample.sent.saturating_sub(NAMES)..sample.sent {
             let (name, address) = self.update(index);
@@ -176,7 +168,7 @@ impl UpdateList {
         ensure!(
             f64::from(missing) <= sample.failed(),
             "{} does not serve {missing} updates, although only {} failed",
-            server.name(),
+            server.name,
             sample.failed()
         );
         Ok(())
@@ -199,7 +191,7 @@ impl UpdateSample {
     }
 
     fn acknowledged(&self) -> f64 {
-        load::number(self.latencies.len() as u64)
+        self.latencies.len() as f64
     }
 
     /// Returns the number of updates that got an error or no response.
@@ -213,12 +205,11 @@ impl UpdateSample {
 ///
 /// dnsperf wakes its sending thread before it counts a response. If that thread runs at once, it
 /// sees no room for another update, and sleeps for 100 ms.
-fn real_time_command(program: &Path) -> anyhow::Result<Command> {
-    let words = machine::pinned_command(CpuAffinity::Second, "chrt");
-    let (first, rest) = words.split_first().context("no program")?;
+fn real_time_command(program: &Path) -> Command {
+    let (first, rest) = CpuAffinity::Second.command_line("chrt");
     let mut command = Command::new(first);
     command.args(rest).args(["--fifo", "1"]).arg(program);
-    Ok(command)
+    command
 }
 
 /// Returns the value that follows `label` in dnsperf's statistics.
@@ -238,9 +229,9 @@ fn flush_milliseconds() -> anyhow::Result<f64> {
         let start = clock();
         file.write_all(&[1; 4096])?;
         file.sync_data()?;
-        times.push(start.elapsed().as_secs_f64() * 1e3);
+        times.push(statistics::milliseconds(start.elapsed()));
     }
-    Ok(report::median(times))
+    Ok(median(times))
 }
 
 /// The number of names in the zone, which are updated in turn.
