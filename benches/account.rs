@@ -25,7 +25,7 @@ pub(crate) fn processor_time(pid: u32) -> anyhow::Result<Duration> {
     Ok(Duration::from_nanos(nanoseconds))
 }
 
-/// Returns the CPU time of the calling thread, and of all programs that this process has waited for.
+/// Returns the CPU time of the calling thread, and of this process's reaped children.
 pub(crate) fn client_time() -> anyhow::Result<Duration> {
     let mut microseconds = 0;
     for who in [UsageWho::RUSAGE_THREAD, UsageWho::RUSAGE_CHILDREN] {

@@ -64,6 +64,7 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
         let mut report = ExperimentReport::default();
         let result = experiment(trial, &mut report);
         // The rounds before a failure are reported too.
-        result.and(report.table(name).print())
+        let verdict = report.table(name).print();
+        result.and(verdict)
     })
 }

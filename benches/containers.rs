@@ -84,7 +84,7 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
     let (mut table, time) = (Table::new(&title, "ms | target | "), median(startups));
     let cells = format!("{time:.0} | {MAX_STARTUP_MILLISECONDS}");
     table.judged_row(&cells, time <= MAX_STARTUP_MILLISECONDS);
-    result.and(table.print())
+    table.print().and(result)
 }
 
 /// Starts all containers once, and returns the CPU time for each naming scheme in milliseconds.

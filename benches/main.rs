@@ -116,7 +116,8 @@ impl Scenario {
                 let mut result = Ok(());
                 for build in &options.builds {
                     println!("\n# {}", build.origin);
-                    result = result.and(run(build, options));
+                    let next = run(build, options);
+                    result = result.and(next);
                 }
                 result
             }

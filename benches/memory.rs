@@ -60,7 +60,8 @@ fn measure_under_load(build: &PortolanBuild, options: &Options) -> anyhow::Resul
         "load | peak MB | MB after | right | SERVFAIL | wrong | lost | closed | local names | ",
     );
     table.note(format!(
-        "The server started with {:.1} MB. The target is {MAX_MEGABYTES} MB, with no query wrong or lost.",
+        "The server started with {:.1} MB. The target is {MAX_MEGABYTES} MB, with no query \
+         wrong or lost.",
         megabytes(server.resident_kib()?)
     ));
     let names = options.names.unwrap_or(1_000_000);

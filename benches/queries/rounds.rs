@@ -173,9 +173,13 @@ pub(crate) fn run(scenario: QueryScenario, options: &Options) -> anyhow::Result<
             let start = clock();
             let churn = turn.server.churn.as_ref();
             let churn = churn.filter(|_| turn.load == SeriesLoad::Churning);
-            churn.inspect(|churn| churn.set(true));
+            if let Some(churn) = churn {
+                churn.set(true);
+            }
             let sample = load::measure(turn.server, &run, stage.client);
-            churn.inspect(|churn| churn.set(false));
+            if let Some(churn) = churn {
+                churn.set(false);
+            }
             turn.elapsed += start.elapsed();
             turn.samples.push(sample?);
         }

@@ -46,7 +46,8 @@ impl ContainerEngine {
     /// Returns the directive that serves this engine's containers, with further `properties`.
     pub(crate) fn directive(&self, properties: &str) -> String {
         format!(
-            "docker-cluster {{\n docker_socket unix://{}\n host_ip {HOST_ADDRESS}\n {properties}\n}}",
+            "docker-cluster {{\n docker_socket unix://{}\n host_ip {HOST_ADDRESS}\n \
+             {properties}\n}}",
             self.engine.path().display()
         )
     }
