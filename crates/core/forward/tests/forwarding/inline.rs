@@ -151,6 +151,7 @@ async fn inline_sockets_are_discarded_after_a_timeout_on_the_general_path() {
     let first = collect_source_ports(&setup, &upstream, "first", 1_100).await;
     let second = collect_source_ports(&setup, &upstream, "second", 20).await;
     assert!(second.is_subset(&first), "they are used again");
+    let discarded = socket_inodes(&upstream, &first);
     setup.query(&question("mute.example")).await.unwrap_err();
     eventually("well again", || {
         setup.counter("coredns_forward_requests_total") > 1_120.0
@@ -158,7 +159,8 @@ async fn inline_sockets_are_discarded_after_a_timeout_on_the_general_path() {
     .await;
     tokio::time::sleep(PAUSE).await;
     let third = collect_source_ports(&setup, &upstream, "third", 20).await;
-    assert!(third.is_disjoint(&first), "these are not");
+    let used = socket_inodes(&upstream, &third);
+    assert!(used.is_disjoint(&discarded), "these are not");
 }
 
 #[tokio::test(start_paused = true)]
@@ -317,9 +319,11 @@ async fn check_spoofing_while_idle(is_busy: bool) {
     let first = collect_source_ports(&setup, &upstream, "first", 1_100).await;
     let second = collect_source_ports(&setup, &upstream, "guess", 5).await;
     assert!(second.is_subset(&first), "they are used again");
+    let spoofed = socket_inodes(&upstream, &second);
     tokio::time::sleep(PAUSE).await;
     let third = collect_source_ports(&setup, &upstream, "third", 1_100).await;
-    assert!(third.is_disjoint(&second), "these are not");
+    let used = socket_inodes(&upstream, &third);
+    assert!(used.is_disjoint(&spoofed), "these are not");
     assert!(!third.is_disjoint(&first), "all others are");
 }
 
@@ -380,6 +384,24 @@ async fn collect_source_ports(
     let queries = upstream.queries();
     let since = queries.iter().skip(before);
     since.map(|query| query.source.port()).collect()
+}
+
+/// Returns the inodes of the open sockets that are connected to `upstream` from one of `ports`.
+/// Unlike its port, the inode of a closed socket is not given to a new one.
+///
+/// The kernel's list can skip an entry while other processes close sockets, so the result shows
+/// that a socket is open but not that it is closed.
+fn socket_inodes(upstream: &FakeUpstream, ports: &HashSet<u16>) -> HashSet<u64> {
+    let port = |address: &str| u16::from_str_radix(address.split_once(':').unwrap().1, 16).unwrap();
+    let table = std::fs::read_to_string("/proc/net/udp").unwrap();
+    let rows = table.lines().skip(1);
+    let inodes: HashSet<u64> = rows
+        .map(|row| row.split_whitespace().collect::<Vec<_>>())
+        .filter(|row| ports.contains(&port(row[1])) && port(row[2]) == upstream.addr().port())
+        .map(|row| row[9].parse().unwrap())
+        .collect();
+    assert!(!inodes.is_empty(), "no socket is open");
+    inodes
 }
 
 /// Returns the number of queries that the inline forwarder answered itself.
