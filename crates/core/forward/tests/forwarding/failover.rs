@@ -113,6 +113,24 @@ async fn a_slow_answer_is_accepted_after_hedging_to_another_upstream() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_longer_read_timeout_lets_an_answer_use_most_of_the_budget() {
+    let slow = FakeUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        UpstreamAction::After(Duration::from_millis(2_500), Box::new(reply))
+    })
+    .await
+    .unwrap();
+    let setup = ResolverFixture::new(&[&slow], |config| {
+        config.prefer_udp = true;
+        config.read_timeout = Duration::from_secs(5);
+    })
+    .await;
+    let mut question = question("a.example");
+    question.transport = Transport::Tcp;
+    setup.query(&question).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn sequential_order_survives_one_slow_answer() {
     let first = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();

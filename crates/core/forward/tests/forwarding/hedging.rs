@@ -25,14 +25,57 @@ async fn a_black_hole_delays_few_queries_and_loses_none() {
     latencies_at_50_qps(&setup, 25).await;
     mute.store(true, Ordering::Relaxed);
     let took = latencies_at_50_qps(&setup, 150).await;
-    let slow = took.iter().filter(|took| took.as_millis() > 200).count();
-    assert!(slow <= 5, "{slow} slow: {took:?}");
-    assert!(took.iter().all(|took| took.as_millis() <= 400), "{took:?}");
+    assert_slowest(&took, 100, "black hole");
     // After half a second, latency is back to normal.
-    assert!(
-        took[25..].iter().all(|took| took.as_millis() < 50),
-        "{took:?}"
-    );
+    assert_slowest(&took[25..], 20, "normal again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn upstreams_that_fail_in_turn_cost_one_hedge_delay_each() {
+    let mutes = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
+    let first = FakeUpstream::start(handler_with_mute(&mutes[0]))
+        .await
+        .unwrap();
+    let second = FakeUpstream::start(handler_with_mute(&mutes[1]))
+        .await
+        .unwrap();
+    let setup = ResolverFixture::new(&[&first, &second], |config| {
+        config.policy = UpstreamSelectionPolicy::Random;
+    })
+    .await;
+    // The healthy upstream falls silent just as the other one recovers.
+    for step in [[false, false], [true, false], [false, true], [false, false]] {
+        for (mute, is_mute) in mutes.iter().zip(step) {
+            mute.store(is_mute, Ordering::Relaxed);
+        }
+        let took = latencies_at_50_qps(&setup, 50).await;
+        assert_slowest(&took, 100, &format!("{step:?}"));
+    }
+    first.stop().await;
+    assert_slowest(&latencies_at_50_qps(&setup, 50).await, 20, "stopped");
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_and_reordered_answers_are_passed_on_at_once() {
+    // Every third answer is overtaken by those to the next queries.
+    let delay = |name: &str| [40, 60, 120][name.len() % 3];
+    let late = move |query: &ReceivedQuery| {
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        let delay = Duration::from_millis(delay(&query.qname.to_string()));
+        UpstreamAction::After(delay, Box::new(reply))
+    };
+    let first = FakeUpstream::start(late).await.unwrap();
+    let second = FakeUpstream::start(late).await.unwrap();
+    let setup = &ResolverFixture::new(&[&first, &second], |config| {
+        config.policy = UpstreamSelectionPolicy::Random;
+    })
+    .await;
+    let asked = (0..90).map(|index| async move {
+        sleep_ms(20 * u64::try_from(index).unwrap()).await;
+        let name = format!("n{index:02}{}.example.", "x".repeat(index % 3));
+        measure_latency(setup, &name).await - Duration::from_millis(delay(&name))
+    });
+    assert_slowest(&join_all(asked).await, 20, "added to the delay");
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,7 +110,7 @@ async fn a_refused_port_adds_no_latency() {
     latencies_at_50_qps(&setup, 25).await;
     breaking.stop().await;
     let took = latencies_at_50_qps(&setup, 100).await;
-    assert!(took.iter().all(|took| took.as_millis() <= 50), "{took:?}");
+    assert_slowest(&took, 20, "refused");
 }
 
 #[tokio::test(start_paused = true)]
@@ -244,8 +287,18 @@ async fn service_recovers_immediately_after_a_total_outage() {
     );
 }
 
+/// Asserts that no latency exceeds `millis` milliseconds.
+#[track_caller]
+pub(crate) fn assert_slowest(took: &[Duration], millis: u128, what: &str) {
+    let slowest = took.iter().max().unwrap();
+    assert!(
+        slowest.as_millis() <= millis,
+        "{what}: {slowest:?} in {took:?}"
+    );
+}
+
 /// Returns an upstream handler that answers unless `mute` is set.
-fn handler_with_mute(
+pub(crate) fn handler_with_mute(
     mute: &Arc<AtomicBool>,
 ) -> impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static {
     let mute = Arc::clone(mute);
@@ -283,7 +336,7 @@ async fn measure_latency(setup: &ResolverFixture, name: &str) -> Duration {
 
 /// Resolves `count` names at 50 queries/s and returns their latencies in sending order. Panics if
 /// any query fails.
-async fn latencies_at_50_qps(setup: &ResolverFixture, count: usize) -> Vec<Duration> {
+pub(crate) async fn latencies_at_50_qps(setup: &ResolverFixture, count: usize) -> Vec<Duration> {
     let run: u32 = rand::random();
     let asked = (0..count).map(|index| async move {
         sleep_ms(20 * u64::try_from(index).unwrap()).await;

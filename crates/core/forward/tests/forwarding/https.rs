@@ -1,6 +1,7 @@
 //! Tests of DNS over HTTPS: the `Age` header and connections that the server closes.
 
 use std::collections::HashMap;
+use std::net::SocketAddr;
 
 use futures_util::future::join_all;
 use portolan_forward::{EncryptedTransport, ForwardConfig, UpstreamConfig};
@@ -11,6 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::TaskTracker;
 
 use crate::encrypted::TlsFixture;
+use crate::hedging::{assert_slowest, latencies_at_50_qps};
 use crate::support::{ResolverFixture, question};
 
 #[tokio::test(start_paused = true)]
@@ -62,10 +64,26 @@ async fn no_query_is_lost_when_the_server_closes_a_connection() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_server_that_falls_silent_costs_one_hedge_delay() {
+    let breaking = |number: usize| match number {
+        0..25 => StreamAction::Answer,
+        _ => StreamAction::Ignore,
+    };
+    let trust = TlsFixture::new();
+    let first = trust.front_of(listen("0", breaking).await).await;
+    let second = trust
+        .front_of(listen("0", |_| StreamAction::Answer).await)
+        .await;
+    let setup = trust.setup(&[first.addr(), second.addr()], use_https).await;
+    assert_slowest(&latencies_at_50_qps(&setup, 125).await, 300, "HTTPS");
+}
+
 /// The fake HTTP/2 server's reaction to one request.
 #[derive(Clone, Copy)]
 enum StreamAction {
     Answer,
+    Ignore,
     /// Reset the stream with `REFUSED_STREAM`.
     Refuse,
     /// Send GOAWAY, rejecting this request and all later ones.
@@ -84,27 +102,34 @@ impl FakeDohServer {
     /// Starts a server whose answers have a TTL of 600 and `age` as their `Age` header.
     /// `choose_action` receives the number of earlier requests on the connection.
     async fn start(age: &'static str, choose_action: fn(usize) -> StreamAction) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let addr = listener.local_addr().unwrap();
-        let connections = TaskTracker::new();
-        connections.clone().spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                connections.spawn(serve(stream, age, choose_action));
-            }
-        });
         let trust = TlsFixture::new();
-        let front = trust.front_of(addr).await;
-        let change = |config: &mut ForwardConfig| {
-            for upstream in &mut config.upstreams {
-                if let UpstreamConfig::Encrypted { transport, .. } = upstream {
-                    *transport = EncryptedTransport::Https;
-                }
-            }
-        };
+        let front = trust.front_of(listen(age, choose_action).await).await;
         Self {
-            setup: trust.setup(&[front.addr()], change).await,
+            setup: trust.setup(&[front.addr()], use_https).await,
             _trust: trust,
             _front: front,
+        }
+    }
+}
+
+/// Starts an HTTP/2 server without TLS, and returns its address.
+async fn listen(age: &'static str, choose_action: fn(usize) -> StreamAction) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap();
+    let connections = TaskTracker::new();
+    connections.clone().spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            connections.spawn(serve(stream, age, choose_action));
+        }
+    });
+    addr
+}
+
+/// Switches all upstreams from TLS to HTTPS.
+fn use_https(config: &mut ForwardConfig) {
+    for upstream in &mut config.upstreams {
+        if let UpstreamConfig::Encrypted { transport, .. } = upstream {
+            *transport = EncryptedTransport::Https;
         }
     }
 }
@@ -144,6 +169,7 @@ async fn serve(
         }
         let out = match choose_action(number) {
             StreamAction::Answer => response_frames(id, &bodies[&id], age),
+            StreamAction::Ignore => Vec::new(),
             StreamAction::Refuse => frame(RST_STREAM, 0, id, &[0, 0, 0, 7]),
             StreamAction::GoAway => {
                 let before = id - 2;

@@ -8,6 +8,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests may panic as tests do")]
 
 mod caching;
+mod connections;
 mod edns;
 mod encrypted;
 mod exchange;

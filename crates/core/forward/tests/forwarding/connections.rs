@@ -1,0 +1,91 @@
+//! Tests of client latency when upstreams over TCP or TLS stop responding, and of bursts of large
+//! answers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures_util::future::join_all;
+use portolan_proto::{Rcode, Rtype};
+use portolan_testkit::upstream::{FakeUpstream, INCOMPLETE_RESPONSES, ReplyBuilder};
+use tokio::time::Instant;
+
+use crate::encrypted::TlsFixture;
+use crate::hedging::{assert_slowest, handler_with_mute, latencies_at_50_qps};
+use crate::support::{ResolverFixture, question, question_with_type};
+
+/// The longest latency in milliseconds: the hedge delay for an upstream that has never answered,
+/// and the time to connect to the next one.
+const FAILOVER: u128 = 300;
+
+#[tokio::test(start_paused = true)]
+async fn incomplete_responses_over_tcp_cost_one_hedge_delay() {
+    for (way, script) in INCOMPLETE_RESPONSES {
+        let broken = FakeUpstream::start(script).await.unwrap();
+        let good = FakeUpstream::answering().await.unwrap();
+        let setup = ResolverFixture::new(&[&broken, &good], |config| config.force_tcp = true).await;
+        assert_slowest(&latencies_at_50_qps(&setup, 60).await, FAILOVER, way);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn incomplete_responses_over_tls_cost_one_hedge_delay() {
+    let trust = TlsFixture::new();
+    for (way, script) in INCOMPLETE_RESPONSES {
+        let broken = FakeUpstream::start(script).await.unwrap();
+        let good = FakeUpstream::answering().await.unwrap();
+        let fronts = [
+            trust.front_of(broken.addr()).await,
+            trust.front_of(good.addr()).await,
+        ];
+        let setup = trust
+            .setup(&[fronts[0].addr(), fronts[1].addr()], |_| {})
+            .await;
+        assert_slowest(&latencies_at_50_qps(&setup, 60).await, FAILOVER, way);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn incomplete_responses_of_the_only_upstream_fail_within_three_seconds() {
+    for (way, script) in INCOMPLETE_RESPONSES {
+        let broken = FakeUpstream::start(script).await.unwrap();
+        let setup = ResolverFixture::new(&[&broken], |config| config.force_tcp = true).await;
+        let started = Instant::now();
+        let failure = setup.query(&question("a.example")).await.unwrap_err();
+        assert_eq!(failure.rcode, Rcode::SERVFAIL, "{way}");
+        assert_slowest(&[started.elapsed()], 3_000, way);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upstream_over_tls_that_falls_silent_costs_one_hedge_delay() {
+    let (trust, mute) = (TlsFixture::new(), Arc::new(AtomicBool::new(false)));
+    let breaking = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let good = FakeUpstream::answering().await.unwrap();
+    let fronts = [
+        trust.front_of(breaking.addr()).await,
+        trust.front_of(good.addr()).await,
+    ];
+    let setup = trust
+        .setup(&[fronts[0].addr(), fronts[1].addr()], |_| {})
+        .await;
+    latencies_at_50_qps(&setup, 25).await;
+    mute.store(true, Ordering::Relaxed);
+    assert_slowest(&latencies_at_50_qps(&setup, 100).await, FAILOVER, "TLS");
+}
+
+#[tokio::test(start_paused = true)]
+async fn three_hundred_large_answers_at_once_all_pass() {
+    let upstream = FakeUpstream::start(|query| {
+        let add = |reply: ReplyBuilder, _| reply.answer(Rtype::TXT, 60, &[255; 256]);
+        (0..234).fold(ReplyBuilder::to(query), add).send()
+    })
+    .await
+    .unwrap();
+    let setup = &ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
+    let asked = (0..300).map(|number| async move {
+        let question = question_with_type(&format!("n{number}.example"), Rtype::TXT);
+        let answer = setup.query(&question).await.unwrap();
+        assert_eq!(answer.message.records().count(), 234);
+    });
+    join_all(asked).await;
+}
