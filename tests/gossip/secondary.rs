@@ -38,7 +38,12 @@ fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Resul
         .into_iter()
         .cycle();
     let (mut secondary, begin, mut rounds) = (IxfrSecondary::default(), clock(), 0_u64);
-    while rounds < 6 || begin.elapsed() < soak_time(0) {
+    // Whether a member can send an increment depends on when the two agree on a serial.
+    while rounds < 6 || secondary.incremental == 0 || begin.elapsed() < soak_time(0) {
+        ensure!(
+            rounds < 20 || secondary.incremental > 0,
+            "no transfer was incremental"
+        );
         // Both members change at once, and each sees its own change first.
         let names = [0, 1].map(|number| format!("round{rounds}-{number}.cluster.test."));
         for (node, name) in cluster.nodes_mut().iter_mut().zip(&names) {
@@ -68,7 +73,6 @@ fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Resul
         "{rounds} rounds, {} incremental transfers",
         secondary.incremental
     );
-    ensure!(secondary.incremental > 0);
     Ok(())
 }
 
