@@ -17,16 +17,13 @@ use super::fixture::{FilteringServer, respond};
 use super::nginx::ListServer;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::problems::{await_cleared, await_raised};
-use crate::support::{needs, portolan};
+use crate::support::portolan;
 
 /// Starts nginx with `ads.txt`, which blocks `example.org`.
-fn list_server() -> anyhow::Result<Option<ListServer>> {
-    if !needs(&["nginx"]) {
-        return Ok(None);
-    }
+fn list_server() -> anyhow::Result<ListServer> {
     let lists = ListServer::start()?;
     lists.put("ads.txt", "||example.org^\n")?;
-    Ok(Some(lists))
+    Ok(lists)
 }
 
 fn start_with_state(state: &TempDir, directives: &str) -> anyhow::Result<FilteringServer> {
@@ -43,9 +40,7 @@ fn stored_copy(directory: &Path) -> anyhow::Result<Vec<u8>> {
 
 #[test]
 fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyhow::Result<()> {
-    let Some(lists) = list_server()? else {
-        return Ok(());
-    };
+    let lists = list_server()?;
     let directives = format!(
         "blocklist {} {{; refresh 1s; }}",
         lists.url("ads.txt?key=secret")
@@ -68,9 +63,7 @@ fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyho
 
 #[test]
 fn directives_and_reloads_share_one_download() -> anyhow::Result<()> {
-    let Some(lists) = list_server()? else {
-        return Ok(());
-    };
+    let lists = list_server()?;
     let url = lists.url("ads.txt");
     let site = FilteringServer::start(&format!("blocklist {url}; blocklist {url}"), &[])?;
     site.await_rules("example.org", "example.net")?;
@@ -83,9 +76,7 @@ fn directives_and_reloads_share_one_download() -> anyhow::Result<()> {
 
 #[test]
 fn five_redirects_are_followed_but_none_from_https_to_http() -> anyhow::Result<()> {
-    let Some(lists) = list_server()? else {
-        return Ok(());
-    };
+    let lists = list_server()?;
     let (authority, runtime) = (TestAuthority::new()?, Runtime::new()?);
     let identity = authority.issue(&["lists.example.com"], CertificateValidity::Current)?;
     let front = runtime.block_on(TlsFront::start(&identity, lists.addr))?;
@@ -110,9 +101,7 @@ fn five_redirects_are_followed_but_none_from_https_to_http() -> anyhow::Result<(
 
 #[test]
 fn bootstrap_dns_resolves_the_host_instead_of_forward() -> anyhow::Result<()> {
-    let Some(lists) = list_server()? else {
-        return Ok(());
-    };
+    let lists = list_server()?;
     let bootstrap = ScriptedUpstream::start(respond)?;
     let directives = format!(
         "blocklist http://lists.example.com:{}/ads.txt {{; bootstrap_dns {}; }}",
@@ -133,9 +122,7 @@ fn bootstrap_dns_resolves_the_host_instead_of_forward() -> anyhow::Result<()> {
 
 #[test]
 fn without_a_network_the_stored_copy_blocks_and_the_download_is_retried() -> anyhow::Result<()> {
-    let Some(mut lists) = list_server()? else {
-        return Ok(());
-    };
+    let mut lists = list_server()?;
     let (state, directives) = (
         TempDir::new()?,
         format!("blocklist {}", lists.url("ads.txt")),
@@ -157,9 +144,7 @@ fn without_a_network_the_stored_copy_blocks_and_the_download_is_retried() -> any
 
 #[test]
 fn queries_are_answered_while_the_first_download_hangs() -> anyhow::Result<()> {
-    let Some(lists) = list_server()? else {
-        return Ok(());
-    };
+    let lists = list_server()?;
     lists.process()?.signal(Signal::SIGSTOP)?;
     let site = FilteringServer::start(&format!("blocklist {}", lists.url("ads.txt")), &[])?;
     // The answer is short-lived, because the list may turn out to contain the name.
@@ -174,9 +159,7 @@ fn queries_are_answered_while_the_first_download_hangs() -> anyhow::Result<()> {
 
 #[test]
 fn a_bad_download_keeps_the_old_copy_and_its_date() -> anyhow::Result<()> {
-    let Some(lists) = list_server()? else {
-        return Ok(());
-    };
+    let lists = list_server()?;
     let state = TempDir::new()?;
     let directives = format!(
         "blocklist {} {{; refresh 1s; }}",
@@ -241,9 +224,7 @@ fn a_connection_that_breaks_off_keeps_the_old_copy() -> anyhow::Result<()> {
 
 #[test]
 fn a_list_that_cannot_be_stored_still_blocks() -> anyhow::Result<()> {
-    let Some(lists) = list_server()? else {
-        return Ok(());
-    };
+    let lists = list_server()?;
     let directives = format!(
         "blocklist {} {{; store copies; refresh 1s; }}",
         lists.url("ads.txt")

@@ -37,9 +37,7 @@ fn a_device_that_renames_itself_to_match_except_clients_is_still_filtered() -> a
         except_clients parent-*
     }
     forward . 10.99.0.2";
-    let Some(lan) = HomeLan::start(directives)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(directives)?;
     let _router = lan.start_router(&[
         "--host-record=parent-laptop.lan,10.99.0.3",
         "--host-record=game.example.net,192.0.2.80",
@@ -65,9 +63,7 @@ fn a_list_for_one_device_applies_in_explain_and_behind_the_router() -> anyhow::R
         clients kids-*
     }
     forward . 127.0.0.1:5300";
-    let Some(lan) = HomeLan::start(directives)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(directives)?;
     let explanation = lan.api(&format!("explain?name={GAME}&client=kids-tablet"))?;
     ensure!(explanation["rcode"] == "NXDOMAIN", "{explanation:#}");
     ensure!(

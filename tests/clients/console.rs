@@ -14,9 +14,7 @@ const DIRECTIVES: &str = "clients {
 
 #[test]
 fn the_command_the_api_and_the_page_list_the_clients() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(DIRECTIVES)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(DIRECTIVES)?;
     lan.query(Phone, PHONE)?;
     lan.query(Laptop, LAPTOP)?;
     lan.await_client(PHONE, |it| {
@@ -60,9 +58,7 @@ fn the_command_the_api_and_the_page_list_the_clients() -> anyhow::Result<()> {
 
 #[test]
 fn without_the_token_no_client_name_is_revealed() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(DIRECTIVES)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(DIRECTIVES)?;
     for (path, expected) in [
         ("/clients", 401),
         ("/api/v1/clients", 401),
@@ -81,9 +77,7 @@ fn without_the_token_no_client_name_is_revealed() -> anyhow::Result<()> {
 
 #[test]
 fn explain_takes_a_name_also_before_the_first_query_and_gives_its_source() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(DIRECTIVES)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(DIRECTIVES)?;
     let explain = |client: &str, expected: &str| {
         let output = lan.command(&["explain", LOCAL_NAME, "--client", client])?;
         let text = output.stdout + &output.stderr;

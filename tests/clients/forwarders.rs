@@ -22,9 +22,7 @@ const DIRECTIVES: &str = "clients {
 
 #[test]
 fn only_a_listed_forwarder_can_name_the_real_client() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(DIRECTIVES)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(DIRECTIVES)?;
     let server = lan.server_address(LAPTOP)?;
     let forged = Query::new(LOCAL_NAME, RecordType::A)
         .edns(1232)
@@ -58,9 +56,7 @@ fn only_a_listed_forwarder_can_name_the_real_client() -> anyhow::Result<()> {
 
 #[test]
 fn the_options_of_a_forwarder_do_not_go_upstream() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(DIRECTIVES)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(DIRECTIVES)?;
     let upstream = lan.on(Server, || Ok(UdpSocket::bind("127.0.0.1:5300")?))?;
     upstream.set_read_timeout(Some(Duration::from_mins(1)))?;
     let server = format!("--server=10.99.0.1#{}", lan.server.ports.dns);

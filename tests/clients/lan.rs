@@ -9,13 +9,14 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::VirtualNetwork;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use crate::cli::fixture::{CommandOutput, run};
 use crate::observe::http;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root, portolan};
+use crate::support::portolan;
 
 /// A host of the network. With N as its number plus one, its addresses are `10.99.0.N`, `fd99::N`
 /// and `02:00:00:00:00:0N`.
@@ -61,12 +62,10 @@ pub(super) fn corefile(directives: &str) -> String {
 }
 
 impl HomeLan {
-    /// Starts the network and a server with `directives`. Returns `None`, after printing a notice,
-    /// if a prerequisite is missing.
-    pub(super) fn start(directives: &str) -> anyhow::Result<Option<Self>> {
-        if !needs_root() || !needs(&["ip", "dnsmasq"]) {
-            return Ok(None);
-        }
+    /// Starts the network and a server with `directives`.
+    pub(super) fn start(directives: &str) -> anyhow::Result<Self> {
+        require_root()?;
+        require(&["ip"])?;
         let network = VirtualNetwork::start(4)?;
         for host in 0..network.len() {
             let number = host + 1;
@@ -83,7 +82,7 @@ impl HomeLan {
             .file("hosts", &format!("192.0.2.10 {LOCAL_NAME}\n"));
         let launch = || TestServer::launch(command, &corefile(directives));
         let server = network.namespace(LanHost::Server as usize).enter(launch)?;
-        Ok(Some(Self { server, network }))
+        Ok(Self { server, network })
     }
 
     /// Runs `work` in a host's namespace.

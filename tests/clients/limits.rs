@@ -20,9 +20,7 @@ const MAX_GROWTH: u64 = 10 * 1024;
 
 #[test]
 fn ten_thousand_addresses_use_bounded_memory_and_few_ptr_queries() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start("clients\n forward . 10.99.0.2")? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start("clients\n forward . 10.99.0.2")?;
     let router = lan.start_router(&[])?;
     lan.ip(Server, "route add fd99:1::/64 via fd99::3")?;
     lan.ip(Phone, "route add local fd99:1::/64 dev lo")?;

@@ -16,9 +16,7 @@ const PHONE_RECORD: &str = "--host-record=Pixel.lan,10.99.0.3,3600";
 
 #[test]
 fn a_temporary_ipv6_address_belongs_to_the_same_client_within_a_second() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(WITH_ROUTER)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(WITH_ROUTER)?;
     let _router = lan.start_router(&[PHONE_RECORD])?;
     lan.query(Phone, PHONE)?;
     lan.await_name(PHONE, "pixel", "upstream_ptr")?;
@@ -38,9 +36,7 @@ fn a_temporary_ipv6_address_belongs_to_the_same_client_within_a_second() -> anyh
 
 #[test]
 fn the_name_is_dropped_when_the_address_passes_to_a_device_without_one() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(WITH_ROUTER)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(WITH_ROUTER)?;
     let mut router = lan.start_router(&[PHONE_RECORD])?;
     lan.query(Phone, PHONE)?;
     lan.await_name(PHONE, "pixel", "upstream_ptr")?;
@@ -60,9 +56,7 @@ fn the_name_is_dropped_when_the_address_passes_to_a_device_without_one() -> anyh
 
 #[test]
 fn names_appear_when_a_router_that_was_down_starts_to_answer() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start(WITH_ROUTER)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(WITH_ROUTER)?;
     lan.query(Phone, PHONE)?;
     eventually(|| {
         let upstreams = lan.api("upstreams")?;
@@ -79,9 +73,7 @@ fn names_appear_when_a_router_that_was_down_starts_to_answer() -> anyhow::Result
 
 #[test]
 fn configured_names_beat_local_records_and_clients_survive_a_reload() -> anyhow::Result<()> {
-    let Some(lan) = HomeLan::start("clients")? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start("clients")?;
     let directory = lan.server.process.directory();
     let hosts = format!("192.0.2.10 nas.example.org\n{PHONE} phone.lan\n");
     fs::write(directory.join("hosts"), hosts)?;
@@ -106,9 +98,7 @@ fn configured_names_beat_local_records_and_clients_survive_a_reload() -> anyhow:
 #[test]
 fn reverse_names_of_clients_do_not_go_to_a_public_upstream() -> anyhow::Result<()> {
     // The router gets a second address that is not private, and so stands for a public resolver.
-    let Some(lan) = HomeLan::start("clients\n forward . 203.0.113.53")? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start("clients\n forward . 203.0.113.53")?;
     let global = "3fff::3";
     lan.ip(Router, "addr add 203.0.113.53/32 dev eth0")?;
     lan.ip(

@@ -17,9 +17,7 @@ fn the_first_queries_of_a_device_are_named_or_excluded_by_its_mac_address() -> a
             store off
         }}"
     );
-    let Some(lan) = HomeLan::start(&directives)? else {
-        return Ok(());
-    };
+    let lan = HomeLan::start(&directives)?;
     for (host, source) in [
         (Phone, PHONE),
         (Phone, "fd99::3"),

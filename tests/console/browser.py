@@ -12,6 +12,8 @@ browser.py plain URL NAME     the rows of `records` and the explanation of a nam
 browser.py live URL TEXT      says "open", then "seen" as soon as the page has the text by itself
 browser.py walk URL           follows every link and form in the frame of a page
 browser.py queries URL TOKEN  searches the query log and presses its buttons without JavaScript, and checks its layout
+
+The variable CHROMIUM gives the path of the browser.
 """
 
 import json
@@ -296,7 +298,7 @@ def check_queries_layout(browser, base, cookies):
 
 
 with sync_playwright() as playwright:
-    chromium = playwright.chromium.launch(executable_path="/usr/bin/chromium", args=["--no-sandbox"])
+    chromium = playwright.chromium.launch(executable_path=os.environ["CHROMIUM"], args=["--no-sandbox"])
     commands = [look, look_logged_in, allow, edit_records, plain, live, walk, queries]
     said = {command.__name__: command for command in commands}[sys.argv[1]](chromium, *sys.argv[2:])
     print(json.dumps(said), flush=True)

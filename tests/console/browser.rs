@@ -9,8 +9,6 @@ use portolan_testkit::program;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{needs, skip};
-
 /// A running `browser.py` script that controls Chromium and reports its results as JSON lines.
 pub(crate) struct BrowserSession {
     child: Child,
@@ -21,35 +19,27 @@ pub(crate) struct BrowserSession {
 }
 
 impl BrowserSession {
-    /// Runs `browser.py` with these arguments. Returns `None` and marks the test as skipped if
-    /// Chromium or Playwright is missing.
-    pub(crate) fn start(arguments: &[&str]) -> anyhow::Result<Option<Self>> {
+    /// Runs `browser.py` with these arguments.
+    pub(crate) fn start(arguments: &[&str]) -> anyhow::Result<Self> {
+        program::require(&["python3"])?;
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        // `scripts/setup test` installs the Python modules there.
-        let modules = root.join("target/python");
-        if !needs(&["chromium", "python3"]) {
-            return Ok(None);
-        }
-        if !modules.join("playwright").exists() {
-            skip("needs playwright: run scripts/setup test");
-            return Ok(None);
-        }
         let home = TempDir::new()?;
         let mut command = program::command("python3");
         command
             .arg(root.join("tests/console/browser.py"))
             .args(arguments)
-            .env("PYTHONPATH", modules)
+            .env("CHROMIUM", program::find("chromium")?)
+            .env("PYTHONPATH", program::python_modules("playwright")?)
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .env("HOME", home.path())
             .stdout(Stdio::piped());
         let mut child = command.spawn()?;
         let stdout = BufReader::new(child.stdout.take().context("no output")?);
-        Ok(Some(Self {
+        Ok(Self {
             child,
             stdout,
             _home: home,
-        }))
+        })
     }
 
     /// Reads the script's next line of JSON.

@@ -24,7 +24,6 @@ fn every_page_is_accessible_when_the_server_is_unhealthy() -> anyhow::Result<()>
 
 /// Checks the pages of each fixture in the browser, and fails if it finds a problem.
 fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow::Result<()> {
-    require(&["chromium"])?;
     let fixtures = fixtures()?;
     let pages = fixtures
         .iter()
@@ -32,9 +31,7 @@ fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow:
     let pages: Vec<String> = pages.collect();
     let mut arguments = vec!["look"];
     arguments.extend(pages.iter().map(String::as_str));
-    let Some(browser) = BrowserSession::start(&arguments)? else {
-        return Ok(());
-    };
+    let browser = BrowserSession::start(&arguments)?;
     let faults = browser.finish()?;
     ensure!(faults == Value::Array(Vec::new()), "{faults:#}");
     Ok(())
@@ -55,9 +52,7 @@ fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
         .ports
         .await_address("n149.example.org", [192, 168, 1, 10])?;
     let url = fixture.url();
-    let Some(browser) = BrowserSession::start(&["plain", &url, "photos.example.org"])? else {
-        return Ok(());
-    };
+    let browser = BrowserSession::start(&["plain", &url, "photos.example.org"])?;
     let seen = browser.finish()?;
     let rows = seen["rows"].as_array().context("no rows")?;
     let has = |name: &str| rows.iter().any(|row| row == name);
@@ -77,11 +72,7 @@ fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
 #[test]
 fn timing_a_started_container_soon_appears_on_an_open_page() -> anyhow::Result<()> {
     let fixture = ConsoleFixture::healthy()?;
-    let Some(mut browser) =
-        BrowserSession::start(&["live", &fixture.url(), "new-one.example.org"])?
-    else {
-        return Ok(());
-    };
+    let mut browser = BrowserSession::start(&["live", &fixture.url(), "new-one.example.org"])?;
     ensure!(browser.next_message()? == "open");
     let begin = clock();
     fixture.engine.run("new", "new-one.example.org");
@@ -101,9 +92,7 @@ fn pages_work_below_any_path_and_in_a_frame() -> anyhow::Result<()> {
     let fixture = ConsoleFixture::healthy()?;
     let proxy = HaproxyProcess::start(fixture.server.ports.health)?;
     let url = format!("http://127.0.0.1:{}/", proxy.port);
-    let Some(browser) = BrowserSession::start(&["walk", &url])? else {
-        return Ok(());
-    };
+    let browser = BrowserSession::start(&["walk", &url])?;
     let walked = browser.finish()?;
     ensure!(walked["faults"] == Value::Array(Vec::new()), "{walked:#}");
     let seen = walked["seen"].as_array().context("no links")?;

@@ -57,7 +57,7 @@ fn late_or_restarted_collector_receives_buffered_frames() -> anyhow::Result<()> 
             fixture.site.await_count("cannot write dnstap", outages)?;
             fixture.site.ports.address(name)?;
             let arguments = format!("-dddd -t protobuf:dnstap.Dnstap -w tap {listen}");
-            let collector = ProcessBuilder::new("fstrm_capture")
+            let collector = ProcessBuilder::program("fstrm_capture")?
                 .args(arguments.split(' '))
                 .start()?;
             collector.wait_for_line("accepted new connection")?;

@@ -128,7 +128,7 @@ impl EncryptedFixture {
         let output = program::command("timeout")
             .args(["100", "sh", "-c", line])
             .env_clear()
-            .env("PATH", "/usr/bin:/bin")
+            .env("PATH", program::search_path())
             .current_dir(self.path("."))
             .output()?;
         Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())

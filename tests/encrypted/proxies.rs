@@ -156,7 +156,7 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
         "{{\n admin off\n local_certs\n skip_install_trust\n auto_https disable_redirects\n}}\n\
          {NAME}:{front} {{\n bind 127.0.0.1\n reverse_proxy /dns-query 127.0.0.1:{port}\n}}\n"
     );
-    let caddy = ProcessBuilder::new("caddy")
+    let caddy = ProcessBuilder::program("caddy")?
         .args(["run"])
         .env("XDG_DATA_HOME", &data)
         .file("Caddyfile", &config)

@@ -5,13 +5,10 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::wait::clock;
 
-use super::fixture::{Site, has_programs, host, key};
+use super::fixture::{Site, host, key};
 
 #[test]
 fn a_name_has_the_records_of_its_key_and_of_the_keys_below_it() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start(&[
         ("web/x1", &host("192.0.2.1")),
         ("WEB/x2", r#"{"Host":"192.0.2.2","ttl":60}"#),
@@ -53,9 +50,6 @@ fn a_name_has_the_records_of_its_key_and_of_the_keys_below_it() -> anyhow::Resul
 
 #[test]
 fn patterns_match_any_label_and_wildcard_keys_answer_for_unknown_names() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start(&[
         ("prod/east/db", &host("192.0.2.1")),
         ("prod/west/db/x", &host("192.0.2.2")),
@@ -74,9 +68,6 @@ fn patterns_match_any_label_and_wildcard_keys_answer_for_unknown_names() -> anyh
 
 #[test]
 fn a_name_in_host_makes_one_alias_that_is_followed() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let keys = [
         ("web", r#"{"host":"192.0.2.1"}"#),
         (
@@ -112,9 +103,6 @@ fn a_name_in_host_makes_one_alias_that_is_followed() -> anyhow::Result<()> {
 
 #[test]
 fn srv_weights_are_percentages_within_a_priority() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start(&[
         ("api/a", r#"{"host":"192.0.2.1","port":80,"weight":30}"#),
         ("api/b", r#"{"host":"192.0.2.2","port":80,"weight":10}"#),
@@ -137,9 +125,6 @@ fn srv_weights_are_percentages_within_a_priority() -> anyhow::Result<()> {
 
 #[test]
 fn hosts_come_first_and_only_names_without_keys_fall_through() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let keys = [("web", &*host("192.0.2.1")), ("nas", &*host("192.0.2.2"))];
     let others = "hosts {\n192.0.2.9 nas.example.org\nfallthrough\n}\nerratic {\ndelay 1000 1ms\n}";
     let site = Site::start_with(&keys, "fallthrough open.example.org", others)?;
@@ -155,9 +140,6 @@ fn hosts_come_first_and_only_names_without_keys_fall_through() -> anyhow::Result
 /// `ETCD_APEX_QUERIES=100000` runs the long form.
 #[test]
 fn queries_at_the_apex_have_limited_answers_and_send_no_request_to_etcd() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let queries = std::env::var("ETCD_APEX_QUERIES").map_or(Ok(200), |it| it.parse::<u32>())?;
     let etcd = EtcdCluster::start(1)?;
     let address = |number: u16| format!("10.0.{}.{}", number / 256, number % 256);

@@ -3,14 +3,11 @@
 use anyhow::ensure;
 use portolan_testkit::etcd::EtcdCluster;
 
-use super::fixture::{Site, corefile, has_programs, host, key};
+use super::fixture::{Site, corefile, host, key};
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn a_wrong_password_is_a_problem_and_no_password_is_shown() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let mut etcd = EtcdCluster::start(1)?;
     etcd.put(&key("web"), &host("192.0.2.1"))?;
     etcd.enable_auth("right-horse")?;
@@ -33,9 +30,6 @@ fn a_wrong_password_is_a_problem_and_no_password_is_shown() -> anyhow::Result<()
 
 #[test]
 fn tls_uses_the_client_certificate_and_the_authority() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let etcd = EtcdCluster::start_with_tls()?;
     etcd.put(&key("web"), &host("192.0.2.1"))?;
     let tls = etcd.tls_property();

@@ -2,16 +2,13 @@
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::program;
+use portolan_testkit::program::require;
 
-use super::fixture::{Site, has_programs, host, key};
+use super::fixture::{Site, host, key};
 use crate::dns::dnssec::keys::{DnssecKeyFiles, run};
-use crate::support::needs;
 
 #[test]
 fn a_key_belongs_only_to_its_own_name() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let keys = [
         ("parent", r#"{"host":"192.0.2.1"}"#),
         ("parent/child", r#"{"host":"192.0.2.2"}"#),
@@ -69,9 +66,7 @@ fn a_key_belongs_only_to_its_own_name() -> anyhow::Result<()> {
 
 #[test]
 fn the_zone_is_signed_and_transferred_with_its_changes() -> anyhow::Result<()> {
-    if !has_programs() || !needs(&["dnssec-keygen", "dnssec-verify"]) {
-        return Ok(());
-    }
+    require(&["dnssec-keygen", "dnssec-verify"])?;
     let signing = DnssecKeyFiles::recommended()?;
     let directives = format!(
         "zone example.org {{\nns ns.example.net\n}}\ndnssec example.org {{\nkey file {}\n}}\n\

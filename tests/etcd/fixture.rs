@@ -5,17 +5,12 @@ use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::wait::eventually;
 
 use crate::server::TestServer;
-use crate::support::{dig, needs};
+use crate::support::dig;
 
 /// A server and the etcd that it reads.
 pub(super) struct Site {
     pub(super) server: TestServer,
     pub(super) etcd: EtcdCluster,
-}
-
-/// Returns whether the programs for these tests are installed.
-pub(super) fn has_programs() -> bool {
-    needs(&["etcd", "dig"])
 }
 
 /// Returns the full form of a key that is relative to the zone `example.org`.

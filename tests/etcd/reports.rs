@@ -2,14 +2,11 @@
 
 use anyhow::ensure;
 
-use super::fixture::{Site, has_programs, host, key};
+use super::fixture::{Site, host, key};
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn a_bad_key_is_skipped_and_reported_once() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let large = format!(r#"{{"host":"192.0.2.4","x":"{}"}}"#, "x".repeat(64 << 10));
     let site = Site::start(&[
         ("web/good", &host("192.0.2.1")),
@@ -44,9 +41,6 @@ fn a_bad_key_is_skipped_and_reported_once() -> anyhow::Result<()> {
 
 #[test]
 fn status_explain_and_records_name_the_keys() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start(&[
         ("web/x1", r#"{"host":"192.0.2.21","targetstrip":1}"#),
         ("db/sub", &host("192.0.2.22")),
@@ -94,9 +88,6 @@ fn status_explain_and_records_name_the_keys() -> anyhow::Result<()> {
 #[test]
 #[ignore = "writes 128 MiB to etcd, and waits 30 s for the next full read"]
 fn beyond_the_size_limit_the_last_complete_copy_is_served() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
     let value = "x".repeat(1 << 20);
     for number in 0..129 {

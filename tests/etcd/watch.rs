@@ -6,14 +6,11 @@ use anyhow::ensure;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::wait::{clock, eventually, time_limit};
 
-use super::fixture::{Site, corefile, has_programs, host, key};
+use super::fixture::{Site, corefile, host, key};
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
     let (ports, limit) = (site.server.ports, time_limit(Duration::from_secs(1)));
     let lease = site.etcd.grant_lease(600)?;
@@ -37,9 +34,6 @@ fn changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow::Resul
 
 #[test]
 fn the_ttl_of_a_leased_key_is_the_granted_time_within_the_limits() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start_with(&[], "min-lease-ttl 200\nmax-lease-ttl 1h", "")?;
     for (name, granted, ttl) in [
         ("short", 150, 200),
@@ -64,9 +58,6 @@ fn the_ttl_of_a_leased_key_is_the_granted_time_within_the_limits() -> anyhow::Re
 
 #[test]
 fn all_names_are_answered_while_etcd_is_frozen_and_across_a_reload() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let mut site = Site::start(&[("web", &host("192.0.2.1"))])?;
     let lease = site.etcd.grant_lease(600)?;
     site.etcd
@@ -102,9 +93,6 @@ fn all_names_are_answered_while_etcd_is_frozen_and_across_a_reload() -> anyhow::
 
 #[test]
 fn deletions_that_were_compacted_during_a_disconnect_apply_without_a_gap() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let mut site = Site::start(&[("kept", &host("192.0.2.1")), ("old", &host("192.0.2.2"))])?;
     let ports = site.server.ports;
     site.etcd.hide(0)?;
@@ -127,9 +115,6 @@ fn deletions_that_were_compacted_during_a_disconnect_apply_without_a_gap() -> an
 
 #[test]
 fn until_the_first_load_queries_fail_and_the_server_is_not_ready() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let mut etcd = EtcdCluster::start(1)?;
     etcd.put(&key("web"), &host("192.0.2.1"))?;
     etcd.kill(0);
@@ -152,9 +137,6 @@ fn until_the_first_load_queries_fail_and_the_server_is_not_ready() -> anyhow::Re
 
 #[test]
 fn a_reload_with_another_path_replaces_the_copy() -> anyhow::Result<()> {
-    if !has_programs() {
-        return Ok(());
-    }
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
     site.etcd.put("/dns/org/example/web", &host("192.0.2.2"))?;
     site.etcd

@@ -52,7 +52,7 @@ async fn the_corefile_of_the_chart_runs_in_a_pod_whose_token_is_renewed() -> any
     require(&["unshare"])?;
     let (api, authority, front) = secured("127.0.0.1").await?;
     let pod = |corefile: &str, arguments: &str| {
-        ProcessBuilder::new("/usr/bin/unshare")
+        ProcessBuilder::program("unshare")?
             .args(["--mount", "sh", "-c", POD, "sh", BINARY])
             .args(arguments.split(' '))
             .env("KUBERNETES_SERVICE_HOST", "127.0.0.1")

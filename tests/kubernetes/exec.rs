@@ -17,7 +17,6 @@ use super::secure_api::{SecureApi, watch_services};
 use crate::cli::fixture::run;
 use crate::publish::mock::{MockProviders, TOKEN};
 use crate::server::TestServer;
-use crate::support::needs;
 
 /// A credential plugin that records its runs and prints the file `output`.
 struct FakePlugin(TempDir);
@@ -140,7 +139,7 @@ fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::R
 
 #[test]
 fn publish_once_runs_the_plugin() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()?.filter(|_| needs(&["haproxy"])) else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);

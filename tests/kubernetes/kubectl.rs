@@ -3,13 +3,11 @@
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{ingress, route, service};
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::program::require;
 
 use super::fixture::{A1, api};
 
 #[test]
 fn kubectl_lists_and_watches_at_the_fake() -> anyhow::Result<()> {
-    require(&["kubectl"])?;
     let api = api(&[
         service("one", A1),
         service("dev/two", A1),
@@ -17,20 +15,19 @@ fn kubectl_lists_and_watches_at_the_fake() -> anyhow::Result<()> {
         route("four", "", ""),
     ])?;
     let kubectl = |line: &str| {
-        ProcessBuilder::new("/usr/bin/env")
-            .env("PATH", "/usr/local/bin:/usr/bin")
+        ProcessBuilder::program("kubectl")?
             .env("HOME", ".")
             .env("KUBECONFIG", "config")
             .file("config", &api.kubeconfig())
             .args(line.split(' '))
             .start()
     };
-    let mut list = kubectl("kubectl get svc,ingresses,httproutes -A --chunk-size=1")?;
+    let mut list = kubectl("get svc,ingresses,httproutes -A --chunk-size=1")?;
     for name in ["/one", "/two", "/three", "/four"] {
         list.wait_for_line(name)?;
     }
     ensure!(list.wait()?.success() && api.requests("continue=").len() == 1);
-    let watch = kubectl("kubectl get httproutes -A -w --output-watch-events")?;
+    let watch = kubectl("get httproutes -A -w --output-watch-events")?;
     watch.wait_for_line("four")?;
     api.put(&route("five", "", ""));
     watch.wait_for_line("five")?;

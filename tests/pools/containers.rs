@@ -53,9 +53,7 @@ fn failing_check_of_the_only_container_is_reported_with_its_cause() -> anyhow::R
 
 #[test]
 fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> anyhow::Result<()> {
-    let Some(engine) = DockerEngine::local()? else {
-        return Ok(());
-    };
+    let engine = DockerEngine::connect()?;
     let port = free_port();
     let label = format!("portolan.test.{port}.checked");
     let check = format!("--label=portolan.check=tcp:{port} interval=1s fall=1");

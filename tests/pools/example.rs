@@ -7,7 +7,6 @@ use portolan_testkit::program;
 use super::fixture::await_addresses;
 use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
 use crate::server::TestServer;
-use crate::support::needs;
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/pools");
 
@@ -16,9 +15,9 @@ struct ExampleServices(String);
 
 #[test]
 fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<()> {
-    if !needs(&["docker-compose"]) || DockerEngine::local()?.is_none() {
-        return Ok(());
-    }
+    program::require(&["docker-compose"])?;
+    // This imports the image of the services.
+    DockerEngine::connect()?;
     let services = ExampleServices(free_port().to_string());
     services.compose("up -d one two fallback")?;
     let text = std::fs::read_to_string(format!("{DIRECTORY}/Corefile"))?;
@@ -46,16 +45,15 @@ fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<(
 
 #[test]
 fn the_manifests_have_the_same_corefile() -> anyhow::Result<()> {
-    if needs(&["kubectl"]) {
-        let output = program::command("kubectl")
-            .args(["kustomize", DIRECTORY])
-            .output()?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        ensure!(
-            text.contains("pool www.example.org") && text.contains("name: WEB_ONE"),
-            "{output:?}"
-        );
-    }
+    program::require(&["kubectl"])?;
+    let output = program::command("kubectl")
+        .args(["kustomize", DIRECTORY])
+        .output()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    ensure!(
+        text.contains("pool www.example.org") && text.contains("name: WEB_ONE"),
+        "{output:?}"
+    );
     Ok(())
 }
 

@@ -106,7 +106,7 @@ pub(crate) fn with_hosts(
         let script = "set -e; for file in hosts resolv.conf; \
                       do mount --bind $file /etc/$file; done; exec \"$0\" -log-format text";
         let ports = ServerPorts::choose();
-        let process = ProcessBuilder::new("unshare")
+        let process = ProcessBuilder::program("unshare")?
             .args(["--mount", "sh", "-c", script, BINARY])
             .file("hosts", &padded(hosts))
             .file(

@@ -52,7 +52,7 @@ fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
         ];
         let site = TestServer {
             ports,
-            process: ProcessBuilder::new("strace")
+            process: ProcessBuilder::program("strace")?
                 .args(trace)
                 .corefile(&ports.fill(&text))
                 .start()?,
@@ -95,7 +95,7 @@ fn stun_detects_both_families_and_they_fail_independently() -> anyhow::Result<()
         let line = format!(
             "-n --stun-only --no-tls --no-dtls --no-cli --no-rfc5780 -m 1 -l stdout --pidfile pid -b db -L {address} -p {port}"
         );
-        ProcessBuilder::new("turnserver")
+        ProcessBuilder::program("turnserver")?
             .args(line.split(' '))
             .start()
     };

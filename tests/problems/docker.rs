@@ -10,9 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::{FakeContainer, FakeService};
-use portolan_testkit::netns::{
-    NetworkNamespace, {self},
-};
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{Signal, free_port};
 use portolan_testkit::program::require_root;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
@@ -22,7 +20,6 @@ use super::{await_cleared, await_raised};
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::server::TestServer;
-use crate::support::{needs, needs_root, skip};
 
 pub(super) const LABEL: &str = "coredns.host.name";
 pub(super) const APP: &str = "app.example.org";
@@ -297,9 +294,7 @@ fn a_check_is_a_problem_while_it_fails_or_is_not_run() -> anyhow::Result<()> {
     let _service = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     await_cleared(&site, "target_down")?;
 
-    let Some(host) = isolated_host()? else {
-        return Ok(());
-    };
+    let host = isolated_host()?;
     host.enter(|| {
         let engine = EngineFixture::start()?;
         engine.run_with(
@@ -333,9 +328,7 @@ fn checks_beyond_the_limits_are_reported() -> anyhow::Result<()> {
 
 #[test]
 fn names_that_wait_for_the_public_address_are_a_notice() -> anyhow::Result<()> {
-    let Some(host) = isolated_host()? else {
-        return Ok(());
-    };
+    let host = isolated_host()?;
     host.enter(|| {
         let engine = EngineFixture::start()?;
         engine.run_with("web", &[(LABEL, APP), ("portolan.target", "wan")]);
@@ -348,9 +341,7 @@ fn names_that_wait_for_the_public_address_are_a_notice() -> anyhow::Result<()> {
 
 #[test]
 fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyhow::Result<()> {
-    let Some(host) = isolated_host()? else {
-        return Ok(());
-    };
+    let host = isolated_host()?;
     let engine = EngineFixture::start()?;
     engine.run("web", APP);
     host.enter(|| {
@@ -380,9 +371,7 @@ fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyho
 #[test]
 fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set()
 -> anyhow::Result<()> {
-    let Some(host) = isolated_host()? else {
-        return Ok(());
-    };
+    let host = isolated_host()?;
     add_uplink(&host, "eth0", "172.17.0.5")?;
     let engine = EngineFixture::start()?;
     engine.run("web", APP);
@@ -401,9 +390,7 @@ fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set(
 #[test]
 fn with_target_container_the_host_address_is_a_problem_while_a_name_uses_it() -> anyhow::Result<()>
 {
-    let Some(host) = isolated_host()? else {
-        return Ok(());
-    };
+    let host = isolated_host()?;
     let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(FakeContainer::new("c1", LABEL, APP).in_network("lan", "192.168.1.20"));
@@ -432,19 +419,12 @@ fn socket(engine: &EngineFixture) -> PathBuf {
     engine.host().trim_start_matches("unix://").into()
 }
 
-/// Creates a network namespace with only a loopback interface. Returns `None`, after printing a
-/// notice, if that is not possible here.
-pub(super) fn isolated_host() -> anyhow::Result<Option<NetworkNamespace>> {
-    if !needs(&["ip", "iptables-restore"]) || !needs_root() {
-        return Ok(None);
-    }
-    if let Err(reason) = netns::check() {
-        skip(&format!("needs networks: {reason:#}"));
-        return Ok(None);
-    }
+/// Creates a network namespace with only a loopback interface.
+pub(super) fn isolated_host() -> anyhow::Result<NetworkNamespace> {
+    require_root()?;
     let host = NetworkNamespace::new()?;
     host.run(&["ip", "link", "set", "lo", "up"], "")?;
-    Ok(Some(host))
+    Ok(host)
 }
 
 /// Adds an interface that has the default route but leads nowhere.

@@ -330,8 +330,8 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
     let names = files.map(|(name, _)| name).join(" ");
     let script =
         format!(r#"for f in {names}; do mount --bind host/$f $f; done; exec "$0" -conf conf"#);
-    let launch = ProcessBuilder::new("/usr/bin/unshare")
-        .args(["--mount", "/bin/sh", "-ec", &script, BINARY]);
+    let launch =
+        ProcessBuilder::program("unshare")?.args(["--mount", "/bin/sh", "-ec", &script, BINARY]);
     let launch = files.iter().fold(launch, |launch, (name, text)| {
         launch.file(name, "").file(&format!("host/{name}"), text)
     });

@@ -124,9 +124,7 @@ fn allowed_zones_lift_the_refusal_and_exclude_other_names() -> anyhow::Result<()
 
 #[test]
 fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()> {
-    let Some(host) = isolated_host()? else {
-        return Ok(());
-    };
+    let host = isolated_host()?;
     let engine = EngineFixture::start()?;
     engine.run_with("app", &[(LABEL, "*.dev"), (TARGET, "192.168.1.10")]);
     host.enter(|| {

@@ -6,11 +6,9 @@ use std::net::TcpListener;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::netns::{
-    NetworkNamespace, {self},
-};
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
-use portolan_testkit::program::require;
+use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 
 use super::files::await_healthy;
@@ -18,7 +16,6 @@ use super::forward::{corefile, reload};
 use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
 use crate::server::TestServer;
-use crate::support::skip;
 
 const NAME: &str = "dns.example.org";
 
@@ -179,7 +176,7 @@ fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<
     let site = TestServer::start(&corefile(&format!("dnstap tcp://127.0.0.1:{port}\nwhoami")))?;
     await_raised(&site, "dnstap_fails", "a collector listens")?;
     let arguments = format!("-t protobuf:dnstap.Dnstap -w tap -a 127.0.0.1 -p {port}");
-    let _collector = ProcessBuilder::new("fstrm_capture")
+    let _collector = ProcessBuilder::program("fstrm_capture")?
         .args(arguments.split(' '))
         .start()?;
     await_cleared(&site, "dnstap_fails")
@@ -190,10 +187,7 @@ fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<
 fn isolated(
     test: impl FnOnce(&dyn Fn(&str) -> anyhow::Result<()>) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
-    if let Err(error) = netns::check() {
-        skip(&format!("{error:#}"));
-        return Ok(());
-    }
+    require_root()?;
     let namespace = NetworkNamespace::new()?;
     let ip = |line: &str| {
         let command: Vec<&str> = ["ip"].into_iter().chain(line.split(' ')).collect();

@@ -22,7 +22,6 @@ use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
 use crate::server::{ServerPorts, TestServer};
-use crate::support::{needs, needs_root};
 
 fn corefile(lines: &str) -> String {
     format!(
@@ -289,17 +288,15 @@ fn a_log_that_is_not_read_is_a_problem_timing() -> anyhow::Result<()> {
 struct IsolatedServer(portolan_testkit::process::TestProcess);
 
 impl IsolatedServer {
-    /// Starts the server through `wrapper`, which begins with options for unshare(1). Returns
-    /// `None` if a prerequisite is missing.
-    fn start(wrapper: &[&str], corefile: &str) -> anyhow::Result<Option<Self>> {
-        if !needs_root() || !needs(&["unshare", "nsenter", "ip", "ss", "setpriv"]) {
-            return Ok(None);
-        }
-        let launch = ProcessBuilder::new("/usr/bin/unshare").args(["--net"]);
+    /// Starts the server through `wrapper`, which begins with options for unshare(1).
+    fn start(wrapper: &[&str], corefile: &str) -> anyhow::Result<Self> {
+        require_root()?;
+        require(&["nsenter", "ip", "ss", "setpriv"])?;
+        let launch = ProcessBuilder::program("unshare")?.args(["--net"]);
         let launch = launch.args(wrapper.iter().copied()).args([BINARY]);
         let process = launch.corefile(corefile).start()?;
         process.wait_for_line("Portolan-")?;
-        Ok(Some(Self(process)))
+        Ok(Self(process))
     }
 
     fn run(&self, words: &[&str]) -> anyhow::Result<CommandOutput> {
@@ -327,9 +324,7 @@ fn endpoints_wait_for_the_network_of_the_host() -> anyhow::Result<()> {
     let corefile = ".:54 {\nhealth :8080\nready 192.0.2.77:8181\nwhoami\n}\n";
     // Linux binds to any address until an interface has been up once.
     let script = r#"ip link set lo up; ip link set lo down; ip address flush lo; exec "$0""#;
-    let Some(server) = IsolatedServer::start(&["/bin/sh", "-c", script], corefile)? else {
-        return Ok(());
-    };
+    let server = IsolatedServer::start(&["/bin/sh", "-c", script], corefile)?;
     let codes = ["health_check_fails", "admin_port_unavailable"];
     for code in codes {
         server.await_listed(code, true)?;
@@ -357,9 +352,7 @@ fn the_default_version_port_is_tried_again_on_reload() -> anyhow::Result<()> {
     let script = r#"echo '.:8081' | "$0" -conf stdin >other & echo $! >holder
         until grep -q Portolan- other; do sleep 0.1; done
         COREDNS_VERSION_PORT=:8081 exec "$0""#;
-    let Some(server) = IsolatedServer::start(&["/bin/sh", "-c", script], corefile)? else {
-        return Ok(());
-    };
+    let server = IsolatedServer::start(&["/bin/sh", "-c", script], corefile)?;
     let holder = fs::read_to_string(server.0.directory().join("holder"))?;
     let listed = server.await_listed("version_port_taken", true);
     server
@@ -386,9 +379,7 @@ fn container_that_cannot_change_its_user_reports_it() -> anyhow::Result<()> {
         "setpriv",
         "--bounding-set=-setuid",
     ];
-    let Some(server) = IsolatedServer::start(&wrapper, ".:54 {\nwhoami\n}\n")? else {
-        return Ok(());
-    };
+    let server = IsolatedServer::start(&wrapper, ".:54 {\nwhoami\n}\n")?;
     server.await_listed("running_as_root", true)?;
     server.run(&[BINARY, "status"])?.ensure_code(0)
 }

@@ -176,9 +176,7 @@ fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<
 
 #[test]
 fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<()> {
-    let Some(host) = isolated_host()? else {
-        return Ok(());
-    };
+    let host = isolated_host()?;
     let change = |verb, address| host.run(&["ip", "addr", verb, address, "dev", "eth0"], "");
     add_uplink(&host, "eth0", "192.168.1.10")?;
     change("add", "192.168.2.10/24")?;

@@ -85,7 +85,7 @@ fn a_full_disk_refuses_the_change_and_queries_are_still_answered() -> anyhow::Re
     require(&["unshare"])?;
     let fixture = StateFixture::new()?;
     let script = r#"mkdir state && mount -t tmpfs -o size=1m tmpfs state && exec "$0""#;
-    let command = ProcessBuilder::new("/usr/bin/unshare")
+    let command = ProcessBuilder::program("unshare")?
         .args(["--mount", "sh", "-c", script, BINARY])
         .env("STATE_DIRECTORY", "state");
     let server = TestServer::launch(command, &fixture.corefile(BLOCKLIST))?;

@@ -271,7 +271,7 @@ fn a_full_disk_is_a_problem_and_keeps_no_partial_copy() -> anyhow::Result<()> {
     let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
     let script = r#"mkdir copies && mount -t tmpfs -o size=16k tmpfs copies && exec "$0""#;
     let ports = ServerPorts::choose();
-    let process = ProcessBuilder::new("/usr/bin/unshare")
+    let process = ProcessBuilder::program("unshare")?
         .args(["--mount", "sh", "-c", script, BINARY])
         .corefile(&ports.fill(&corefile(&directive)))
         .start()?;

@@ -51,7 +51,7 @@ fn the_event_stream_sends_each_new_entry_once_and_only_on_request() -> anyhow::R
             "http://127.0.0.1:{}/api/v1/events{query}",
             fixture.server.ports.health
         );
-        let curl = ProcessBuilder::new("curl")
+        let curl = ProcessBuilder::program("curl")?
             .args(["-siN", "-H", BEARER, &url])
             .start()?;
         curl.wait_for_line("event: status")?;

@@ -42,9 +42,7 @@ fn a_block_through_an_alias_is_found_and_allowed_in_the_browser() -> anyhow::Res
     fixture.await_entries("q=games", 2)?;
 
     let url = format!("http://127.0.0.1:{}/", fixture.server.ports.health);
-    let Some(browser) = BrowserSession::start(&["queries", &url, TOKEN])? else {
-        return Ok(());
-    };
+    let browser = BrowserSession::start(&["queries", &url, TOKEN])?;
     let seen = browser.finish()?;
     ensure!(seen["faults"] == json!([]), "{seen:#}");
     ensure!(seen["url"] == "queries?q=&client=kids-tablet&outcome=blocked&type=&since=");

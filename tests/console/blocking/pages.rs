@@ -16,9 +16,7 @@ fn without_scripts_a_user_logs_in_and_allows_a_name_for_one_device() -> anyhow::
     // Redirects and the cookie must also work below a prefix.
     let proxy = HaproxyProcess::start(fixture.port())?;
     let url = format!("http://127.0.0.1:{}/a/b/", proxy.port);
-    let Some(browser) = BrowserSession::start(&["allow", &url, TOKEN])? else {
-        return Ok(());
-    };
+    let browser = BrowserSession::start(&["allow", &url, TOKEN])?;
     let expected = json!({
         "headlines": [
             "shop.example.org is blocked.",
@@ -59,9 +57,7 @@ fn the_pages_for_login_and_blocking_are_accessible() -> anyhow::Result<()> {
     let url = format!("http://127.0.0.1:{}/", fixture.port());
     let pages = ["block", "explain?name=ads.example.org"];
     let arguments = [&["look_logged_in", &url, TOKEN][..], &pages].concat();
-    let Some(browser) = BrowserSession::start(&arguments)? else {
-        return Ok(());
-    };
+    let browser = BrowserSession::start(&arguments)?;
     let faults = browser.finish()?;
     ensure!(faults == json!([]), "{faults:#}");
     Ok(())

@@ -25,9 +25,7 @@ fn without_scripts_a_user_adds_edits_and_deletes_a_record() -> anyhow::Result<()
     let key = format!("v=DKIM1; k=rsa; p={}", "MIIBIjANBgkq".repeat(30));
     fixture.output(&["record", "set", "mail._domainkey.example.org", "TXT", &key])?;
     let url = format!("http://127.0.0.1:{}/", fixture.ports.health);
-    let Some(browser) = BrowserSession::start(&["edit_records", &url, TOKEN])? else {
-        return Ok(());
-    };
+    let browser = BrowserSession::start(&["edit_records", &url, TOKEN])?;
     let expected = json!({
         "rejected": ["Nothing was changed", "printer.example.org", "192.0.2"],
         "added": ["192.0.2.8", "192.0.2.9"],

@@ -21,7 +21,7 @@ fn a_change_that_does_not_fit_on_the_disk_gets_status_507() -> anyhow::Result<()
     require_root()?;
     require(&["unshare"])?;
     let script = r#"mkdir disk && mount -t tmpfs -o size=4m tmpfs disk && exec "$0""#;
-    let command = ProcessBuilder::new("/usr/bin/unshare")
+    let command = ProcessBuilder::program("unshare")?
         .args(["--mount", "sh", "-c", script, BINARY])
         .file("token", TOKEN);
     let server = UpdateServer::launch(command, &corefile("database disk/records.db", WITH_TOKEN))?;

@@ -3,7 +3,6 @@
 mod gateway;
 
 use std::fs;
-use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
@@ -43,20 +42,6 @@ impl EtcdCluster {
         let mut cluster = Self::new(members, false)?;
         cluster.start_all()?;
         Ok(cluster)
-    }
-
-    /// Like [`Self::start`], but reports that the test is skipped if etcd is not installed.
-    ///
-    /// # Panics
-    ///
-    /// Panics if etcd does not start, or if it is missing in CI.
-    #[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
-    pub fn start_or_skip(members: usize) -> Option<Self> {
-        if program().is_none() && std::env::var_os("CI").is_none() {
-            eprintln!("skipped: needs etcd");
-            return None;
-        }
-        Some(Self::start(members).unwrap_or_else(|error| panic!("{error:#}")))
     }
 
     /// Starts one member that requires TLS and a client certificate. See [`Self::tls_property`].
@@ -212,7 +197,7 @@ impl EtcdCluster {
                 "--client-cert-auth".to_owned(),
             ]);
         }
-        let builder = ProcessBuilder::new(program().context("etcd is not installed")?);
+        let builder = ProcessBuilder::program("etcd")?;
         let process = builder.args(arguments.iter().map(String::as_str)).start()?;
         let member = &mut self.members[index];
         (member.process, member.is_frozen) = (Some(process), false);
@@ -250,9 +235,4 @@ impl EtcdCluster {
     fn path(&self, name: &str) -> String {
         self.directory.path().join(name).display().to_string()
     }
-}
-
-fn program() -> Option<PathBuf> {
-    let paths = ["/usr/local/bin/etcd", "/usr/bin/etcd"].map(PathBuf::from);
-    paths.into_iter().find(|path| path.exists())
 }

@@ -94,9 +94,7 @@ fn settings(etcd: &EtcdCluster) -> ConnectionSettings {
 
 #[test]
 fn a_prefix_of_several_pages_is_read_and_then_watched() {
-    let Some(etcd) = EtcdCluster::start_or_skip(1) else {
-        return;
-    };
+    let etcd = EtcdCluster::start(1).unwrap();
     etcd.put_many((0..9000).map(|n| (format!("/p/{n}"), "v")))
         .unwrap();
     etcd.put("/p0", "outside").unwrap();
@@ -110,9 +108,7 @@ fn a_prefix_of_several_pages_is_read_and_then_watched() {
 
 #[test]
 fn a_frozen_member_is_replaced_without_a_full_read() {
-    let Some(mut etcd) = EtcdCluster::start_or_skip(3) else {
-        return;
-    };
+    let mut etcd = EtcdCluster::start(3).unwrap();
     let running = Running::start(&settings(&etcd), MirrorLimits::DEFAULT);
     running.wait_for_keys(&[]);
     let used = running.handle.status().endpoint;
@@ -125,9 +121,7 @@ fn a_frozen_member_is_replaced_without_a_full_read() {
 
 #[test]
 fn compaction_and_a_lower_revision_lead_to_a_full_read() {
-    let Some(mut etcd) = EtcdCluster::start_or_skip(1) else {
-        return;
-    };
+    let mut etcd = EtcdCluster::start(1).unwrap();
     etcd.put("/p/a", "1").unwrap();
     let running = Running::start(&settings(&etcd), MirrorLimits::DEFAULT);
     running.wait_for_keys(&["/p/a"]);
@@ -144,9 +138,7 @@ fn compaction_and_a_lower_revision_lead_to_a_full_read() {
 
 #[test]
 fn beyond_a_limit_the_last_complete_copy_stays() {
-    let Some(etcd) = EtcdCluster::start_or_skip(1) else {
-        return;
-    };
+    let etcd = EtcdCluster::start(1).unwrap();
     etcd.put("/p/a", "1").unwrap();
     let running = Running::start(
         &settings(&etcd),
@@ -168,9 +160,7 @@ fn beyond_a_limit_the_last_complete_copy_stays() {
 
 #[test]
 fn a_token_is_renewed_and_a_wrong_password_is_reported() {
-    let Some(mut etcd) = EtcdCluster::start_or_skip(1) else {
-        return;
-    };
+    let mut etcd = EtcdCluster::start(1).unwrap();
     etcd.enable_auth("first").unwrap();
     let with_password = |password: &str| {
         let mut settings = settings(&etcd);
@@ -192,9 +182,7 @@ fn a_token_is_renewed_and_a_wrong_password_is_reported() {
 
 #[test]
 fn transactions_test_revisions_and_leases_delete_their_keys() {
-    let Some(etcd) = EtcdCluster::start_or_skip(1) else {
-        return;
-    };
+    let etcd = EtcdCluster::start(1).unwrap();
     let Running {
         runtime, client, ..
     } = Running::start(&settings(&etcd), MirrorLimits::DEFAULT);

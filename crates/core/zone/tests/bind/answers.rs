@@ -1,36 +1,23 @@
 //! Compares answers with those that BIND gives from the same zone.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_proto::{DecodedReply, Flags, Message, Name, Rtype};
 use portolan_testkit::client::{DnsClient, DnsTcpConnection};
-use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::{program, servers};
 use portolan_zone::{InputFile, Zone, ZoneQuery};
 
-use crate::{APEX, directory, is_installed};
+use crate::{APEX, directory};
 
-/// The configuration of BIND. Like this crate, it omits optional authority records.
-const CONFIGURATION: &str = "\
-options {
-    directory \".\";
-    managed-keys-directory \".\";
-    pid-file none;
-    session-keyfile \"session.key\";
-    listen-on port PORT { 127.0.0.1; };
-    listen-on-v6 { none; };
-    recursion no;
-    minimal-responses no-auth;
-    dnssec-validation no;
-    notify no;
-    zero-no-soa-ttl no;
-};
-controls { };
-zone \"example.org\" { type primary; file \"zone.db\"; check-names ignore; check-integrity no; };
-";
+/// The options of BIND. Like this crate, it omits optional authority records.
+const OPTIONS: &str = "minimal-responses no-auth; zero-no-soa-ttl no;";
+
+const ZONE_STATEMENT: &str = r#"zone "example.org" {
+    type primary; file "zone.db"; check-names ignore; check-integrity no;
+};"#;
 
 /// The record types to query.
 const TYPES: [&str; 15] = [
@@ -53,9 +40,6 @@ const TYPES: [&str; 15] = [
 
 #[test]
 fn answers_are_those_of_bind() -> anyhow::Result<()> {
-    if !is_installed("/usr/sbin/named") {
-        return Ok(());
-    }
     let text = std::fs::read_to_string(directory().join("answers.db"))?;
     let count = compare(&text, false)?;
     ensure!(count > 2_000, "only {count} questions");
@@ -79,12 +63,9 @@ fn answers_with_salted_nsec3_and_opt_out_are_those_of_bind() -> anyhow::Result<(
 
 /// Signs the zone with these options of `dnssec-signzone`, and compares the answers with DO.
 fn compare_signed(options: &[&str]) -> anyhow::Result<()> {
-    if !is_installed("/usr/sbin/named") || !is_installed("/usr/bin/dnssec-signzone") {
-        return Ok(());
-    }
     let work_dir = tempfile::TempDir::new()?;
     let run = |program: &str, arguments: &[&str]| {
-        let mut command = Command::new(program);
+        let mut command = Command::new(program::find(program)?);
         let output = command
             .current_dir(work_dir.path())
             .args(arguments)
@@ -114,19 +95,12 @@ fn compare(text: &str, dnssec_ok: bool) -> anyhow::Result<usize> {
         octets: text.as_bytes().to_vec(),
     };
     let zone = Zone::read(&apex, source, &mut |_, path| Err(path.to_owned()))?.zone;
-    let port = free_port();
-    let named = ProcessBuilder::new("/usr/sbin/named")
-        .unconfined()
-        .args(["-g", "-n", "1", "-c", "named.conf"])
-        .file(
-            "named.conf",
-            &CONFIGURATION.replace("PORT", &port.to_string()),
-        )
+    let named = servers::bind()
+        .options(OPTIONS)
+        .config(ZONE_STATEMENT)
         .file("zone.db", text)
         .start()?;
-    named.wait_for_line("all zones loaded")?;
-    let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let mut connection = DnsClient::tcp(addr).connect()?;
+    let mut connection = DnsClient::tcp(named.addr).connect()?;
     let mut wrong = Vec::new();
     let names = names(&zone)?;
     for qname in &names {

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use portolan_proto::Name;
+use portolan_testkit::program;
 use portolan_zone::{Zone, disk};
 
 /// A record for comparison: owner, type, TTL and lowercased RDATA.
@@ -15,9 +16,7 @@ type ComparableRecord = (String, u16, u32, Vec<u8>);
 #[test]
 fn files_are_read_as_bind_reads_them() {
     for (file, min_records) in [("types.db", 80), ("syntax.db", 45), ("minimum.db", 4)] {
-        let Some(expected) = compiled(file) else {
-            return;
-        };
+        let expected = compiled(file);
         assert!(expected.len() >= min_records, "{file}: {}", expected.len());
         let found = read(file);
         let missing: Vec<_> = expected.difference(&found).collect();
@@ -31,11 +30,8 @@ fn files_are_read_as_bind_reads_them() {
 
 #[test]
 fn the_sample_file_contains_every_type_that_bind_reads() {
-    const CHECKER: &str = "/usr/bin/named-rrchecker";
-    if !is_installed(CHECKER) {
-        return;
-    }
-    let listed = Command::new(CHECKER).arg("-T").output().expect("it runs");
+    let checker = program::find("named-rrchecker").expect("it is there");
+    let listed = Command::new(checker).arg("-T").output().expect("it runs");
     let listed = String::from_utf8(listed.stdout).expect("text");
     assert!(listed.lines().count() > 80, "{listed}");
     let sample = include_str!("../zones/types.db");
@@ -61,18 +57,16 @@ fn read(file: &str) -> BTreeSet<ComparableRecord> {
     sets.collect()
 }
 
-/// Parses a file with BIND and returns its records, or `None` if BIND is not installed.
-fn compiled(file: &str) -> Option<BTreeSet<ComparableRecord>> {
-    if !is_installed(COMPILER) {
-        return None;
-    }
+/// Parses a file with BIND and returns its records.
+fn compiled(file: &str) -> BTreeSet<ComparableRecord> {
+    let compiler = program::find("named-compilezone").expect("it is there");
     let lenient = ["-i", "none"].into_iter();
     let lenient = lenient.chain(
         ["-k", "-n", "-m", "-r", "-M", "-S", "-T", "-W"]
             .into_iter()
             .flat_map(|check| [check, "ignore"]),
     );
-    let output = Command::new(COMPILER)
+    let output = Command::new(compiler)
         .current_dir(directory())
         .args(lenient)
         .args(["-q", "-F", "raw", "-o", "-", APEX, file])
@@ -80,7 +74,7 @@ fn compiled(file: &str) -> Option<BTreeSet<ComparableRecord>> {
     let output = output.expect("it can be run");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{file}: {stderr}");
-    Some(raw_records(&output.stdout))
+    raw_records(&output.stdout)
 }
 
 /// Reads BIND's raw format: a header, then RRset after RRset, all numbers in network
@@ -121,24 +115,10 @@ fn take<'r>(raw: &mut &'r [u8], length: usize) -> &'r [u8] {
     octets
 }
 
-/// Returns whether a program is installed. If it is not, prints a notice, or panics in CI.
-#[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
-fn is_installed(program: &str) -> bool {
-    if Path::new(program).exists() {
-        return true;
-    }
-    assert!(std::env::var_os("CI").is_none(), "{program} is missing");
-    eprintln!("skipped: needs {program}");
-    false
-}
-
 /// Returns the directory of the sample zone files.
 fn directory() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/zones")
 }
-
-/// BIND's tool for converting a master file to raw records.
-const COMPILER: &str = "/usr/bin/named-compilezone";
 
 /// The apex of all sample zones.
 const APEX: &str = "example.org";
