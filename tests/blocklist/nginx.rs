@@ -3,12 +3,13 @@
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::process::TestProcess;
+use portolan_testkit::servers;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -22,37 +23,24 @@ pub(crate) struct ListServer {
     version: Cell<u64>,
 }
 
-const CONFIGURATION: &str = "daemon off;
-master_process off;
-pid DIRECTORY/pid;
-events {}
-http {
-    log_format short '$status $request_uri $gzip_ratio';
-    access_log DIRECTORY/requests short;
-    client_body_temp_path DIRECTORY;
-    fastcgi_temp_path DIRECTORY;
-    proxy_temp_path DIRECTORY;
-    scgi_temp_path DIRECTORY;
-    uwsgi_temp_path DIRECTORY;
-    server {
-        listen ADDRESS;
-        root DIRECTORY;
-        absolute_redirect off;
-        gzip on;
-        gzip_min_length 1;
-        gzip_types text/plain;
-        location /plain/ { alias DIRECTORY/; gzip off; }
-        location ~ ^/r(/.*) { return 302 $1; }
-        location ~ ^/to/(.*) { return 301 http://$1; }
-    }
-}
+const LOG_FORMAT: &str = "log_format short '$status $request_uri $gzip_ratio';";
+
+const CONFIGURATION: &str = "access_log DIRECTORY/requests short;
+    root DIRECTORY;
+    absolute_redirect off;
+    gzip on;
+    gzip_min_length 1;
+    gzip_types text/plain;
+    location /plain/ { alias DIRECTORY/; gzip off; }
+    location ~ ^/r(/.*) { return 302 $1; }
+    location ~ ^/to/(.*) { return 301 http://$1; }
 ";
 
 impl ListServer {
     pub(crate) fn start() -> anyhow::Result<Self> {
         let mut server = Self {
             process: None,
-            addr: (Ipv4Addr::LOCALHOST, free_port()).into(),
+            addr: servers::free_address(),
             directory: TempDir::new()?,
             version: Cell::new(0),
         };
@@ -65,16 +53,9 @@ impl ListServer {
     }
 
     pub(crate) fn restart(&mut self) -> anyhow::Result<()> {
-        let text = CONFIGURATION
-            .replace("DIRECTORY", &self.directory.path().to_string_lossy())
-            .replace("ADDRESS", &self.addr.to_string());
-        let process = ProcessBuilder::new("nginx")
-            .file("nginx.conf", &text)
-            .args(["-e", "stderr", "-p", ".", "-c", "nginx.conf"])
-            .start()?;
-        eventually(|| TcpStream::connect(self.addr).ok())
-            .with_context(|| format!("nginx does not start: {:?}", process.lines()))?;
-        self.process = Some(process);
+        let text = CONFIGURATION.replace("DIRECTORY", &self.directory.path().to_string_lossy());
+        let nginx = servers::nginx().at(self.addr).options(LOG_FORMAT);
+        self.process = Some(nginx.config(&text).start()?.process);
         Ok(())
     }
 

@@ -72,7 +72,7 @@ fn a_list_for_one_device_applies_in_explain_and_behind_the_router() -> anyhow::R
     );
 
     let record = "--host-record=game.example.net,192.0.2.80";
-    let _upstream = lan.start_dnsmasq(Server, &["--port=5300", record])?;
+    let _upstream = lan.start_dnsmasq(Server, 5300, &[record])?;
     let server = format!("--server=10.99.0.1#{}", lan.server.ports.dns);
     let options = [
         &server,

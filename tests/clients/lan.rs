@@ -8,8 +8,9 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::VirtualNetwork;
-use portolan_testkit::process::{ProcessBuilder, TestProcess};
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::program::{require, require_root};
+use portolan_testkit::servers;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
@@ -101,23 +102,21 @@ impl HomeLan {
     }
 
     pub(super) fn start_router(&self, options: &[&str]) -> anyhow::Result<TestProcess> {
-        self.start_dnsmasq(LanHost::Router, options)
+        self.start_dnsmasq(LanHost::Router, 53, options)
     }
 
     /// Starts dnsmasq on a host, with a log of its queries.
     pub(super) fn start_dnsmasq(
         &self,
         host: LanHost,
+        port: u16,
         options: &[&str],
     ) -> anyhow::Result<TestProcess> {
-        let common = "-k -C /dev/null --no-resolv --no-hosts --log-facility=- --log-queries \
-                      --pid-file --user=root --bogus-priv";
-        let command = ProcessBuilder::program("dnsmasq")?
-            .args(common.split(' '))
-            .args(options.iter().copied());
-        let dnsmasq = self.on(host, || command.start())?;
-        dnsmasq.wait_for_line("started")?;
-        Ok(dnsmasq)
+        let dnsmasq = servers::dnsmasq()
+            .at(([0, 0, 0, 0], port).into())
+            .config("log-queries\nbogus-priv")
+            .config(&options.join("\n"));
+        Ok(self.on(host, || dnsmasq.start())?.process)
     }
 
     /// Returns the server's DNS address in the family of `source`.

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::program::require;
 use portolan_testkit::wait::{clock, time_limit};
 use serde_json::Value;
 
 use super::browser::BrowserSession;
 use super::fixture::ConsoleFixture;
 use super::for_this_build;
-use super::proxy::HaproxyProcess;
+use super::proxy::start_proxy;
 
 #[test]
 fn every_page_is_accessible_when_the_server_is_healthy() -> anyhow::Result<()> {
@@ -88,10 +87,9 @@ fn timing_a_started_container_soon_appears_on_an_open_page() -> anyhow::Result<(
 
 #[test]
 fn pages_work_below_any_path_and_in_a_frame() -> anyhow::Result<()> {
-    require(&["haproxy"])?;
     let fixture = ConsoleFixture::healthy()?;
-    let proxy = HaproxyProcess::start(fixture.server.ports.health)?;
-    let url = format!("http://127.0.0.1:{}/", proxy.port);
+    let proxy = start_proxy(fixture.server.ports.health)?;
+    let url = format!("http://{}/", proxy.addr);
     let browser = BrowserSession::start(&["walk", &url])?;
     let walked = browser.finish()?;
     ensure!(walked["faults"] == Value::Array(Vec::new()), "{walked:#}");

@@ -5,12 +5,13 @@ use std::net::TcpListener;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::program::{require, require_root};
+use portolan_testkit::servers;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually_within};
 use serde_json::{Value, json};
 
-use super::fixture::{ADDRESS, EncryptedFixture, NAME, WEB, await_port, ensure_contains, local};
+use super::fixture::{ADDRESS, EncryptedFixture, NAME, WEB, ensure_contains};
 use crate::support::dig;
 
 #[test]
@@ -59,23 +60,15 @@ fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
 
 #[test]
 fn unbound_forwards_over_tls() -> anyhow::Result<()> {
-    require(&["unbound", "dig"])?;
-    let (fixture, port) = (EncryptedFixture::start("")?, free_port());
-    let config = format!(
-        "server:\n interface: 127.0.0.1@{port}\n username: \"\"\n chroot: \"\"\n directory: .\n \
-         pidfile: \"\"\n use-syslog: no\n module-config: iterator\n do-not-query-localhost: no\n \
-         tls-cert-bundle: {}\nforward-zone:\n name: .\n forward-tls-upstream: yes\n \
-         forward-addr: 127.0.0.1@{}#{NAME}\n",
-        fixture.path("ca.pem").display(),
-        fixture.tls,
-    );
-    let unbound = ProcessBuilder::program("unbound")?
-        .unconfined()
-        .args(["-d", "-c", "conf"])
-        .file("conf", &config)
+    require(&["dig"])?;
+    let fixture = EncryptedFixture::start("")?;
+    let unbound = servers::unbound()
+        .options("tls-cert-bundle: ca.pem")
+        .config("forward-zone:\n name: .\n forward-tls-upstream: yes")
+        .config(&format!(" forward-addr: 127.0.0.1@{}#{NAME}", fixture.tls))
+        .file("ca.pem", fixture.authority.pem())
         .start()?;
-    await_port(&unbound, port)?;
-    ensure_contains(&dig(local(port), &[WEB])?, ADDRESS)
+    ensure_contains(&dig(unbound.addr, &[WEB])?, ADDRESS)
 }
 
 #[test]

@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use portolan_testkit::process::{ProcessBuilder, free_port};
 use portolan_testkit::program::require;
+use portolan_testkit::servers;
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::wait::eventually;
 use tokio::net::UdpSocket;
@@ -29,7 +30,7 @@ const HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x12\0\x0c\xcb\0\x71\x07\x7f\0\0
 
 #[test]
 fn haproxy_passes_client_addresses_with_both_protocol_versions() -> anyhow::Result<()> {
-    require(&["haproxy", "kdig"])?;
+    require(&["kdig"])?;
     let fixture = EncryptedFixture::start(TRUST_LOCAL_PROXY)?;
     for version in ["send-proxy", "send-proxy-v2"] {
         for (way, behind) in [
@@ -37,15 +38,9 @@ fn haproxy_passes_client_addresses_with_both_protocol_versions() -> anyhow::Resu
             ("+tls", fixture.tls),
             ("+https", fixture.https),
         ] {
-            let front = free_port();
-            let config = format!(
-                "global\n maxconn 10\nlisten dns\n bind 127.0.0.1:{front}\n server one 127.0.0.1:{behind} {version}\n"
-            );
-            let proxy = ProcessBuilder::new("haproxy")
-                .args(["-db", "-f", "cfg"])
-                .file("cfg", &config)
-                .start()?;
-            await_port(&proxy, front)?;
+            let backend = format!("server one 127.0.0.1:{behind} {version}");
+            let proxy = servers::haproxy().config(&backend).start()?;
+            let front = proxy.addr.port();
             let output = fixture.kdig(&format!("{way} -p {front} -b 127.0.0.77 {WHO}"))?;
             ensure_contains(&output, "IN A 127.0.0.77")?;
         }

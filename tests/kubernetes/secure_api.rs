@@ -1,15 +1,11 @@
 //! A fake API server behind HAProxy, which terminates TLS and verifies client certificates.
 
-use std::net::TcpStream;
-
-use anyhow::Context as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::kubernetes::{FakeKubernetes, kubeconfig};
-use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::servers::{self, OutsideServer};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
-use portolan_testkit::wait::eventually;
 
 use super::fixture::{A1, A2, KubernetesFixture, api, directive};
 
@@ -19,7 +15,7 @@ pub(super) struct SecureApi {
     pub(super) api: FakeKubernetes,
     pub(super) port: u16,
     authority: TestAuthority,
-    _front: TestProcess,
+    _front: OutsideServer,
 }
 
 impl SecureApi {
@@ -29,25 +25,17 @@ impl SecureApi {
         api.require_token("first");
         let own = authority.issue(&["127.0.0.1", "api.test"], CertificateValidity::Current)?;
         let trusted = String::from_iter(clients.iter().map(|it| &*it.certificate));
-        let port = free_port();
-        let config = format!(
-            "global\n maxconn 50\nlisten api\n mode http\n \
-             bind 127.0.0.1:{port} ssl crt own.pem ca-file trusted.pem verify optional\n \
-             http-request set-header Authorization 'Bearer %[ssl_c_s_dn(cn)]' if {{ ssl_c_used }}\n \
-             server fake {}\n",
-            api.addr()
-        );
-        let front = ProcessBuilder::new("haproxy")
-            .args(["-db", "-f", "config"])
-            .file("config", &config)
+        let front = servers::haproxy()
+            .options("ssl crt own.pem ca-file trusted.pem verify optional")
+            .config("mode http")
+            .config("http-request set-header Authorization 'Bearer %[ssl_c_s_dn(cn)]' if { ssl_c_used }")
+            .config(&format!("server fake {}", api.addr()))
             .file("own.pem", &(own.certificate + &own.key))
             .file("trusted.pem", &(trusted + authority.pem()))
             .start()?;
-        eventually(|| TcpStream::connect(("127.0.0.1", port)).ok())
-            .with_context(|| front.lines().join("\n"))?;
         Ok(Self {
             api,
-            port,
+            port: front.addr.port(),
             authority,
             _front: front,
         })

@@ -1,8 +1,9 @@
 //! Tests of the pass criteria of health checks, against nginx and Knot DNS.
 
 use anyhow::ensure;
-use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::process::free_port;
 use portolan_testkit::program::require;
+use portolan_testkit::servers;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::wait::eventually;
 
@@ -30,10 +31,12 @@ fn port_that_closes_at_once_is_down() -> anyhow::Result<()> {
 
 #[test]
 fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
-    require(&["nginx"])?;
-    let (authority, plain, good, expired) =
-        (TestAuthority::new()?, free_port(), free_port(), free_port());
-    let (mut launch, mut servers) = (ProcessBuilder::new("nginx"), String::new());
+    let (authority, good, expired) = (TestAuthority::new()?, free_port(), free_port());
+    let mut launch = servers::nginx().config(
+        "location / { return 200 'this is $host'; }
+         location /moved { return 302 /broken; }
+         location /broken { return 500; }",
+    );
     for (port, validity) in [
         (good, CertificateValidity::Current),
         (expired, CertificateValidity::Expired),
@@ -43,26 +46,12 @@ fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
             &format!("{port}.pem"),
             &(identity.certificate + &identity.key),
         );
-        servers += &format!(
+        launch = launch.options(&format!(
             "server {{ listen 127.0.0.1:{port} ssl; ssl_certificate {port}.pem; ssl_certificate_key {port}.pem; return 204; }}"
-        );
+        ));
     }
-    let paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-        .map(|it| format!("{it}_temp_path tmp;"))
-        .concat();
-    let conf = format!(
-        "daemon off; master_process off; pid pid; events {{}}
-         http {{ access_log off; {paths} {servers} server {{
-             listen 127.0.0.1:{plain};
-             location / {{ return 200 'this is $host'; }}
-             location /moved {{ return 302 /broken; }}
-             location /broken {{ return 500; }}
-         }} }}"
-    );
-    let _nginx = launch
-        .file("conf", &conf)
-        .args(["-p", ".", "-c", "conf", "-e", "stderr"])
-        .start()?;
+    let nginx = launch.start()?;
+    let plain = nginx.addr.port();
     await_check_results(
         authority.pem(),
         &[

@@ -11,8 +11,9 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::process::{Signal, free_port};
 use portolan_testkit::program::{self, require};
+use portolan_testkit::servers;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::{eventually, pause};
@@ -217,29 +218,15 @@ fn a_loop_is_a_problem_until_the_upstream_is_replaced() -> anyhow::Result<()> {
 
 #[test]
 fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Result<()> {
-    require(&["dnsmasq"])?;
     let router = unused_address();
     let site = start(&format!("forward . {router}"))?;
     // dnsmasq repeats a query after SERVFAIL, so each marker comes back twice.
-    let dnsmasq = ProcessBuilder::program("dnsmasq")?
-        .args([
-            "-k",
-            "--conf-file=/dev/null",
-            "--no-resolv",
-            "--no-hosts",
-            "--log-queries",
-            "--log-facility=-",
-            "--pid-file",
-            "--user=root",
-            "--bind-interfaces",
-            "--listen-address=127.0.0.1",
-            &format!("--port={}", router.port()),
-            &format!("--server=/lan/127.0.0.1#{}", site.ports.dns),
-            "--address=/org/192.0.2.1",
-        ])
-        .start()?;
-    let is_serving = || DnsClient::udp(router).query("a.org", RecordType::A).ok();
-    eventually(is_serving).context("dnsmasq does not serve")?;
+    let dnsmasq = servers::dnsmasq()
+        .at(router)
+        .config("log-queries\naddress=/org/192.0.2.1")
+        .config(&format!("server=/lan/127.0.0.1#{}", site.ports.dns))
+        .start()?
+        .process;
     site.ports.await_address("before.org", ANSWER)?;
     site.ports.address("x.lan")?;
     await_raised(&site, "loop", "sends queries back")?;

@@ -3,8 +3,8 @@
 use std::fs;
 
 use anyhow::ensure;
-use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
-use portolan_testkit::program::require;
+use portolan_testkit::process::Signal;
+use portolan_testkit::servers;
 
 use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
@@ -159,21 +159,13 @@ fn a_publisher_that_waits_for_a_source_is_a_problem() -> anyhow::Result<()> {
 
 #[test]
 fn a_server_that_refuses_transfers_is_reported_until_that_is_configured() -> anyhow::Result<()> {
-    require(&["/usr/sbin/named"])?;
-    let port = free_port();
-    let configuration = format!(
-        "options {{ directory \".\"; pid-file none; session-keyfile none; recursion no; \
-         dnssec-validation no; listen-on port {port} {{ 127.0.0.1; }}; listen-on-v6 {{ none; }}; \
-         allow-transfer {{ none; }}; }}; controls {{ }}; \
-         zone \"example.org\" {{ type primary; file \"zone.db\"; }};"
-    );
     let zone = "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 127.0.0.1\n";
-    let _named = ProcessBuilder::program("named")?
-        .unconfined()
-        .args(["-g", "-n", "1", "-c", "named.conf"])
-        .file("named.conf", &configuration)
+    let named = servers::bind()
+        .options("allow-transfer { none; };")
+        .config(r#"zone "example.org" { type primary; file "zone.db"; };"#)
         .file("zone.db", zone)
         .start()?;
+    let port = named.addr.port();
     let directive = |line: &str| {
         format!(
             "publish rfc2136 127.0.0.1:{port} {{\nowner home\n{ZONE}\nbackoff 1s 1s\n{line}\n}}"

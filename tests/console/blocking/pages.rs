@@ -1,21 +1,19 @@
 //! Tests of the login and the pages for blocking in a real browser.
 
 use anyhow::ensure;
-use portolan_testkit::program::require;
 use serde_json::json;
 
 use super::fixture::{BlockingFixture, TOKEN, WITH_TOKEN};
 use crate::console::browser::BrowserSession;
-use crate::console::proxy::HaproxyProcess;
+use crate::console::proxy::start_proxy;
 
 #[test]
 fn without_scripts_a_user_logs_in_and_allows_a_name_for_one_device() -> anyhow::Result<()> {
-    require(&["haproxy"])?;
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
     ensure!(fixture.is_blocked("shop.example.org")?);
     // Redirects and the cookie must also work below a prefix.
-    let proxy = HaproxyProcess::start(fixture.port())?;
-    let url = format!("http://127.0.0.1:{}/a/b/", proxy.port);
+    let proxy = start_proxy(fixture.port())?;
+    let url = format!("http://{}/a/b/", proxy.addr);
     let browser = BrowserSession::start(&["allow", &url, TOKEN])?;
     let expected = json!({
         "headlines": [
