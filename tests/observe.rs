@@ -6,7 +6,6 @@ pub(crate) mod explain;
 mod exposition;
 mod families;
 mod first_start;
-pub(crate) mod http;
 mod labels;
 mod odd_input;
 mod pages;
@@ -16,3 +15,5 @@ pub(crate) mod reference;
 mod start;
 mod stdout;
 mod version;
+
+pub(crate) use portolan_testkit::http;

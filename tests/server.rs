@@ -8,12 +8,11 @@ use anyhow::{Context as _, bail, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::exposition;
 use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
 use portolan_testkit::wait::eventually;
+use portolan_testkit::{exposition, http};
 
 use crate::cli::fixture::run;
-use crate::observe::http;
 use crate::support::portolan;
 
 /// The start of the error that a server prints if it cannot bind its DNS port. Admin ports are

@@ -1,11 +1,11 @@
 //! Tests of showing clients: the command, the API, the page and `explain`.
 
 use anyhow::ensure;
+use portolan_testkit::http;
 
 use super::lan::LanHost::{Laptop, Phone, Server};
 use super::lan::{HomeLan, LAPTOP, LOCAL_NAME, PHONE, PHONE_MAC};
 use crate::console::schema::OpenApiDocument;
-use crate::observe::http;
 
 const DIRECTIVES: &str = "clients {
         name kids-tablet 02:00:00:00:00:03

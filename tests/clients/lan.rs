@@ -10,12 +10,11 @@ use portolan_testkit::client::Query;
 use portolan_testkit::netns::VirtualNetwork;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::program::{require, require_root};
-use portolan_testkit::servers;
 use portolan_testkit::wait::eventually;
+use portolan_testkit::{http, servers};
 use serde_json::Value;
 
 use crate::cli::fixture::{CommandOutput, run};
-use crate::observe::http;
 use crate::server::TestServer;
 use crate::support::portolan;
 

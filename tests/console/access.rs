@@ -3,12 +3,13 @@
 use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::http;
+use portolan_testkit::http::HttpRequest;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::EngineFixture;
 use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// A Corefile with one name and a placeholder for the test's `console` directive.
@@ -32,7 +33,11 @@ fn start(console: &str) -> anyhow::Result<TestServer> {
 
 /// Returns the HTTP status for `path` when requested with this `Host` header.
 fn status(port: u16, host: &str, path: &str, fields: &[&str]) -> anyhow::Result<u16> {
-    Ok(http::request_with_host(port, host, "GET", path, fields)?.status)
+    Ok(HttpRequest::get(path)
+        .host(host)
+        .fields(fields)
+        .send(port)?
+        .status)
 }
 
 #[test]
@@ -55,7 +60,7 @@ fn only_the_host_names_of_the_server_are_accepted() -> anyhow::Result<()> {
         // Health checks accept any host name.
         ensure!(status(port, host, "/health", &[])? == 200, "{host}");
     }
-    let refused = http::request_with_host(port, "evil.example", "GET", "/", &[])?;
+    let refused = HttpRequest::get("/").host("evil.example").send(port)?;
     let body = String::from_utf8(refused.body)?;
     ensure!(body.contains("console { host NAME }"), "{body}");
     Ok(())

@@ -7,6 +7,7 @@ use std::net::UdpSocket;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, Query};
 use portolan_proto::Rcode;
+use portolan_testkit::random::SeededRng;
 use portolan_testkit::wait::TEST_TIMEOUT;
 
 use super::fixture::EngineFixture;
@@ -64,19 +65,15 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::
     server
         .ports
         .await_address("app.example.org", [192, 0, 2, 10])?;
-    let (mut rng_state, mut explained) = (1, BTreeMap::new());
+    let (mut random, mut explained) = (SeededRng::new(1), BTreeMap::new());
     for round in 0..10_000 {
-        let mut name = [
-            draw(&mut rng_state, &NAME_PREFIXES),
-            draw(&mut rng_state, &ZONES),
-        ]
-        .concat();
+        let mut name = [random.pick(&NAME_PREFIXES), random.pick(&ZONES)].concat();
         // Make some names unique, but not all, because each new query costs an API request.
         if round % 32 == 0 {
             name = format!("n{round}.{name}");
         }
-        let qtype = draw(&mut rng_state, &["A", "AAAA", "CNAME", "TXT"]);
-        let client = draw(&mut rng_state, &["127.0.0.1", "127.0.0.2", "127.0.0.3"]);
+        let qtype = random.pick(&["A", "AAAA", "CNAME", "TXT"]);
+        let client = random.pick(&["127.0.0.1", "127.0.0.2", "127.0.0.3"]);
         let path = format!("explain?name={name}&type={qtype}&client={client}&resolve=true");
         let explanation = match explained.entry(path.clone()) {
             Entry::Occupied(known) => known.into_mut(),
@@ -103,12 +100,4 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::
     }
     ensure!(explained.len() > 850, "{} questions", explained.len());
     Ok(())
-}
-
-/// Picks a random word, using a linear congruential generator with Knuth's constants.
-fn draw(rng_state: &mut u64, words: &[&'static str]) -> &'static str {
-    *rng_state = rng_state
-        .wrapping_mul(6_364_136_223_846_793_005)
-        .wrapping_add(1_442_695_040_888_963_407);
-    words[usize::try_from(*rng_state >> 33).unwrap_or_default() % words.len()]
 }

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::program::{self, require_docker};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use crate::cli::fixture::BINARY;
 use crate::docker::joyride::COREFILE_CLUSTER;
-use crate::observe::http;
 
 /// A Corefile without `health`, on an unprivileged port.
 const PLAIN: &str = ".:5354 {

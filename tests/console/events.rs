@@ -1,16 +1,17 @@
 //! Tests of the API's server-sent event stream.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, time_limit};
+use portolan_testkit::http;
+use portolan_testkit::http::HttpRequest;
+use portolan_testkit::wait::{clock, eventually, time_limit};
 use serde_json::Value;
 
 use super::for_this_build;
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// A server with names of a file.
@@ -32,21 +33,16 @@ type SseEvent = (String, Option<u64>, Value);
 
 impl EventStreamClient {
     /// Opens the event stream. The inner error is the HTTP status of a refusal.
-    pub(super) fn start(port: u16, query: &str, fields: &str) -> anyhow::Result<Result<Self, u16>> {
-        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-        stream.set_read_timeout(Some(TEST_TIMEOUT))?;
-        write!(
-            stream,
-            "GET /api/v1/events{query} HTTP/1.1\r\nHost: localhost\r\n{fields}\r\n"
-        )?;
-        let mut listener = Self(BufReader::new(stream));
-        let status = listener.line()?.context("no answer")?;
-        let status = status.split(' ').nth(1).context("no status")?.parse()?;
-        while listener.line()?.is_some_and(|line| !line.is_empty()) {}
-        Ok(if status == 200 {
-            Ok(listener)
-        } else {
-            Err(status)
+    pub(super) fn start(
+        port: u16,
+        query: &str,
+        fields: &[&str],
+    ) -> anyhow::Result<Result<Self, u16>> {
+        let request = HttpRequest::get(&format!("/api/v1/events{query}")).fields(fields);
+        let (head, body) = request.open((Ipv4Addr::LOCALHOST, port).into())?;
+        Ok(match head.status {
+            200 => Ok(Self(body)),
+            status => Err(status),
         })
     }
 
@@ -65,7 +61,7 @@ impl EventStreamClient {
                 Some(("event", value)) => value.clone_into(&mut kind),
                 Some(("id", value)) => id = Some(value.parse()?),
                 Some(("data", value)) => return Ok(Some((kind, id, serde_json::from_str(value)?))),
-                // Skip chunk size lines.
+                // Skip comments and empty lines.
                 _ => {}
             }
         }
@@ -94,7 +90,7 @@ fn write(server: &TestServer, names: &str) -> anyhow::Result<()> {
 fn clients_receive_live_and_missed_events() -> anyhow::Result<()> {
     let server = start()?;
     let port = server.ports.health;
-    let mut listener = EventStreamClient::start(port, "", "")?
+    let mut listener = EventStreamClient::start(port, "", &[])?
         .ok()
         .context("refused")?;
     let (kind, id, status) = listener.next()?.context("the end")?;
@@ -113,9 +109,9 @@ fn clients_receive_live_and_missed_events() -> anyhow::Result<()> {
     ensure!(change["change"] == "came" && change["id"] == id, "{change}");
     drop(listener);
     write(&server, "192.0.2.1 first.example.org\n")?;
-    let last = format!("Last-Event-ID: {id}\r\n");
+    let last = format!("Last-Event-ID: {id}");
     let only = "?only=change";
-    let mut listener = EventStreamClient::start(port, only, &last)?
+    let mut listener = EventStreamClient::start(port, only, &[&last])?
         .ok()
         .context("refused")?;
     loop {
@@ -135,12 +131,12 @@ fn timing_many_event_streams_do_not_delay_other_requests() -> anyhow::Result<()>
     let mut listeners = Vec::new();
     for _ in 0..MAX_STREAMS {
         listeners.push(
-            EventStreamClient::start(port, "", "")?
+            EventStreamClient::start(port, "", &[])?
                 .ok()
                 .context("refused")?,
         );
     }
-    ensure!(EventStreamClient::start(port, "", "")?.err() == Some(503));
+    ensure!(EventStreamClient::start(port, "", &[])?.err() == Some(503));
     // Idle connections do not evict the streams.
     let idle: Vec<_> = (0..100)
         .map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)))
@@ -161,7 +157,7 @@ fn timing_many_event_streams_do_not_delay_other_requests() -> anyhow::Result<()>
     }
     // Closing a stream frees its slot.
     drop(listeners.pop());
-    let found = eventually(|| EventStreamClient::start(port, "", "").ok()?.ok());
+    let found = eventually(|| EventStreamClient::start(port, "", &[]).ok()?.ok());
     ensure!(found.is_some(), "no place is free");
     let begin = clock();
     server.end()?;

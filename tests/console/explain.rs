@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::http;
 use portolan_testkit::wait::{clock, eventually, time_limit};
 use serde_json::Value;
 
@@ -13,7 +14,6 @@ use super::for_this_build;
 use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::check;
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// Server blocks that each have one directive that affects responses.

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::http;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// A fake Docker Engine with helpers for starting containers and servers in console tests.

@@ -4,12 +4,12 @@ use std::fs;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::schema::OpenApiDocument;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// A Corefile with local names that forwards other queries to two upstreams.

@@ -1,12 +1,12 @@
 //! Tests of the API's record list: search, owners and counts.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
-use crate::observe::http;
 use crate::server::TestServer;
 
 #[test]

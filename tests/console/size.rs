@@ -5,10 +5,10 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::ensure;
+use portolan_testkit::http;
 use portolan_testkit::wait::{clock, eventually, median_limit};
 
 use super::for_this_build;
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// A server with names of a file.

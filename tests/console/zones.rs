@@ -3,13 +3,13 @@
 use std::fs;
 
 use anyhow::ensure;
+use portolan_testkit::http;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
 use super::records::await_rows;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::await_explanation;
-use crate::observe::http;
 use crate::problems::await_raised;
 
 /// A zone with an alias and a delegation.

@@ -9,6 +9,7 @@ use std::{fs, thread};
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use portolan_testkit::http;
 use portolan_testkit::process::Signal;
 use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
@@ -19,7 +20,6 @@ use super::fixture::{
     ADDRESS, EncryptedFixture, NAME, TLS, WEB, encrypt, ensure_contains, ensure_resolves,
 };
 use crate::cli::fixture::run;
-use crate::observe::http;
 
 #[test]
 fn timing_a_certificate_is_renewed_under_load_without_a_failed_query() -> anyhow::Result<()> {

@@ -1,6 +1,7 @@
 //! Tests of what `explain`, `records` and `status` report about Kubernetes objects.
 
 use anyhow::ensure;
+use portolan_testkit::http::get;
 use portolan_testkit::kubernetes::ApiFault;
 use portolan_testkit::kubernetes::objects::{
     ObjectEditExt as _, dns_endpoint, gateway, ingress, object, route, service,
@@ -9,7 +10,6 @@ use serde_json::Value;
 
 use super::fixture::{A1, A2, ALL, KubernetesFixture, api, directive, start};
 use crate::console::schema::OpenApiDocument;
-use crate::observe::http::get;
 
 #[test]
 fn explanation_names_the_object() -> anyhow::Result<()> {

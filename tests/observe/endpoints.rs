@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use portolan_testkit::http;
 use portolan_testkit::program::{self, require};
 use portolan_testkit::wait::{eventually, pause};
 
-use super::http;
 use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::server::TestServer;
 

@@ -4,11 +4,11 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::http;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::http;
 use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;

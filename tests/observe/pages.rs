@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 
-use super::http;
 use crate::server::TestServer;
 
 /// A Corefile with one hosts file.

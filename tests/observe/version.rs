@@ -3,9 +3,9 @@
 use std::net::{Ipv4Addr, TcpListener};
 
 use anyhow::ensure;
+use portolan_testkit::http;
 use portolan_testkit::process::{Signal, TestProcess, free_port};
 
-use super::http;
 use crate::support::portolan;
 
 /// A Corefile with two `docker-cluster` blocks and one health endpoint.

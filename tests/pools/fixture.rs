@@ -3,11 +3,11 @@
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use portolan_testkit::http::get;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use crate::console::schema::OpenApiDocument;
-use crate::observe::http::get;
 use crate::server::TestServer;
 
 /// Pool properties that detect a state change within a second or two.

@@ -1,13 +1,13 @@
 //! Tests of publishing the public address to DNS providers.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http::get;
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{corefile, json};
 use super::wan::{await_metric, servers};
 use crate::cli::fixture::run;
-use crate::observe::http::get;
 use crate::publish::mock::{MockProviders, TOKEN};
 use crate::server::{ServerPorts, TestServer};
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::http::get;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, free_port};
 use portolan_testkit::program::{require, require_root};
@@ -14,7 +15,6 @@ use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_describ
 use super::service::FakeHttpService;
 use crate::cli::fixture::BINARY;
 use crate::docker::fake::FakeEngine;
-use crate::observe::http::get;
 use crate::server::{ServerPorts, TestServer};
 
 /// A pool that targets the public addresses. It has no check, so nothing is sent to them.

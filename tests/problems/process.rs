@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::program::{self, require, require_root};
 use portolan_testkit::wait::{clock, eventually, pause};
@@ -20,7 +21,6 @@ use super::{await_cleared, await_raised};
 use crate::cli::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::observe::http;
 use crate::server::{ServerPorts, TestServer};
 
 fn corefile(lines: &str) -> String {

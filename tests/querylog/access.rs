@@ -1,12 +1,12 @@
 //! Tests of who may read the query log, and of its event stream.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::program::require;
 use serde_json::Value;
 
 use super::fixture::{BEARER, QueryLogFixture, TABLET};
-use crate::observe::http;
 
 #[test]
 fn without_the_token_the_page_the_api_and_the_stream_answer_401() -> anyhow::Result<()> {

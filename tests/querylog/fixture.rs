@@ -10,6 +10,7 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Name, Rcode, Rtype};
 use portolan_testkit::client::Query;
+use portolan_testkit::http;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use serde_json::Value;
@@ -17,7 +18,6 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use crate::cli::fixture::{CommandOutput, run};
-use crate::observe::http;
 use crate::server::TestServer;
 use crate::support::portolan;
 

@@ -4,12 +4,12 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use serde_json::{Value, json};
 
 use super::fixture::{QueryLogFixture, TABLET, TELEVISION, api, column, command, is_stored, page};
 use crate::console::fixture::EngineFixture;
-use crate::observe::http;
 
 /// Checks that `item` has all fields of `expected`.
 fn ensure_fields(item: &Value, expected: &Value) -> anyhow::Result<()> {

@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use portolan_proto::Rtype;
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use serde_json::{Value, json};
 
@@ -9,7 +10,6 @@ use super::fixture::{
     BEARER, QueryLogFixture, TABLET, TABLET_WIRED, TELEVISION, api, column, command, page,
 };
 use crate::console::schema::OpenApiDocument;
-use crate::observe::http;
 use crate::support::portolan;
 
 /// Starts a server that has recorded four entries with five queries.

@@ -4,12 +4,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::process::Signal;
 
 use super::fixture::{
     BEARER, QueryLogFixture, TABLET, TELEVISION, api, column, files, is_stored, page,
 };
-use crate::observe::http;
 use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
 

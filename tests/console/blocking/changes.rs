@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::ensure;
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use serde_json::{Value, json};
 
@@ -10,7 +11,6 @@ use super::fixture::{BEARER, BlockingFixture, WITH_TOKEN};
 use crate::cli::fixture::run;
 use crate::console::lists::api_get;
 use crate::console::schema::OpenApiDocument;
-use crate::observe::http;
 use crate::server::TestServer;
 
 #[test]

@@ -4,6 +4,8 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Name, Rtype};
+use portolan_testkit::http;
+use portolan_testkit::http::HttpResponse;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
@@ -11,8 +13,6 @@ use serde_json::Value;
 use crate::cli::fixture::{CommandOutput, run};
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::observe::http;
-use crate::observe::http::HttpResponse;
 use crate::server::TestServer;
 
 pub(super) const TOKEN: &str = "0123456789abcdef0123456789abcdef";

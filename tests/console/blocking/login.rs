@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::{Context as _, anyhow, ensure};
+use portolan_testkit::http;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock};
 
 use super::fixture::{BEARER, BlockingFixture, OWN_ORIGIN, TOKEN, WITH_TOKEN};
 use crate::console::events::EventStreamClient;
-use crate::observe::http;
 
 const ALLOW_FORM: &str = "action=allow&name=ads.example.org";
 const ALLOW_PATH: &str = "/api/v1/block/allow?name=ads.example.org";
@@ -188,14 +188,14 @@ fn a_form_that_is_too_long_is_refused() -> anyhow::Result<()> {
 }
 
 fn open_stream(port: u16, field: &str) -> anyhow::Result<EventStreamClient> {
-    EventStreamClient::start(port, "", &format!("{field}\r\n"))?
+    EventStreamClient::start(port, "", &[field])?
         .map_err(|status| anyhow!("the stream is refused with {status}"))
 }
 
-/// Reads a stream up to its last chunk, which has the length 0.
+/// Reads a stream up to its end.
 fn await_end(mut stream: EventStreamClient) -> anyhow::Result<()> {
     let start = clock();
-    while stream.line()?.is_some_and(|line| line != "0") {
+    while stream.line()?.is_some() {
         ensure!(start.elapsed() < TEST_TIMEOUT, "the stream does not end");
     }
     Ok(())

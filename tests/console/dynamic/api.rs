@@ -3,6 +3,7 @@
 use std::thread;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::wait::eventually;
 use serde_json::json;
 
@@ -10,7 +11,6 @@ use super::fixture::{BEARER, DynamicFixture, OWN_ORIGIN, TOKEN, WITH_TOKEN, comm
 use crate::console::lists::api_get;
 use crate::console::schema::OpenApiDocument;
 use crate::dynupdate::fixture::{UpdateServer, corefile, values};
-use crate::observe::http;
 use crate::support::portolan;
 
 const PRINTER: &str = "printer.example.org/A";

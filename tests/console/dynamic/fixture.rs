@@ -3,14 +3,14 @@
 use std::ops::Deref;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
+use portolan_testkit::http::HttpResponse;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use crate::cli::fixture::{CommandOutput, run};
 use crate::console::fixture::EngineFixture;
 use crate::dynupdate::fixture::{ALLOW_ADMIN, UpdateServer, await_values, corefile};
-use crate::observe::http;
-use crate::observe::http::HttpResponse;
 use crate::support::portolan;
 
 pub(crate) const TOKEN: &str = "0123456789abcdef0123456789abcdef";

@@ -1,11 +1,11 @@
 //! Tests of the forms for dynamic records.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use serde_json::json;
 
 use super::fixture::{DynamicFixture, HOSTILE, OWN_ORIGIN, TOKEN, WITH_TOKEN};
 use crate::console::browser::BrowserSession;
-use crate::observe::http;
 
 /// Returns the text between the first `start` in a page and the next quotation mark.
 fn attribute(page: &str, start: &str) -> anyhow::Result<String> {

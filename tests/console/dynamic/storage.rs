@@ -5,6 +5,7 @@ use std::io;
 use std::net::TcpListener;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::program::{require, require_root};
 use serde_json::json;
@@ -12,7 +13,6 @@ use serde_json::json;
 use super::fixture::{BEARER, TOKEN, WITH_TOKEN};
 use crate::cli::fixture::BINARY;
 use crate::dynupdate::fixture::{UpdateServer, corefile, key_file};
-use crate::observe::http;
 use crate::server::TestServer;
 use crate::support::portolan;
 

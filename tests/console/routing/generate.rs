@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
+use portolan_testkit::random::SeededRng;
+
 /// The maximum number of `forward` directives in one configuration.
 pub(super) const MAX_FORWARDS: u8 = 6;
 
@@ -53,7 +55,7 @@ pub(super) struct RoutingCase {
 }
 
 struct RoutingCaseGenerator<'a> {
-    state: u64,
+    random: SeededRng,
     case: RoutingCase,
     /// The upstream at index N answers 198.51.N.1.
     upstreams: &'a [SocketAddr],
@@ -64,20 +66,20 @@ struct RoutingCaseGenerator<'a> {
 /// Returns the configuration for a seed. `engine` is the address of the Docker Engine.
 pub(super) fn generate(seed: u64, upstreams: &[SocketAddr], engine: &str) -> RoutingCase {
     let mut generator = RoutingCaseGenerator {
-        state: seed,
+        random: SeededRng::new(seed),
         case: RoutingCase::default(),
         upstreams,
         forwards: 0,
         addresses: 0,
     };
-    generator.case.has_wildcards = generator.chance(60);
+    generator.case.has_wildcards = generator.random.chance(60);
     let mut unused = ZONES.to_vec();
-    let blocks = 1 + generator.below(3);
-    let with_docker = generator.below(blocks + 1);
+    let blocks = 1 + generator.random.below(3);
+    let with_docker = generator.random.below(blocks + 1);
     for index in 0..blocks {
-        let mut zones = vec![unused.remove(generator.below(unused.len().min(3)))];
-        if index < 2 && generator.chance(25) {
-            zones.push(unused.remove(generator.below(unused.len())));
+        let mut zones = vec![unused.remove(generator.random.below(unused.len().min(3)))];
+        if index < 2 && generator.random.chance(25) {
+            zones.push(unused.remove(generator.random.below(unused.len())));
         }
         generator.block(&zones, (index == with_docker).then_some(engine));
     }
@@ -88,7 +90,7 @@ impl RoutingCaseGenerator<'_> {
     fn block(&mut self, zones: &[&str], engine: Option<&str>) {
         let is_first = self.case.corefile.is_empty();
         let keys: Vec<String> = zones.iter().map(|zone| format!("{zone}:@dns")).collect();
-        let bind = self.pick(&BINDS);
+        let bind = self.random.pick(&BINDS);
         self.write(&format!("{} {{\nbind {bind}", keys.join(" ")));
         for address in bind.split(' ') {
             if !self.case.listeners.contains(&address) {
@@ -100,7 +102,7 @@ impl RoutingCaseGenerator<'_> {
         }
         self.rewrite_and_template();
         self.hosts();
-        if self.chance(40) {
+        if self.random.chance(40) {
             let name = self.name();
             let parent = name.trim_start_matches("*.");
             if zones.iter().any(|zone| is_within(parent, zone)) {
@@ -120,10 +122,10 @@ impl RoutingCaseGenerator<'_> {
                 self.case.containers.push(container);
             }
         }
-        for _ in 0..self.below(3) {
+        for _ in 0..self.random.below(3) {
             let (zone, upstream) = (self.zone(), self.upstreams[self.forwards]);
-            let except = match self.chance(20) {
-                true => format!(" {{\nexcept {}\n}}", self.pick(&ZONES[2..])),
+            let except = match self.random.chance(20) {
+                true => format!(" {{\nexcept {}\n}}", self.random.pick(&ZONES[2..])),
                 false => String::new(),
             };
             self.directive(format!("198.51.{}.", self.forwards));
@@ -134,16 +136,23 @@ impl RoutingCaseGenerator<'_> {
     }
 
     fn rewrite_and_template(&mut self) {
-        if self.chance(20) {
+        if self.random.chance(20) {
             self.case.has_rewrites = true;
-            let rule = match self.chance(50) {
-                true => format!("exact {} {}", self.pick(&NAMES), self.pick(&NAMES)),
+            let rule = match self.random.chance(50) {
+                true => format!(
+                    "exact {} {}",
+                    self.random.pick(&NAMES),
+                    self.random.pick(&NAMES)
+                ),
                 false => "suffix .example.net. .example.org. answer auto".to_owned(),
             };
             self.write(&format!("rewrite name {rule}"));
         }
-        if self.chance(15) {
-            let (rtype, zone) = (self.pick(&["A", "ANY"]), self.pick(&ZONES[2..]));
+        if self.random.chance(15) {
+            let (rtype, zone) = (
+                self.random.pick(&["A", "ANY"]),
+                self.random.pick(&ZONES[2..]),
+            );
             // A template for one type leaves the others to later stages, and only A is queried.
             self.case.has_wildcards |= rtype == "A";
             self.write(&format!(
@@ -153,12 +162,16 @@ impl RoutingCaseGenerator<'_> {
     }
 
     fn hosts(&mut self) {
-        if !self.chance(60) {
+        if !self.random.chance(60) {
             return;
         }
-        let zone = if self.chance(30) { self.zone() } else { "" };
+        let zone = if self.random.chance(30) {
+            self.zone()
+        } else {
+            ""
+        };
         self.write(&format!("hosts /dev/null {zone} {{"));
-        for _ in 0..=self.below(3) {
+        for _ in 0..=self.random.below(3) {
             let line = format!("{} {}", self.address(), self.name());
             self.write(&line);
         }
@@ -168,7 +181,7 @@ impl RoutingCaseGenerator<'_> {
 
     fn zone_files(&mut self) {
         for zone in &ZONES[2..] {
-            if !self.chance(15) {
+            if !self.random.chance(15) {
                 continue;
             }
             let number = self.case.files.len();
@@ -184,7 +197,11 @@ impl RoutingCaseGenerator<'_> {
                 let _ = writeln!(text, "{name} A 172.16.{number}.2");
             }
             self.case.files.push((format!("db{number}"), text));
-            let fallthrough = if self.chance(30) { "fallthrough" } else { "" };
+            let fallthrough = if self.random.chance(30) {
+                "fallthrough"
+            } else {
+                ""
+            };
             self.case.has_zone_fallthrough |= !fallthrough.is_empty();
             self.directive(format!("172.16.{number}."));
             self.write(&format!("file db{number} {zone} {{\n{fallthrough}\n}}"));
@@ -192,7 +209,7 @@ impl RoutingCaseGenerator<'_> {
     }
 
     fn fallthrough(&mut self) -> String {
-        match self.below(4) {
+        match self.random.below(4) {
             0 => String::new(),
             1 => format!("fallthrough {}", self.zone()),
             _ => "fallthrough".to_owned(),
@@ -210,39 +227,23 @@ impl RoutingCaseGenerator<'_> {
     }
 
     fn name(&mut self) -> &'static str {
-        match self.case.has_wildcards && self.chance(40) {
-            true => self.pick(&WILDCARDS),
-            false => self.pick(&NAMES),
+        match self.case.has_wildcards && self.random.chance(40) {
+            true => self.random.pick(&WILDCARDS),
+            false => self.random.pick(&NAMES),
         }
     }
 
     fn zone(&mut self) -> &'static str {
-        if self.chance(35) {
+        if self.random.chance(35) {
             "."
         } else {
-            self.pick(&ZONES)
+            self.random.pick(&ZONES)
         }
     }
 
     fn address(&mut self) -> String {
         self.addresses += 1;
         format!("10.0.0.{}", self.addresses)
-    }
-
-    fn pick(&mut self, words: &[&'static str]) -> &'static str {
-        words[self.below(words.len())]
-    }
-
-    fn chance(&mut self, percent: usize) -> bool {
-        self.below(100) < percent
-    }
-
-    /// Returns a number below `bound`, from a linear congruential generator with Knuth's constants.
-    fn below(&mut self, bound: usize) -> usize {
-        self.state = (self.state ^ (self.state >> 29))
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.state >> 33).unwrap_or_default() % bound
     }
 }
 

@@ -1,9 +1,9 @@
 //! Tests of the exact responses of the admin endpoints, which other programs parse.
 
 use anyhow::ensure;
+use portolan_testkit::http;
 use portolan_testkit::process::free_port;
 
-use crate::observe::http;
 use crate::server::TestServer;
 
 /// A Corefile with all endpoints, including `/version`.

@@ -1,15 +1,14 @@
 //! Reading and writing keys through etcd's JSON gateway, independently of the client under test.
 
-use std::io::{Read as _, Write as _};
-use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::EtcdCluster;
+use crate::http::HttpRequest;
 
 /// The number of writes that etcd accepts in one transaction.
 const MAX_WRITES: usize = 128;
@@ -171,19 +170,19 @@ impl EtcdCluster {
     ///
     /// Fails if etcd is unavailable or refuses the request.
     pub fn metrics(&self) -> anyhow::Result<String> {
-        exchange(self.control_port()?, "GET /metrics", "", "")
+        let request = HttpRequest::get("/metrics").timeout(RESPONSE_TIMEOUT);
+        request.send(self.control_port()?)?.success()
     }
 
     fn call(&self, path: &str, request: &Value) -> anyhow::Result<Value> {
         let port = self.control_port()?;
-        let mut headers = String::new();
-        if let Some(password) = &self.password {
-            let user = json!({"name": "root", "password": password});
-            let response = post(port, "auth/authenticate", "", &user)?;
-            let token = response["token"].as_str().context("no token")?;
-            headers = format!("Authorization: {token}\r\n");
-        }
-        post(port, path, &headers, request)
+        let Some(password) = &self.password else {
+            return post(port, path, &[], request);
+        };
+        let user = json!({"name": "root", "password": password});
+        let response = post(port, "auth/authenticate", &[], &user)?;
+        let token = response["token"].as_str().context("no token")?;
+        post(port, path, &[&format!("Authorization: {token}")], request)
     }
 
     fn control_port(&self) -> anyhow::Result<u16> {
@@ -194,34 +193,19 @@ impl EtcdCluster {
 
 /// Returns whether the member that listens on `port` serves requests and knows a leader.
 pub(super) fn has_leader(port: u16) -> bool {
-    let status = post(port, "maintenance/status", "", &json!({}));
+    let status = post(port, "maintenance/status", &[], &json!({}));
     status.is_ok_and(|status| status["leader"].is_string())
 }
 
-fn post(port: u16, path: &str, headers: &str, request: &Value) -> anyhow::Result<Value> {
-    let body = exchange(
-        port,
-        &format!("POST /v3/{path}"),
-        headers,
-        &request.to_string(),
-    )?;
+fn post(port: u16, path: &str, fields: &[&str], request: &Value) -> anyhow::Result<Value> {
+    let response = HttpRequest::new("POST", &format!("/v3/{path}"))
+        .host("127.0.0.1")
+        .fields(fields)
+        .body(&request.to_string())
+        .timeout(RESPONSE_TIMEOUT)
+        .send(port)?;
+    let body = response.success().with_context(|| path.to_owned())?;
     Ok(serde_json::from_str(&body)?)
-}
-
-/// Sends a request in HTTP/1.0, whose responses are not chunked, and returns the body.
-fn exchange(port: u16, target: &str, headers: &str, body: &str) -> anyhow::Result<String> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-    let length = body.len();
-    let request = format!(
-        "{target} HTTP/1.0\r\nHost: 127.0.0.1\r\n{headers}Content-Length: {length}\r\n\r\n{body}"
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    let (head, body) = response.split_once("\r\n\r\n").context("no response")?;
-    ensure!(head.split(' ').nth(1) == Some("200"), "{target}: {body}");
-    Ok(body.to_owned())
 }
 
 fn prefix_range(prefix: &str) -> Value {
