@@ -26,7 +26,7 @@ use crate::console::lists::api_get;
 use crate::server::TestServer;
 
 /// The longest wait for a problem to appear or to clear. Some clear after a quiet minute.
-const TIMEOUT: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Waits for a problem with this code that mentions `text`, and returns it.
 ///

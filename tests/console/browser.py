@@ -32,6 +32,14 @@ WRAPPED = """() => [...document.querySelectorAll("th a, h1 span")].filter(name =
     return new Set([...range.getClientRects()].filter(box => box.width).map(box => box.top)).size > 1;
 }).map(name => name.textContent)"""
 SIZES = {"wide": (1280, 900), "narrow": (360, 740)}
+TIMEOUT_MS = 120_000
+
+
+def new_context(browser, **options):
+    """Returns a browser context that waits long enough for a busy machine."""
+    context = browser.new_context(**options)
+    context.set_default_timeout(TIMEOUT_MS)
+    return context
 
 
 def follow(page, base, noted):
@@ -68,7 +76,7 @@ def look(browser, *urls):
     faults = []
     for url in urls:
         name, _, base = url.partition("=")
-        page = browser.new_page()
+        page = new_context(browser).new_page()
         noted = []
         follow(page, base, noted)
         for path in ["", "explain?name=photos.example.org", "records"]:
@@ -91,7 +99,7 @@ def log_in(page, token):
 
 
 def look_logged_in(browser, base, token, *paths):
-    page = browser.new_page()
+    page = new_context(browser).new_page()
     noted = []
     follow(page, base, noted)
     page.goto(base + "login", wait_until="load")
@@ -104,7 +112,7 @@ def look_logged_in(browser, base, token, *paths):
 
 
 def allow(browser, base, token):
-    context = browser.new_context(java_script_enabled=False)
+    context = new_context(browser, java_script_enabled=False)
     page = context.new_page()
     seen = {"headlines": [], "alerts": []}
 
@@ -153,7 +161,7 @@ def allow(browser, base, token):
 
 
 def edit_records(browser, base, token):
-    context = browser.new_context(java_script_enabled=False)
+    context = new_context(browser, java_script_enabled=False)
     page = context.new_page()
     seen = {}
 
@@ -185,7 +193,7 @@ def edit_records(browser, base, token):
     seen["places"] = [page.get_by_role("row", name=name).locator("td").last.inner_text() for name in ["router", "web"]]
 
     # The checks of the layout need JavaScript.
-    page = browser.new_context(storage_state=context.storage_state()).new_page()
+    page = new_context(browser, storage_state=context.storage_state()).new_page()
     seen["faults"] = []
     follow(page, base, seen["faults"])
     page.goto(base + "records", wait_until="load")
@@ -196,7 +204,7 @@ def edit_records(browser, base, token):
 
 
 def plain(browser, base, name):
-    page = browser.new_context(java_script_enabled=False).new_page()
+    page = new_context(browser, java_script_enabled=False).new_page()
     rows = []
     page.goto(base + "records")
     while True:
@@ -212,7 +220,7 @@ def plain(browser, base, name):
 
 
 def live(browser, base, text):
-    page = browser.new_page()
+    page = new_context(browser).new_page()
     # Without its timer, only an event can change the page.
     page.add_init_script("window.setInterval = () => 0")
     with page.expect_response("**/api/v1/events"):
@@ -223,7 +231,7 @@ def live(browser, base, text):
 
 
 def walk(browser, url):
-    page = browser.new_page()
+    page = new_context(browser).new_page()
     noted, seen, bad = [], set(), []
     follow(page, url, noted)
     page.on("response", lambda answer: answer.status < 400 or bad.append(f"{answer.status} {answer.url}"))
@@ -249,7 +257,7 @@ def walk(browser, url):
 
 
 def queries(browser, base, token):
-    context = browser.new_context(java_script_enabled=False)
+    context = new_context(browser, java_script_enabled=False)
     page = context.new_page()
     page.goto(base + "queries")
     page.fill("#token", token)
@@ -274,7 +282,7 @@ def queries(browser, base, token):
 
 
 def check_queries_layout(browser, base, cookies):
-    context = browser.new_context(timezone_id="Asia/Tokyo")
+    context = new_context(browser, timezone_id="Asia/Tokyo")
     context.add_cookies(cookies)
     page, faults = context.new_page(), []
     follow(page, base, faults)

@@ -45,12 +45,12 @@ fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
     let fixture = EncryptedFixture::start("")?;
     // dnsperf 2.10 loses HTTP/2 responses that share a TLS record.
     for (mode, port, load, count) in [
-        ("dot", fixture.tls, "-c 10", 1000),
+        ("dot", fixture.tls, "-c 10 -q 20", 1000),
         ("doh", fixture.https, "-q 1", 100),
     ] {
         fs::write(fixture.path("queries"), format!("{WEB} A\n").repeat(count))?;
         let line = format!(
-            "dnsperf -s 127.0.0.1 -p {port} -m {mode} -O doh-uri={} {load} -n 1 -d queries",
+            "dnsperf -s 127.0.0.1 -p {port} -m {mode} -O doh-uri={} {load} -t 30 -n 1 -d queries",
             fixture.url()
         );
         ensure_contains(&fixture.run(&line)?, &format!("NOERROR {count} (100.00%)"))?;
@@ -100,9 +100,12 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
             let (mode, templates) = (&policy["DnsOverHttpsMode"], fixture.url() + template);
             let state = json!({"dns_over_https": {"mode": mode, "templates": templates}});
             fs::write(fixture.path("Local State"), state.to_string())?;
-            Ok(format!(
-                "exec chromium --headless --no-sandbox --disable-gpu --user-data-dir=$PWD --remote-debugging-port=0 {page}"
-            ))
+            // Chromium gives up a lookup after some seconds, or if it is still reading its network
+            // settings. So this page keeps requesting the container's.
+            let script =
+                format!("<script>setInterval(() => new Image().src = '{page}', 1000)</script>");
+            fs::write(fixture.path("start.html"), script)?;
+            Ok("exec chromium --headless --no-sandbox --disable-gpu --user-data-dir=$PWD --remote-debugging-port=0 file://$PWD/start.html".to_owned())
         })?;
     }
     Ok(())

@@ -133,7 +133,7 @@ fn only_the_last_forwarded_address_from_a_trusted_proxy_is_used() -> anyhow::Res
 
 #[test]
 fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<()> {
-    require(&["caddy", "curl", "dig"])?;
+    require(&["curl", "dig"])?;
     let data = tempfile::tempdir()?;
     let data = data.path().display().to_string();
     let behind = EncryptedFixture::start_with(
@@ -165,8 +165,8 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
         "dig @127.0.0.1 -p {} +tls-ca={root} +tls-hostname={NAME} {WEB}",
         beside.tls
     );
-    let lent = || ensure_contains(&beside.run(&over_tls)?, ADDRESS);
-    eventually(|| lent().ok()).map_or_else(lent, Ok)?;
+    eventually(|| ensure_contains(&beside.run(&over_tls)?, ADDRESS))
+        .with_context(|| beside.site.output())?;
 
     let through_caddy = format!(
         "curl -sS -o response --cacert {root} --interface 127.0.0.77 \
@@ -177,7 +177,7 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
         let response = fs::read(behind.path("response")).context(output)?;
         ensure_contains(&Message::from_vec(&response)?.to_string(), "127.0.0.77")
     };
-    eventually(|| passed().ok()).map_or_else(passed, Ok)
+    eventually(passed).with_context(|| caddy.lines().join("\n"))
 }
 
 /// Relays datagrams to `port`, prefixed with [`HEADER`], and relays the responses back. Returns

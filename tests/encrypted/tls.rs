@@ -118,16 +118,21 @@ fn the_wrong_port_is_closed_without_a_line_in_the_log() -> anyhow::Result<()> {
 
 #[test]
 fn timing_slow_clients_are_disconnected_and_do_not_delay_others() -> anyhow::Result<()> {
-    let fixture = EncryptedFixture::start("")?;
+    // The idle timeout closes nothing during this test, and each request drips for over a minute.
+    let fixture = EncryptedFixture::start("timeouts {\n idle 10m\n}")?;
+    let label = "x".repeat(63);
     let start = clock();
     let mut silent = (0..20)
         .map(|_| tcp(fixture.tls))
         .collect::<Result<Vec<_>, _>>()?;
     let slow = [
-        (fixture.connect(NAME)?, framed(&query(WEB))?),
+        (
+            fixture.connect(NAME)?,
+            framed(&query(&format!("{label}.{WEB}")))?,
+        ),
         (
             encrypt(fixture.client(None)?, NAME, tcp(fixture.https)?)?,
-            b"GET /dns-query".to_vec(),
+            format!("GET /dns-query?dns={label}").into_bytes(),
         ),
     ];
     thread::scope(|scope| {
@@ -252,9 +257,9 @@ fn threads(site: &TestServer) -> anyhow::Result<BTreeMap<String, usize>> {
 }
 
 /// Sends bytes one at a time until the server closes the connection. Fails if it is still open
-/// after eight bytes.
+/// before the last byte.
 fn drip(mut stream: TlsClientStream, octets: &[u8]) -> anyhow::Result<()> {
-    for octet in octets.chunks(1).take(8) {
+    for octet in octets.chunks(1).take(octets.len() - 1) {
         if stream.write_all(octet).is_err() {
             return Ok(());
         }

@@ -95,8 +95,7 @@ fn timing_watch_resumes_from_its_bookmark_and_relists_only_after_410() -> anyhow
     api.put(&service("web", A2));
     server.await_answer("web.prod", A2)?;
     server.await_metric("lists_total", "expired", 1)?;
-    ensure!(server.site.count("WARN") == 0, "{}", server.site.output());
-    Ok(())
+    server.ensure_no_warning()
 }
 
 #[test]

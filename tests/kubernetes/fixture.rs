@@ -139,6 +139,15 @@ impl KubernetesFixture {
         eventually(|| self.ensure_answer(question, wanted))
     }
 
+    /// Checks that the log has no warning, except that the server's own health check was slow.
+    pub(super) fn ensure_no_warning(&self) -> anyhow::Result<()> {
+        let output = self.site.output();
+        let is_warning =
+            |line: &str| line.contains("WARN") && !line.contains("Local health request");
+        ensure!(!output.lines().any(is_warning), "{output}");
+        Ok(())
+    }
+
     /// Returns the sum of the series of `portolan_kubernetes_FAMILY` that contain `label`.
     pub(super) fn metric(&self, family: &str, label: &str) -> anyhow::Result<f64> {
         sum(

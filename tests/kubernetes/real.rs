@@ -2,7 +2,6 @@
 
 mod control_plane;
 
-use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{
     ObjectEditExt as _, dns_endpoint, gateway, headless, ingress, node, object, route, service,
     slice,
@@ -95,7 +94,7 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     plane.create(&late)?;
     server.await_answer("a", A2)?;
     server.await_answer("t TXT", "text")?;
-    ensure!(server.site.count("WARN") == 0, "{}", server.site.output());
+    server.ensure_no_warning()?;
 
     plane.stop();
     server.site.await_count("lost the Kubernetes API", 1)?;

@@ -6,6 +6,7 @@ use hickory_proto::rr::RData;
 use portolan_testkit::kubernetes::ApiFault;
 use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, dns_endpoint, ingress, service};
 use portolan_testkit::program::require;
+use portolan_testkit::wait::{clock, eventually};
 
 use super::fixture::{
     A1, A2, ALL, BOTH, KubernetesFixture, UPSTREAM, api, directive, start, until,
@@ -108,8 +109,7 @@ fn ns_records_delegate_and_the_zone_is_transferred() -> anyhow::Result<()> {
         has(&["+norecurse", "x.lab.example.org"], "ns.example.net.")
     })?;
     until("a transfer", || has(&["example.org", "AXFR"], A1))?;
-    ensure!(server.site.count("WARN") == 0, "{}", server.site.output());
-    Ok(())
+    server.ensure_no_warning()
 }
 
 #[test]
@@ -167,12 +167,16 @@ fn unknown_names_fail_until_the_first_list() -> anyhow::Result<()> {
 fn timing_the_root_zone_fails_for_a_few_seconds_only() -> anyhow::Result<()> {
     let api = api(&[ingress("a", "a.example.net", A1)])?;
     api.fail("Service", ApiFault::HalfOpen);
+    let began = clock();
     let server = KubernetesFixture::start(
         &api.kubeconfig(),
         &directive("fallthrough").replace("example.org", "."),
     )?;
-    server.ensure_answer("www", "SERVFAIL")?;
-    server.await_answer("www", UPSTREAM)?;
+    let first_other = eventually(|| server.values("www").ok().filter(|it| it != "SERVFAIL"));
+    ensure!(first_other.as_deref() == Some(UPSTREAM), "{first_other:?}");
+    let failed_for = began.elapsed();
+    ensure!(failed_for.as_secs() >= 5, "{failed_for:?}");
+    // Other zones fail until the server reports that it is ready, which takes a minute.
     ensure!(!server.is_ready());
     server.ensure_answer("a.example.net.", A1)
 }

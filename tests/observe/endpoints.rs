@@ -5,6 +5,7 @@ mod routes;
 use std::io::Write as _;
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -157,7 +158,11 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
     docker
         .control()
         .put(FakeContainer::new("c1", "joyride.host.name", "app.example"));
-    docker.control().delay_lists(Duration::from_millis(1500));
+    // The engine answers the first list when `hold` is dropped.
+    let (hold, held) = mpsc::channel::<()>();
+    docker
+        .control()
+        .after_list(move |_| held.iter().for_each(drop));
     let site = TestServer::start(&with_docker(docker.path()))?;
 
     let (status, waits_for) = site.ready()?;
@@ -167,6 +172,7 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
         "{status} {waits_for}"
     );
     ensure!(site.health()?.0 == 200, "{:?}", site.health());
+    drop(hold);
     eventually(|| (site.ready().ok()?.0 == 200).then_some(())).context("never ready")?;
     // Once the server reports ready, the name must resolve.
     let address = site.ports.address("app.example")?;

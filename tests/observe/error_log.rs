@@ -126,7 +126,7 @@ fn unhandled_query_is_logged() -> anyhow::Result<()> {
 async fn similar_errors_are_counted_and_summed_up() -> anyhow::Result<()> {
     let upstream = FakeUpstream::black_hole().await?;
     let errors = "errors {
-        consolidate 1s \".* i/o timeout$\" warning show_first
+        consolidate 6s \".* i/o timeout$\" warning show_first
         consolidate 1h \"never matches\"
     }";
     let site = TestServer::start(&corefile(&upstream.addr().to_string(), errors))?;
@@ -136,7 +136,7 @@ async fn similar_errors_are_counted_and_summed_up() -> anyhow::Result<()> {
             .query(&format!("n{number}.example"), RecordType::A)?;
     }
     let line = site.process.wait_for_line("errors like")?;
-    let expected = "[WARNING] plugin/errors: 3 errors like '.* i/o timeout$' occurred in last 1s";
+    let expected = "[WARNING] plugin/errors: 3 errors like '.* i/o timeout$' occurred in last 6s";
     ensure!(line == expected, "{line}");
     let first = site.line("n0.example.").unwrap_or_default();
     ensure!(

@@ -7,7 +7,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::free_port;
-use portolan_testkit::wait::pause;
+use portolan_testkit::wait::{eventually, pause};
 
 use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_described};
 use super::service::FakeHttpService;
@@ -16,6 +16,9 @@ use crate::server::TestServer;
 
 /// A zone that contains a pool's name and an alias of it.
 const ZONE: &str = "@ 300 SOA ns admin 1 60 60 600 300\n@ NS ns\nns A 192.0.2.53\nwww A 192.0.2.99\nwww TXT kept\nalias CNAME www\n";
+
+/// Pool properties with frequent probes, of which a few may time out without changing a state.
+const QUICK_BUT_TOLERANT: &str = "interval 500ms; timeout 450ms; fall 8";
 
 /// Starts a server without the zone, and one with it.
 fn both(pools: &str) -> anyhow::Result<[TestServer; 2]> {
@@ -184,7 +187,7 @@ fn reload_keeps_target_states_and_stops_unused_probes() -> anyhow::Result<()> {
     );
     let pool = |more| {
         corefile(&format!(
-            "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4; check tcp {port}; {QUICK}; {more}; }}"
+            "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4; check tcp {port}; {QUICK_BUT_TOLERANT}; {more}; }}"
         ))
     };
     let site = TestServer::start(&pool(""))?;
@@ -195,10 +198,15 @@ fn reload_keeps_target_states_and_stops_unused_probes() -> anyhow::Result<()> {
     ensure!(addresses(&site, "www")? == "127.0.0.2");
     site.reload(&corefile("whoami"))?;
 
-    pause(Duration::from_secs(1));
-    let before = service.connections() + off.connections();
-    pause(Duration::from_millis(1_500));
-    ensure!(service.connections() + off.connections() == before);
-    ensure!(!site.metrics()?.contains("portolan_pool_targets{"));
-    Ok(())
+    // Probes that were under way may still arrive. After them, three intervals pass without one.
+    eventually(|| {
+        let before = service.connections() + off.connections();
+        pause(Duration::from_millis(1_500));
+        ensure!(
+            service.connections() + off.connections() == before,
+            "the probes go on"
+        );
+        ensure!(!site.metrics()?.contains("portolan_pool_targets{"));
+        Ok(())
+    })
 }

@@ -29,7 +29,8 @@ pub(super) fn addresses(site: &TestServer, label: &str) -> anyhow::Result<String
         assert_eq!(
             response.metadata.response_code,
             ResponseCode::NoError,
-            "{label}"
+            "{label}\n{}",
+            site.output()
         );
         found.extend(response.answers.iter().map(|it| it.data.to_string()));
     }

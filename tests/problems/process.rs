@@ -252,7 +252,7 @@ fn failed_and_rejected_queries_are_problems_for_a_minute_timing() -> anyhow::Res
     let upstream = ScriptedUpstream::silent()?;
     let lines = format!("forward . {} {{\nmax_fails 0\n}}", upstream.addr());
     let site = TestServer::start(&corefile(&lines))?;
-    under_load(&site, 200, || {
+    under_load(&site, 50, || {
         await_raised(&site, "overloaded", "portolan top")?;
         await_raised(&site, "failures", "SERVFAIL")
     })?;
@@ -275,11 +275,11 @@ fn a_log_that_is_not_read_is_a_problem_timing() -> anyhow::Result<()> {
     let script = r#"mkfifo log; (until [ -e go ]; do sleep 0.1; done; cat) <log >/dev/null &
         exec "$0" >log"#;
     let launch = ProcessBuilder::new("/bin/sh").args(["-c", script, BINARY]);
-    let process = launch
-        .corefile(&ports.fill(&corefile("log\nwhoami")))
-        .start()?;
+    // With long lines, a thousand queries fill the log's queue.
+    let lines = format!("log . {}\nwhoami", "x".repeat(4000));
+    let process = launch.corefile(&ports.fill(&corefile(&lines))).start()?;
     let site = TestServer { ports, process };
-    under_load(&site, 200, || await_raised(&site, "log_stalled", "lost"))?;
+    under_load(&site, 5, || await_raised(&site, "log_stalled", "lost"))?;
     fs::write(site.process.directory().join("go"), "")?;
     await_cleared(&site, "log_stalled")
 }
