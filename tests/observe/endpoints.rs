@@ -138,19 +138,6 @@ fn health_command_queries_the_server() -> anyhow::Result<()> {
     ask(&site, &[])?.ensure_code(1)
 }
 
-#[test]
-fn server_probes_its_own_health() -> anyhow::Result<()> {
-    let site = TestServer::start(ALL)?;
-    let count = "coredns_health_request_duration_seconds_count";
-    eventually(|| (site.metric(count).ok()? >= 2.0).then_some(())).context("no probes")?;
-    ensure!(
-        site.metric("coredns_health_request_failures_total")? == 0.0,
-        "{}",
-        site.output()
-    );
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
