@@ -167,7 +167,7 @@ fn max_connections_closes_the_longest_idle() -> anyhow::Result<()> {
 
 #[test]
 fn idle_connection_receives_goaway() -> anyhow::Result<()> {
-    let fixture = EncryptedFixture::start("timeouts {\n idle 1s\n}")?;
+    let fixture = EncryptedFixture::start("timeouts {\n idle 5s\n}")?;
     let mut idle = connect(&fixture)?;
     next(&mut idle, Http2FrameType::GoAway)?;
     fixture.await_metric("portolan_tcp_connections", 0.0)

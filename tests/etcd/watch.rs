@@ -26,9 +26,12 @@ fn changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow::Resul
         Ok(None)
     )));
     ensure!(start.elapsed() < limit, "{:?}", start.elapsed());
-    site.etcd
-        .put_leased(&key("brief"), &host("192.0.2.3"), site.etcd.grant_lease(3)?)?;
+    // The key gets its short lease only after it has been seen.
+    let (brief, value) = (key("brief"), host("192.0.2.3"));
+    site.etcd.put(&brief, &value)?;
     ports.await_address("brief.example.org", [192, 0, 2, 3])?;
+    site.etcd
+        .put_leased(&brief, &value, site.etcd.grant_lease(5)?)?;
     site.await_answer("brief.example.org A", "NXDOMAIN", &[])
 }
 
