@@ -37,6 +37,8 @@ mod seeds;
 mod shared;
 mod start_error;
 mod task;
+#[cfg(test)]
+mod testing;
 mod versions;
 
 pub use active::ActiveClusters;

@@ -1,9 +1,11 @@
 use tokio::time::timeout;
 
 use super::*;
+use crate::testing::SteppedClock;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_servers_of_one_host_and_one_name_find_each_other() {
+    let _clock = SteppedClock::start();
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let port = free_port();
     let ids = [MemberId::new("node1", 1), MemberId::new("node1", 2)];
@@ -18,8 +20,9 @@ async fn two_servers_of_one_host_and_one_name_find_each_other() {
     timeout(Duration::from_secs(1), tasks.wait()).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn joyride_server_is_discovered_and_junk_is_ignored() {
+    let _clock = SteppedClock::start();
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let port = free_port();
     let mut discovered = start(
@@ -58,8 +61,9 @@ async fn joyride_server_is_discovered_and_junk_is_ignored() {
     stop.cancel();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_member_is_answered_immediately() {
+    let _clock = SteppedClock::start();
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let port = free_port();
     let id = MemberId::new("a", 1);
@@ -96,7 +100,7 @@ async fn a_port_in_use_is_tried_again() {
     sleep(Duration::from_secs(1)).await;
     drop(taken);
     sleep(RETRY_DELAY).await;
-    tokio::time::resume();
+    let _clock = SteppedClock::start();
     let other = MemberId::new("b", 2);
     let _other = start(plan(port, &other, 7_947), &tasks, stop.clone());
     assert_eq!(next(&mut discovered).await, member(&other, 7_947));

@@ -194,12 +194,6 @@ mod tests {
     }
 
     #[test]
-    fn member_stalled_for_three_seconds_is_not_declared_dead() {
-        let shortest = PROBE_INTERVAL + STREAM_TIMEOUT + suspicion(2);
-        assert!(shortest > Duration::from_secs(3) + Duration::from_millis(500));
-    }
-
-    #[test]
     fn the_members_that_help_to_probe_report_before_the_probe_is_over() {
         assert!(PROBE_TIMEOUT * 2 + PROBE_TIMEOUT / 2 < PROBE_INTERVAL);
     }

@@ -1,17 +1,21 @@
 use std::net::{IpAddr, Ipv4Addr};
 
-use nix::sys::resource::{UsageWho, getrusage};
 use portolan_replication::ProtocolFeatures;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, RngExt as _, SeedableRng as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep};
 
 use super::*;
+use crate::testing::SteppedClock;
 
 mod dead_members;
+mod stalls;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn members_join_talk_and_leave() {
+    let _clock = SteppedClock::start();
     for keys in [vec![], vec![KEY.to_vec()]] {
         let mut a = TestNode::start(ip(1, 1), &keys).await;
         let mut b = TestNode::start(ip(1, 2), &keys).await;
@@ -56,8 +60,9 @@ async fn members_join_talk_and_leave() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leaving_is_quick_and_seen_by_all() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(2, 1), &[]).await;
     let mut b = TestNode::start(ip(2, 2), &[]).await;
     let c = TestNode::start(ip(2, 3), &[]).await;
@@ -77,8 +82,9 @@ async fn leaving_is_quick_and_seen_by_all() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_dies_is_gone_for_all_others() {
+    let _clock = SteppedClock::start();
     let mut nodes = Vec::new();
     for n in 1..=4 {
         nodes.push(TestNode::start(ip(3, n), &[]).await);
@@ -103,8 +109,9 @@ async fn a_member_that_dies_is_gone_for_all_others() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn earlier_restarts_do_not_delay_failure_detection() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(17, 1), &[]).await;
     // Members that are gone are remembered for half a minute.
     for n in 3..=4 {
@@ -124,8 +131,9 @@ async fn earlier_restarts_do_not_delay_failure_detection() {
     a.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_port_is_free_after_shutdown() {
+    let _clock = SteppedClock::start();
     let a = TestNode::start(ip(4, 1), &[]).await;
     let address = a.gossip.address();
     // A remaining clone must not keep the port open.
@@ -150,8 +158,9 @@ async fn a_port_is_free_after_shutdown() {
     drop(clone);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn inputs_that_crash_memberlist_are_harmless() {
+    let _clock = SteppedClock::start();
     let killers: [&[u8]; 10] = [
         b"\x02",
         b"\x02\x80",
@@ -189,9 +198,8 @@ async fn inputs_that_crash_memberlist_are_harmless() {
                 }
             }
         }
-        sleep(Duration::from_millis(300)).await;
-        let burnt = cpu_during(Duration::from_millis(700)).await;
-        assert!(burnt < Duration::from_millis(200), "{burnt:?} of a core");
+        // Time passes only if no task spins.
+        sleep(Duration::from_secs(1)).await;
         assert!(memory() < before + (1 << 30), "{} MiB", memory() >> 20);
         let least = if keys.is_empty() { 8 } else { 4 };
         assert!(
@@ -211,16 +219,17 @@ async fn inputs_that_crash_memberlist_are_harmless() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn garbage_input_is_harmless() {
+    let _clock = SteppedClock::start();
     for keys in [vec![], vec![KEY.to_vec()]] {
         let mut a = TestNode::start(ip(6, 1), &keys).await;
         let b = TestNode::start(ip(6, 2), &keys).await;
         b.gossip.join(a.gossip.address()).await.unwrap();
-        let mut random = JunkGenerator(7);
+        let mut random = SmallRng::seed_from_u64(7);
         let udp = UdpSocket::bind((ip(6, 9), 0)).await.unwrap();
         for n in 0..20_000 {
-            let mut junk = random.junk(1_400);
+            let mut junk = random_junk(&mut random, 1_400);
             if n % 2 == 0 {
                 junk.splice(..0, *b"\x0c\x0fportolan/1/home");
             }
@@ -232,16 +241,15 @@ async fn garbage_input_is_harmless() {
         for n in 0..600_u16 {
             let mut stream =
                 connect_from(ip(6, 10 + n.to_le_bytes()[0] % 20), a.gossip.address()).await;
-            let mut junk = random.junk(3_000);
+            let mut junk = random_junk(&mut random, 3_000);
             if n % 2 == 0 {
                 junk.splice(..0, *b"\x0c\x0fportolan/1/home");
             }
             // The connection may already be closed.
             drop(stream.write_all(&junk).await);
         }
-        sleep(Duration::from_millis(2_500)).await;
-        let burnt = cpu_during(Duration::from_millis(500)).await;
-        assert!(burnt < Duration::from_millis(150), "{burnt:?} of a core");
+        // Time passes only if no task spins.
+        sleep(Duration::from_secs(3)).await;
         let refusals = a.gossip.drop_counts();
         println!("{refusals:?}");
         assert!(refusals.foreign > 9_000, "{refusals:?}");
@@ -257,8 +265,9 @@ async fn garbage_input_is_harmless() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn foreign_peer_gets_the_reason_for_its_rejection() {
+    let _clock = SteppedClock::start();
     let table: [(&str, &[u8], &str); 5] = [
         ("home", KEY, ""),
         ("home", OTHER_KEY, "it uses a different cluster secret"),
@@ -308,8 +317,9 @@ async fn foreign_peer_gets_the_reason_for_its_rejection() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn keys_rotate_without_interruption() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(8, 1), &[KEY.to_vec()]).await;
     let b = TestNode::start(ip(8, 2), &[KEY.to_vec()]).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
@@ -350,8 +360,9 @@ async fn keys_rotate_without_interruption() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn message_sent_one_octet_at_a_time_is_read() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(14, 1), &[]).await;
     let mut stream = connect_from(ip(14, 9), a.gossip.address()).await;
     stream.set_nodelay(true).unwrap();
@@ -366,8 +377,9 @@ async fn message_sent_one_octet_at_a_time_is_read() {
     a.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn idle_connections_are_limited_and_time_out() {
+    let _clock = SteppedClock::start();
     let a = TestNode::start(ip(9, 1), &[]).await;
     let b = TestNode::start(ip(9, 2), &[]).await;
     let mut silent = Vec::new();
@@ -390,8 +402,9 @@ async fn idle_connections_are_limited_and_time_out() {
     b.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn peers_outside_the_allowed_networks_are_rejected() {
+    let _clock = SteppedClock::start();
     let mut inside = config(ip(10, 1), &[], "home");
     inside.networks = vec!["127.44.10.0/29".parse().unwrap()];
     let mut a = TestNode::with(inside).await;
@@ -427,8 +440,9 @@ async fn peers_outside_the_allowed_networks_are_rejected() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_join_heals_a_partition() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(11, 1), &[]).await;
     let mut b = TestNode::start(ip(11, 2), &[]).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
@@ -451,8 +465,9 @@ async fn one_join_heals_a_partition() {
     b.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_largest_message_is_gossiped_with_the_longest_label() {
+    let _clock = SteppedClock::start();
     for (label, keys) in [
         ("home", vec![KEY.to_vec()]),
         (&*"x".repeat(200), vec![KEY.to_vec()]),
@@ -472,8 +487,9 @@ async fn the_largest_message_is_gossiped_with_the_longest_label() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn ipv4_and_ipv6_both_work() {
+    let _clock = SteppedClock::start();
     let mut any = config(ip(13, 1), &[], "home");
     any.bind = "[::]:0".parse().unwrap();
     any.advertise = SocketAddr::new(IpAddr::V4(ip(13, 1)), 0);
@@ -584,27 +600,15 @@ impl TestNode {
     }
 }
 
-/// A seeded generator of junk data.
-struct JunkGenerator(u64);
-
-impl JunkGenerator {
-    fn next(&mut self) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695);
-        self.0 >> 33
+/// Returns fewer than `longest` random octets.
+fn random_junk(random: &mut SmallRng, longest: usize) -> Vec<u8> {
+    let mut junk = vec![0; random.random_range(0..longest)];
+    random.fill_bytes(&mut junk);
+    // Usually start with a tag that memberlist knows.
+    if let Some(tag) = junk.first_mut() {
+        *tag %= 18;
     }
-
-    fn junk(&mut self, longest: u64) -> Vec<u8> {
-        let length = self.next() % longest;
-        let mut junk: Vec<u8> = (0..length).map(|_| self.next().to_le_bytes()[0]).collect();
-        // Usually start with a tag that memberlist knows.
-        if let Some(tag) = junk.first_mut() {
-            *tag %= 18;
-        }
-        junk
-    }
+    junk
 }
 
 fn config(ip: Ipv4Addr, keys: &[Vec<u8>], label: &str) -> GossipConfig {
@@ -630,18 +634,6 @@ async fn connect_from(ip: Ipv4Addr, to: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(SocketAddr::new(IpAddr::V4(ip), 0)).unwrap();
     socket.connect(to).await.unwrap()
-}
-
-/// Measures this process's CPU time over a period.
-async fn cpu_during(while_: Duration) -> Duration {
-    let used = || {
-        let usage = getrusage(UsageWho::RUSAGE_SELF).unwrap();
-        let micros = |time: nix::sys::time::TimeVal| time.tv_sec() * 1_000_000 + time.tv_usec();
-        u64::try_from(micros(usage.user_time()) + micros(usage.system_time())).unwrap()
-    };
-    let before = used();
-    sleep(while_).await;
-    Duration::from_micros(used() - before)
 }
 
 /// Returns this process's peak virtual memory size in bytes.

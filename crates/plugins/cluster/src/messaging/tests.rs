@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::gossip::{GossipConfig, GossipEvent, GossipNode};
+use crate::testing::SteppedClock;
 
 const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -135,8 +136,9 @@ async fn pair(has_secret: bool) -> [TestMember; 2] {
     [a, b]
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_map_reaches_a_member_that_is_connected_only_through_another() {
+    let _clock = SteppedClock::start();
     let [a, b] = pair(true).await;
     let c = TestMember::start("c", true).await;
     let record =
@@ -152,8 +154,9 @@ async fn a_full_map_reaches_a_member_that_is_connected_only_through_another() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_change_is_sent_without_waiting_for_a_comparison() {
+    let _clock = SteppedClock::start();
     let [a, b] = pair(true).await;
     a.set("first").await;
     b.await_settings(1).await;
@@ -163,8 +166,9 @@ async fn a_change_is_sent_without_waiting_for_a_comparison() {
     b.await_settings(2).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_returns_the_reply_or_the_reason_for_its_absence() {
+    let _clock = SteppedClock::start();
     let [a, b] = pair(true).await;
     let handlers = &b.services.requests;
     handlers.register("echo", async |it| {
@@ -199,8 +203,9 @@ async fn a_request_returns_the_reply_or_the_reason_for_its_absence() {
     assert_eq!(stopped, [MemberFailureReason::Unreachable]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_runs_at_most_eight_handlers_and_none_twice() {
+    let _clock = SteppedClock::start();
     let [a, b] = pair(true).await;
     let calls = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&calls);
@@ -224,8 +229,9 @@ async fn a_member_runs_at_most_eight_handlers_and_none_twice() {
     assert_eq!(calls.load(Ordering::Relaxed), 8);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_secret_nothing_is_sent_or_accepted() {
+    let _clock = SteppedClock::start();
     let [a, b] = pair(false).await;
     let calls = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&calls);
@@ -250,8 +256,9 @@ async fn without_a_secret_nothing_is_sent_or_accepted() {
     assert_eq!(a.problem_subjects(), [""]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_of_an_earlier_release_is_named_and_is_sent_nothing() {
+    let _clock = SteppedClock::start();
     let a = TestMember::start("a", true).await;
     let tcp = TcpListener::bind("127.44.22.2:0").unwrap();
     let address = tcp.local_addr().unwrap();

@@ -13,8 +13,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of clusters that show memberlist's defect. It affects at least every second one.
 const PAIRS: u8 = 30;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn forgetting_a_dead_member_leaves_the_list_intact() {
+    let _clock = SteppedClock::start();
     for node in lone_survivors(20, &options::timing()).await {
         node.forget_until(1).await;
         assert!(node.finds_itself().await, "{}", node.id);
@@ -22,8 +23,9 @@ async fn forgetting_a_dead_member_leaves_the_list_intact() {
 }
 
 /// When this fails with a new version of memberlist, the `renewal` module is no longer needed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn memberlist_corrupts_its_list_if_it_removes_a_dead_member_itself() {
+    let _clock = SteppedClock::start();
     let timing = options::timing().with_gossip_to_the_dead_time(Duration::from_millis(1));
     let mut corrupted = 0;
     for node in lone_survivors(21, &timing).await {
@@ -34,8 +36,9 @@ async fn memberlist_corrupts_its_list_if_it_removes_a_dead_member_itself() {
     assert!(corrupted > 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renewal_keeps_members_keys_and_incarnation() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(22, 1), &[KEY.to_vec()]).await;
     let mut b = TestNode::start(ip(22, 2), &[OTHER_KEY.to_vec()]).await;
     a.gossip.set_keys(&[OTHER_KEY.to_vec()]).unwrap();
@@ -63,8 +66,9 @@ async fn a_renewal_keeps_members_keys_and_incarnation() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn gossip_goes_only_to_live_members_once_the_dead_are_forgotten() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(23, 1), &[]).await;
     let mut b = TestNode::start(ip(23, 2), &[]).await;
     let dead = TestNode::start(ip(23, 3), &[]).await;
@@ -94,8 +98,9 @@ async fn gossip_goes_only_to_live_members_once_the_dead_are_forgotten() {
     assert_eq!(received(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_with_ever_new_names_do_not_accumulate() {
+    let _clock = SteppedClock::start();
     let a = TestNode::start(ip(24, 1), &[]).await;
     for round in 1..=3 {
         for number in 0..3 {
@@ -107,8 +112,9 @@ async fn members_with_ever_new_names_do_not_accumulate() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_member_can_return_at_another_address() {
+    let _clock = SteppedClock::start();
     let a = TestNode::start(ip(25, 1), &[]).await;
     for (host, boot, is_forgotten) in [(2, 1, false), (3, 1, false), (4, 1, true), (5, 2, false)] {
         if is_forgotten {
@@ -120,8 +126,9 @@ async fn a_dead_member_can_return_at_another_address() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renewal_does_not_hide_the_death_of_a_suspect() {
+    let _clock = SteppedClock::start();
     let mut a = TestNode::start(ip(26, 1), &[]).await;
     let dead = TestNode::start(ip(26, 2), &[]).await;
     dead.join(&a).await;
