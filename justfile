@@ -1,6 +1,4 @@
 # The project's checks and chores. .ci/run runs those that every change must pass.
-#
-# Most benchmarks accept `--binary PROGRAM` to measure another build, such as dist/portolan.
 
 export RUSTDOCFLAGS := "-D warnings"
 export PATH := justfile_directory() / "target/tools/bin:" + env("PATH")

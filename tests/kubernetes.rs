@@ -1,4 +1,4 @@
-//! Tests of the Kubernetes source, against a fake API server and, with `just real-kubernetes`, a
+//! Tests of the Kubernetes source, against a fake API server and, with `just test-long`, a
 //! real one.
 
 mod client;

@@ -101,9 +101,7 @@ fn status_matches_the_api_except_for_volatile_values() -> anyhow::Result<()> {
 
 #[test]
 fn pools_wan_and_publish_match_the_api() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()? else {
-        return Ok(());
-    };
+    let mock = MockProviders::start()?;
     let address_service = FakeHttpService::start("127.0.0.1", 0)?;
     address_service.respond("200 OK", "192.0.2.1");
     let corefile = format!(

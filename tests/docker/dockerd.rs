@@ -23,7 +23,6 @@ use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
-use crate::support::{needs, needs_root};
 
 /// A private `dockerd` process. Dropping it removes its containers, processes and mounts.
 #[derive(Debug)]
@@ -41,17 +40,8 @@ pub(crate) struct Dockerd {
 
 impl Dockerd {
     /// Starts an engine without container networking. With `live_restore`, containers keep running
-    /// when it stops. Returns `None`, after printing a notice, if engines cannot run here.
-    pub(crate) fn start(live_restore: bool) -> anyhow::Result<Option<Self>> {
-        if !can_run_engines() {
-            return Ok(None);
-        }
-        Self::launch(live_restore).map(Some)
-    }
-
-    /// Starts an engine without container networking. With `live_restore`, containers keep running
     /// when it stops.
-    pub(crate) fn launch(live_restore: bool) -> anyhow::Result<Self> {
+    pub(crate) fn start(live_restore: bool) -> anyhow::Result<Self> {
         program::require_root()?;
         let configuration = format!("{{\"live-restore\": {live_restore}}}\n");
         let arguments = ["--bridge=none", "--iptables=false", "--ip-forward=false"];
@@ -235,11 +225,6 @@ impl Drop for Dockerd {
         self.end_processes();
         self.unmount();
     }
-}
-
-/// Returns whether engines can be started here, printing what is missing if not.
-fn can_run_engines() -> bool {
-    needs(&["dockerd", "containerd", "docker", "busybox", "tar"]) && needs_root()
 }
 
 pub(super) fn signal(pid: u32, signal: &str) -> anyhow::Result<()> {

@@ -11,8 +11,6 @@ use portolan_testkit::wait::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{needs, needs_docker};
-
 /// The image of all test containers. It contains only busybox, which is also `/bin/sh`.
 pub(crate) const IMAGE: &str = "portolan-test:1";
 
@@ -37,15 +35,6 @@ pub(crate) struct TestContainer {
 }
 
 impl DockerEngine {
-    /// Returns the machine's engine with the test image imported, or `None` (after printing a
-    /// notice) if Docker is unavailable.
-    pub(crate) fn local() -> anyhow::Result<Option<Self>> {
-        if !needs_docker() || !needs(&["busybox", "tar"]) {
-            return Ok(None);
-        }
-        Self::connect().map(Some)
-    }
-
     /// Returns the machine's engine with the test image imported.
     pub(crate) fn connect() -> anyhow::Result<Self> {
         program::require_docker()?;

@@ -80,7 +80,7 @@ fn an_engine_that_is_killed_loses_no_query_timing() -> anyhow::Result<()> {
 
 #[test]
 fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Result<()> {
-    let mut dockerd = Dockerd::launch(false)?;
+    let mut dockerd = Dockerd::start(false)?;
     let engine = dockerd.engine();
     let label = format!("--label={}=app.example.org", names_label());
     let _app = engine.run(&["--restart=always", "--stop-signal=KILL", &label])?;
@@ -105,7 +105,7 @@ fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Resul
 
 #[test]
 fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
-    let dockerd = Dockerd::launch(true)?;
+    let dockerd = Dockerd::start(true)?;
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
     let server = start_server(&COREFILE.replace("SOCKET", engine.host()))?;
@@ -123,7 +123,7 @@ fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
 
 /// Takes an engine down, and checks that names stay during the outage and are updated afterwards.
 fn run_outage(end: ShutdownMode) -> anyhow::Result<()> {
-    let mut dockerd = Dockerd::launch(true)?;
+    let mut dockerd = Dockerd::start(true)?;
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
     let dies = engine.run_named("dies.example.org")?;

@@ -203,9 +203,7 @@ fn names_stay_while_a_manager_cannot_list_services() -> anyhow::Result<()> {
 
 #[test]
 fn published_names_outlive_a_start_without_a_leader() -> anyhow::Result<()> {
-    let Some(mock) = MockProviders::start()? else {
-        return Ok(());
-    };
+    let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;
     let (control, publish) = (engine.control(), mock.directive("webhook", ""));
     control.put_service(FakeService::new("app", "external-dns.io/hostname", APP).with_host_port());

@@ -21,7 +21,7 @@ const APP: &str = "app.example.org";
 
 #[test]
 fn docker_host_reaches_a_real_engine_with_a_bounded_number_of_logins() -> anyhow::Result<()> {
-    let dockerd = Dockerd::launch(false)?;
+    let dockerd = Dockerd::start(false)?;
     let engine = dockerd.engine();
     let sshd = Sshd::start(engine.host())?;
     // These names are in variables, so each container must be inspected.

@@ -121,7 +121,7 @@ fn the_first_answers_wait_for_a_late_engine_timing() -> anyhow::Result<()> {
 #[test]
 fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::Result<()> {
     // The machine's engine can be too busy with other tests to list its containers in time.
-    let dockerd = Dockerd::launch(false)?;
+    let dockerd = Dockerd::start(false)?;
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
     let upstream = PublicUpstream::start()?;

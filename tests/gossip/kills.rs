@@ -1,4 +1,4 @@
-//! A long test that kills members of many small clusters: `just soak-kills`.
+//! A long test that kills members of many small clusters: `just test-long`.
 
 use std::env;
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ const KILLS_PER_ROUND: usize = 4;
 const ROUND_TIME: Duration = Duration::from_secs(45);
 
 #[test]
-#[ignore = "takes five minutes: just soak-kills"]
+#[ignore = "takes five minutes: just test-long"]
 fn two_hundred_kills_cause_no_panic_and_no_wrong_answer() -> anyhow::Result<()> {
     let program = env::var_os(CHOSEN_BINARY).map_or_else(|| binary().to_owned(), PathBuf::from);
     let mut clusters = Vec::new();

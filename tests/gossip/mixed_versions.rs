@@ -72,7 +72,7 @@ fn upgrade_a_mixed_cluster(release: &Release) -> anyhow::Result<()> {
     cluster.node_mut(0).settings.property("linger 500ms");
     // A current node publishes during the test.
     let host = cluster.node(0).host().clone();
-    let mock = host.enter(MockProviders::launch)?;
+    let mock = host.enter(MockProviders::start)?;
     cluster
         .node_mut(0)
         .settings

@@ -16,7 +16,7 @@ const ALL: &str = "A 10.0.0.1 A 10.0.0.2 A 10.0.0.3";
 
 #[test]
 fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let mut cluster = on_loopback(3)?;
     prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
     // The third node has no publisher, but its names are still published.
@@ -76,7 +76,7 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
 
 #[test]
 fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control(ACCOUNT, "add n2.example.org A 10.0.0.2")?;
     let ownership_record = "\"heritage=external-dns,external-dns/owner=home\"";
     mock.control(
@@ -111,7 +111,7 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
     let mut cluster = on_hosts(4)?;
     // The last host runs the mock provider instead of a member.
     let host = cluster.node(3).host().clone();
-    let mock = host.enter(|| MockProviders::launch_at("0.0.0.0"))?;
+    let mock = host.enter(|| MockProviders::start_at("0.0.0.0"))?;
     prepare(
         &mut cluster,
         &mock
@@ -162,7 +162,7 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
 
 #[test]
 fn foreign_record_is_not_adopted_while_a_member_is_missing() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control(ACCOUNT, "set rival n1.example.org A 203.0.113.1")?;
     let mut cluster = on_loopback(2)?;
     prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
@@ -175,7 +175,7 @@ fn foreign_record_is_not_adopted_while_a_member_is_missing() -> anyhow::Result<(
 
 #[test]
 fn publishers_with_different_names_are_elected_separately() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let mut cluster = on_loopback(2)?;
     for (number, name) in ["one", "two"].into_iter().enumerate() {
         let node = cluster.node_mut(number);
@@ -196,7 +196,7 @@ fn publishers_with_different_names_are_elected_separately() -> anyhow::Result<()
 
 #[test]
 fn names_of_the_files_of_a_standby_are_published() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let mut cluster = on_loopback(2)?;
     prepare(&mut cluster, &mock.directive(ACCOUNT, "names all"));
     let directory = tempfile::tempdir()?;

@@ -177,7 +177,7 @@ fn a_reload_keeps_the_objects_and_without_the_directive_nothing_runs() -> anyhow
     server.await_metric("connected", "", 0)
 }
 
-#[ignore = "reads 100 MB: just soak-kubernetes"]
+#[ignore = "reads 100 MB: just test-long"]
 #[test]
 fn responses_that_are_too_long_or_no_objects_cost_no_name() -> anyhow::Result<()> {
     let odd = json!({"rules": [1, null, {"host": 1.5}, {"host": "a.example.org"}]});

@@ -139,7 +139,7 @@ fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::R
 
 #[test]
 fn publish_once_runs_the_plugin() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     plugin.prints(&json!({"token": "first"}))?;
     secure.api.put(&ingress("a", "a.example.org", A1));

@@ -72,7 +72,7 @@ extraArgs:
 
 #[test]
 fn the_corefile_publishes_the_names_that_the_flags_select_in_all_domains() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let named = |name, key, host| service(name, A1).annotated(key, host);
     let (own, other) = ("public.example.org/hostname", "hostname");
     let api = api(&[

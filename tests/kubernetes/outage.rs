@@ -1,4 +1,4 @@
-//! Tests of API server outages. Those that take minutes run with `just soak-kubernetes`.
+//! Tests of API server outages. Those that take minutes run with `just test-long`.
 
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ fn timing_no_name_is_missing_or_wrong_while_the_api_is_unreachable() -> anyhow::
     Ok(())
 }
 
-#[ignore = "takes eight minutes: just soak-kubernetes"]
+#[ignore = "takes eight minutes: just test-long"]
 #[test]
 fn half_open_connection_times_out() -> anyhow::Result<()> {
     let objects = [service("web", A1)];
@@ -81,7 +81,7 @@ fn half_open_connection_times_out() -> anyhow::Result<()> {
     server.await_metric("errors_total", "timeout", 1)
 }
 
-#[ignore = "takes a minute: just soak-kubernetes"]
+#[ignore = "takes a minute: just test-long"]
 #[test]
 fn the_first_list_and_a_kind_that_is_gone_are_awaited_for_a_minute() -> anyhow::Result<()> {
     let api = api(&[dns_endpoint("a", "A", &[A1])])?;

@@ -12,7 +12,7 @@ const ROUTER: &str = "webhook-mikrotik";
 
 #[test]
 fn properties_are_set_changed_and_removed_and_those_of_others_stay() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let mut endpoint = dns_endpoint("apps", "A", &[A1]);
     endpoint["spec"]["endpoints"][0]["providerSpecific"] =
         json!([{"name": "match-subdomain", "value": "true"}]);
@@ -62,7 +62,7 @@ fn properties_are_set_changed_and_removed_and_those_of_others_stay() -> anyhow::
 
 #[test]
 fn properties_beyond_the_limits_are_reported_and_the_name_is_published() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let long = ingress("long", "long.example.org", A1);
     let long = long.annotated("webhook-comment", &"x".repeat(1_025));
     let many = (0..17).fold(ingress("many", "many.example.org", A1), |object, n| {

@@ -17,7 +17,7 @@ use crate::publish::mock::{MockProviders, TOKEN};
 
 #[test]
 fn coredns_annotation_is_served_but_not_published() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [service("web", A1)
         .annotated("coredns.io/hostname", "a.example.org")
         .annotated("hostname", "b.example.org")];
@@ -30,7 +30,7 @@ fn coredns_annotation_is_served_but_not_published() -> anyhow::Result<()> {
 
 #[test]
 fn bad_target_is_counted_and_the_others_are_published() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [ingress("a", "a.example.org", A1).annotated("target", "192.0.2.300, 192.0.2.9")];
     let (_api, server) = both(&mock, "", &objects)?;
     await_published(&mock, "a", "A 192.0.2.9")?;
@@ -39,7 +39,7 @@ fn bad_target_is_counted_and_the_others_are_published() -> anyhow::Result<()> {
 
 #[test]
 fn internal_name_has_all_cluster_addresses() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [service("web", A1)
         .annotated("internal-hostname", "i.example.org")
         .with("spec.clusterIPs", [A2, "2001:db8::2"])];
@@ -51,7 +51,7 @@ fn internal_name_has_all_cluster_addresses() -> anyhow::Result<()> {
 
 #[test]
 fn address_is_published_instead_of_a_host_name() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [ingress("a", "a.example.org", "lb.example.net 192.0.2.1")];
     let (_api, _server) = both(&mock, "", &objects)?;
     await_published(&mock, "a", "A 192.0.2.1")
@@ -59,7 +59,7 @@ fn address_is_published_instead_of_a_host_name() -> anyhow::Result<()> {
 
 #[test]
 fn emptied_status_deletes_nothing() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [ingress("a", "a.example.org", A1)];
     let (api, server) = both(&mock, "", &objects)?;
     await_published(&mock, "a", "A 192.0.2.1")?;
@@ -74,7 +74,7 @@ fn emptied_status_deletes_nothing() -> anyhow::Result<()> {
 #[test]
 fn first_kind_answers_and_all_kinds_are_published() -> anyhow::Result<()> {
     let route = route("a", "a.example.org", "g");
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         ingress("a", "a.example.org", A1),
         gateway("g", "any", A2),
@@ -92,7 +92,7 @@ fn first_kind_answers_and_all_kinds_are_published() -> anyhow::Result<()> {
 
 #[test]
 fn records_of_several_objects_are_merged_with_the_lowest_ttl() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         ingress("a", "a.example.org", A1).annotated("ttl", "60"),
         ingress("b", "a.example.org b.example.org", A2).annotated("ttl", "10m"),
@@ -110,7 +110,7 @@ fn records_of_several_objects_are_merged_with_the_lowest_ttl() -> anyhow::Result
 
 #[test]
 fn annotation_names_a_route_and_the_wildcard_is_not_published() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         gateway("g", "*.example.org", A1),
         route("a", "", "g").annotated("hostname", "n.example.org"),
@@ -127,7 +127,7 @@ fn annotation_names_a_route_and_the_wildcard_is_not_published() -> anyhow::Resul
 
 #[test]
 fn gateway_target_affects_only_publishers() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         gateway("g", "any", A1).annotated("target", "ext.example.org"),
         route("a", "a.example.org", "g"),
@@ -143,7 +143,7 @@ fn gateway_target_affects_only_publishers() -> anyhow::Result<()> {
 
 #[test]
 fn route_target_overrides_the_gateway_target() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         gateway("g", "any", A1).annotated("target", "ext.example.org"),
         route("a", "a.example.org", "g").annotated("target", A2),
@@ -155,7 +155,7 @@ fn route_target_overrides_the_gateway_target() -> anyhow::Result<()> {
 
 #[test]
 fn private_address_is_replaced_by_the_wan_address() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     // With a fixed response body, a second fake API server acts as the public-address service.
     let wan_service = api(&[])?;
     let api = api(&[
@@ -190,7 +190,7 @@ fn private_address_is_replaced_by_the_wan_address() -> anyhow::Result<()> {
 fn annotations_exclude_a_name_from_publishing() -> anyhow::Result<()> {
     let of =
         |name, key, value| ingress(name, &format!("{name}.example.org"), A1).annotated(key, value);
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         of("a", "controller", "none"),
         of("b", "portolan.publish", "false"),
@@ -211,7 +211,7 @@ fn annotations_exclude_a_name_from_publishing() -> anyhow::Result<()> {
 
 #[test]
 fn alias_is_served_by_precedence_but_the_address_is_published() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         dns_endpoint("ext", "CNAME", &["t.example.net"]),
         service("ext", A1).annotated("hostname", "ext"),
@@ -229,7 +229,7 @@ fn a_node_port_is_published_with_the_addresses_of_nodes() -> anyhow::Result<()> 
             .with("spec.type", "NodePort")
             .annotated("hostname", name)
     };
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let objects = [
         node("n1", "192.0.2.11", A1),
         node("n2", "192.0.2.12", A2),
@@ -247,7 +247,7 @@ fn a_node_port_is_published_with_the_addresses_of_nodes() -> anyhow::Result<()> 
 
 #[test]
 fn publish_only_changes_no_answer_and_deletes_nothing_before_all_lists() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let api = api(&[
         ingress("a", "a.example.org", A1),
         ingress("b", "b.example.org", A1),
@@ -291,7 +291,7 @@ fn publish_only_changes_no_answer_and_deletes_nothing_before_all_lists() -> anyh
 
 #[test]
 fn containers_and_objects_share_a_publisher_and_names_all_adds_the_answers() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let api = api(&[ingress("a", "a.example.org", A1), service("web", A2)])?;
     let engine = FakeEngine::in_temp_dir()?;
     engine.control().run(container("c", "c.example.org", A2));

@@ -1,4 +1,4 @@
-//! Tests against a real kube-apiserver with etcd on loopback, run with `just real-kubernetes`.
+//! Tests against a real kube-apiserver with etcd on loopback, run with `just test-long`.
 
 mod control_plane;
 
@@ -32,7 +32,7 @@ pub(super) fn rules() -> Vec<RbacRule> {
         .collect()
 }
 
-#[ignore = "needs kube-apiserver, etcd, kubectl and openssl: just real-kubernetes"]
+#[ignore = "needs kube-apiserver, etcd, kubectl and openssl: just test-long"]
 #[test]
 fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Result<()> {
     let mut plane = ControlPlane::start()?;

@@ -263,7 +263,7 @@ fn gateway_wide_status_applies_to_the_listeners_that_admit_the_route() -> anyhow
     // No name is lost with a role that may not list Namespaces.
     let forbidding = api(&objects)?;
     forbidding.fail("Namespace", ApiFault::Status(403));
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let directives = directive("") + &directive("publish_only") + &mock.directive("webhook", "");
     let server = KubernetesFixture::ready(&forbidding, &directives)?;
     server.ensure_answer("a.pub", A1)?;

@@ -29,7 +29,7 @@ fn providers_with_a_silent_ipv6_address_are_reached_over_ipv4() -> anyhow::Resul
                  address add 2001:db8::1/64 dev eth0 nodad\naddress add 192.0.2.2/32 dev lo\n\
                  neighbor add 2001:db8::2 lladdr 02:00:00:00:00:02 dev eth0";
     isolated(setup, || {
-        let mock = MockProviders::launch_at("0.0.0.0")?;
+        let mock = MockProviders::start_at("0.0.0.0")?;
         let primary = TcpListener::bind("192.0.2.2:5300")?;
         primary.set_nonblocking(true)?;
         let directives = format!(
@@ -48,7 +48,7 @@ fn providers_with_a_silent_ipv6_address_are_reached_over_ipv4() -> anyhow::Resul
 #[test]
 fn providers_are_reached_through_a_proxy_that_resolves_their_names() -> anyhow::Result<()> {
     isolated("", || {
-        let mock = MockProviders::launch()?;
+        let mock = MockProviders::start()?;
         let (authority, runtime) = (TestAuthority::new()?, Runtime::new()?);
         let identity = authority.issue(&["provider.test"], CertificateValidity::Current)?;
         let api = SocketAddr::from(([127, 0, 0, 1], mock.port));
@@ -90,7 +90,7 @@ fn a_failing_proxy_is_reported_without_its_credentials() -> anyhow::Result<()> {
         ),
     ] {
         isolated("", || {
-            let mock = MockProviders::launch()?;
+            let mock = MockProviders::start()?;
             let api = SocketAddr::from(([127, 0, 0, 1], mock.port));
             start_proxy(api)?;
             let command = command()

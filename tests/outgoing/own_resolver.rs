@@ -106,7 +106,7 @@ fn an_upstream_is_used_once_its_resolver_is_reachable() -> anyhow::Result<()> {
 #[test]
 fn engines_providers_and_other_servers_are_found_by_name() -> anyhow::Result<()> {
     isolated("", || {
-        let mock = MockProviders::launch()?;
+        let mock = MockProviders::start()?;
         let engine = FakeEngine::in_temp_dir()?;
         let app = container("app", "app.example.org", "198.51.100.1");
         engine.control().run(app);

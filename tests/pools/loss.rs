@@ -56,7 +56,7 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
             ensure!(died.elapsed() < time_limit(Duration::from_secs(most)));
         }
 
-        // Loss shows only over many intervals: `just soak-pools`.
+        // Loss shows only over many intervals: `just soak pools`.
         let soak = soak_time(0);
         if soak.is_zero() {
             return Ok(());

@@ -13,7 +13,7 @@ use crate::server::{ServerPorts, TestServer};
 
 #[test]
 fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
     let text = |more| configuration(&mock, &url, "wan4", more);
     let site = TestServer::start_with(&text(""), |launch, _| launch.file("token", TOKEN))?;
@@ -46,7 +46,7 @@ fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Resu
 
 #[test]
 fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
     let directive = mock.directive("gandi", "").replace(';', "\n");
     let (publish, _) = directive.rsplit_once('}').context("no block")?;
@@ -96,7 +96,7 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
 #[test]
 fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
     for (target, more) in [("wan4", ""), ("192.168.1.2", "target wan")] {
-        let mock = MockProviders::launch()?;
+        let mock = MockProviders::start()?;
         let (services, url) = servers(&[("200 OK", "192.0.2.1")])?;
         let text = configuration(&mock, &url, target, more);
         let filled = ServerPorts::choose().fill(&text);
@@ -125,7 +125,7 @@ fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Re
         ("192.168.1.2", "target wan", false),
         ("wan6; backup 192.0.2.9", "", true),
     ] {
-        let mock = MockProviders::launch()?;
+        let mock = MockProviders::start()?;
         let (_services, url) = servers(&[("200 OK", "192.0.2.2")])?;
         for (target, more) in [("192.0.2.1 2001:db8::1", ""), (target, more)] {
             let text = ServerPorts::choose().fill(&configuration(&mock, &url, target, more));
@@ -147,7 +147,7 @@ fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Re
 
 #[test]
 fn a_name_of_traefik_waits_for_the_public_address_and_holds_up_no_other() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let directory = tempfile::tempdir()?;
     let routers = "http:\n  routers:\n    nas:\n      rule: Host(`nas.example.org`)\n";
     std::fs::write(directory.path().join("nas.yml"), routers)?;

@@ -17,7 +17,7 @@ const ZONE: &str = "zone example.org";
 
 #[test]
 fn a_provider_that_fails_is_a_problem_until_it_recovers() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("gandi", "set limit 1")?;
     let PublisherFixture { site, .. } =
         &PublisherFixture::with(&mock.directive("gandi", ZONE), [])?;
@@ -28,7 +28,7 @@ fn a_provider_that_fails_is_a_problem_until_it_recovers() -> anyhow::Result<()> 
 
 #[test]
 fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("webhook", "add hand.example.org A 198.51.100.1")?;
     let directive = mock.directive("webhook", &format!("{ZONE}\nexclude_networks 10.0.0.0/8"));
     let good = container("good", "good.example.org", ADDRESS);
@@ -57,7 +57,7 @@ fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyho
 #[test]
 fn a_provider_that_drops_ownership_records_is_a_problem_and_stays_up_to_date() -> anyhow::Result<()>
 {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let account = "webhook-opnsense";
     let app = container("a", "app.example.org", ADDRESS);
     let PublisherFixture { site, engine } =
@@ -75,7 +75,7 @@ fn a_provider_that_drops_ownership_records_is_a_problem_and_stays_up_to_date() -
 
 #[test]
 fn names_that_are_excluded_or_published_elsewhere_are_no_problem() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let directives = [
         mock.directive("webhook", &format!("{ZONE}\nexclude example.net")),
         mock.directive("webhook-2", "zone sub.example.org\nexclude example.net"),
@@ -92,7 +92,7 @@ fn names_that_are_excluded_or_published_elsewhere_are_no_problem() -> anyhow::Re
 
 #[test]
 fn many_deletions_are_a_problem_until_the_names_are_wanted_again() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let names: Vec<_> = (0..6).map(|n| format!("n{n}.example.org")).collect();
     let many = || container("a", &names.join(" "), ADDRESS);
     let PublisherFixture { site, engine } =
@@ -106,7 +106,7 @@ fn many_deletions_are_a_problem_until_the_names_are_wanted_again() -> anyhow::Re
 
 #[test]
 fn a_name_that_comes_back_after_each_deletion_is_a_problem() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let PublisherFixture { site, engine } =
         &PublisherFixture::with(&mock.directive("gandi", ZONE), [])?;
     site.await_count("preflight check passed", 1)?;
@@ -132,7 +132,7 @@ fn a_name_that_comes_back_after_each_deletion_is_a_problem() -> anyhow::Result<(
 
 #[test]
 fn a_publisher_that_waits_for_a_source_is_a_problem() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let publisher = mock.directive("webhook", &format!("{ZONE}\nnames all"));
     let PublisherFixture { site, .. } =
         &PublisherFixture::with(&format!("hosts late\n{publisher}"), [])?;

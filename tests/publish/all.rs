@@ -10,7 +10,7 @@ use super::once::publish;
 
 #[test]
 fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(
         &file,
@@ -56,7 +56,7 @@ fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> a
 
 #[test]
 fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let directory = tempfile::tempdir()?;
     let routers = "http:\n  routers:\n    web:\n      rule: Host(`web.example.org`)\n";
     std::fs::write(directory.path().join("web.yml"), routers)?;
@@ -82,7 +82,7 @@ fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::
 
 #[test]
 fn publisher_with_new_zones_waits_until_their_names_are_collected() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let directory = tempfile::tempdir()?;
     let path = directory.path().display();
     std::fs::write(directory.path().join("hosts"), "10.0.0.1 nas.example.org\n")?;

@@ -11,7 +11,7 @@ const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner=home";
 
 #[test]
 fn an_update_keeps_notes_tags_and_settings() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for (account, lines, comment) in [
         ("cloudflare", "", format!("{OWNERSHIP} for the shop")),
         ("cloudflare-2", "comment ours", format!("shop {OWNERSHIP}")),
@@ -45,7 +45,7 @@ fn an_update_keeps_notes_tags_and_settings() -> anyhow::Result<()> {
 
 #[test]
 fn alias_is_adopted_through_its_old_ownership_record() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("cloudflare", "add app.example.org CNAME old.example.net")?;
     for label in ["app", "cname-app"] {
         let words = format!("add {label}.example.org TXT \"{OWNERSHIP}-old\"");
@@ -59,7 +59,7 @@ fn alias_is_adopted_through_its_old_ownership_record() -> anyhow::Result<()> {
 
 #[test]
 fn zones_outside_the_domain_are_not_listed() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;
     engine.control().run(app("app", "198.51.100.1"));
     mock.control("cloudflare", "set closed example.net")?;

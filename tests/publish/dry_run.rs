@@ -12,7 +12,7 @@ const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner";
 
 #[test]
 fn a_dry_run_shows_the_old_and_the_new_state_of_each_record() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;
     for (label, address) in [("same", 1), ("moved", 2), ("shielded", 1), ("slow", 1)] {
         let record = format!("add {label}.example.org A 198.51.100.{address}");

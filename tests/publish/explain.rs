@@ -140,7 +140,7 @@ fn unreachable_server_is_a_reason_and_a_problem() -> anyhow::Result<()> {
 
 #[test]
 fn names_are_explained_in_zones_that_the_provider_lists() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for account in PROVIDERS {
         let app = container("a", "app.example.org app.example.net", "198.51.100.7");
         let PublisherFixture { site, .. } =

@@ -19,22 +19,12 @@ pub(crate) struct MockProviders {
 
 impl MockProviders {
     /// Starts the mock on loopback.
-    pub(crate) fn launch() -> anyhow::Result<Self> {
-        Self::launch_at("127.0.0.1")
-    }
-
-    /// Never returns `None`. Use [`Self::launch`] instead.
-    pub(crate) fn start() -> anyhow::Result<Option<Self>> {
-        Self::launch().map(Some)
-    }
-
-    /// Never returns `None`. Use [`Self::launch_at`] instead.
-    pub(crate) fn start_at(address: &str) -> anyhow::Result<Option<Self>> {
-        Self::launch_at(address).map(Some)
+    pub(crate) fn start() -> anyhow::Result<Self> {
+        Self::start_at("127.0.0.1")
     }
 
     /// Starts the mock at `address`.
-    pub(crate) fn launch_at(address: &str) -> anyhow::Result<Self> {
+    pub(crate) fn start_at(address: &str) -> anyhow::Result<Self> {
         let process = ProcessBuilder::program("python3")?
             .args(["providers.py", address])
             .file("providers.py", include_str!("providers.py"))

@@ -68,7 +68,7 @@ fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::R
 
 #[test]
 fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;
     let ours = block(
         &engine,
@@ -104,7 +104,7 @@ fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
 
 #[test]
 fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;
     engine
         .control()

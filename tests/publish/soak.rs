@@ -26,7 +26,7 @@ const TARGET: &str = "198.51.100.1";
 
 #[test]
 fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let (peer, is_faulty) = (
         UpdateServerKind::Bind.start()?,
         Arc::new(AtomicBool::new(false)),

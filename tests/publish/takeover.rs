@@ -12,7 +12,7 @@ use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for account in PROVIDERS {
         mock.control(account, "add home.example.org A 203.0.113.1")?;
         mock.control(account, "add other.example.org A 203.0.113.1")?;
@@ -88,7 +88,7 @@ fn real_servers_take_addresses_and_aliases_over_in_one_update() -> anyhow::Resul
 
 #[test]
 fn a_takeover_does_not_switch_the_proxy_off() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("cloudflare", "add home.example.org A 203.0.113.1")?;
     mock.control("cloudflare", "edit home.example.org proxied true")?;
     let directive = mock.directive("cloudflare", "");
@@ -106,7 +106,7 @@ fn a_takeover_does_not_switch_the_proxy_off() -> anyhow::Result<()> {
 
 #[test]
 fn a_takeover_works_without_a_server_and_has_a_dry_run() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("gandi", "add home.example.org A 203.0.113.1")?;
     let engine = FakeEngine::in_temp_dir()?;
     engine.control().run(app("home", "198.51.100.1"));

@@ -14,7 +14,7 @@ use crate::server::TestServer;
 
 #[test]
 fn updates_go_only_to_servers_with_a_trusted_certificate() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let (authority, stranger, runtime) = (
         TestAuthority::new()?,
         TestAuthority::new()?,

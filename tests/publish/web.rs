@@ -17,7 +17,7 @@ const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner=home";
 
 #[test]
 fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for (account, lines) in [
         ("cloudflare", ""),
         ("cloudflare-txt", "ownership txt\nzone example.org"),
@@ -78,7 +78,7 @@ fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
 
 #[test]
 fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for account in PROVIDERS {
         mock.control(account, "add a-app.example.org TXT \"other\"")?;
         let before = mock.control(account, "zone")?;
@@ -101,7 +101,7 @@ fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
 
 #[test]
 fn record_created_between_listing_and_write_is_not_adopted() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for account in PROVIDERS {
         mock.control(account, "set rival app.example.org A 203.0.113.1")?;
         let publisher =
@@ -124,7 +124,7 @@ fn record_created_between_listing_and_write_is_not_adopted() -> anyhow::Result<(
 
 #[test]
 fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for account in PROVIDERS {
         let refusal = match account {
             "webhook" => "500 Internal Server Error",
@@ -149,7 +149,7 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
 
 #[test]
 fn identical_record_of_another_writer_is_neither_rolled_back_nor_claimed() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for (when, count) in [("early", 1), ("early", 2), ("late", 1)] {
         let account = &format!("webhook-{when}-{count}");
         mock.control(account, &format!("set duplicates {when}"))?;
@@ -168,7 +168,7 @@ fn identical_record_of_another_writer_is_neither_rolled_back_nor_claimed() -> an
 
 #[test]
 fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let targets = [
         "10.0.0.1",
         "172.16.0.1",
@@ -193,7 +193,7 @@ fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
 
 #[test]
 fn cloudflare_proxies_requested_names_but_no_private_address() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let direct =
         |name| app(name, "198.51.100.1").with("external-dns.io/cloudflare-proxied", "false");
     let containers = [app("a", "198.51.100.1"), direct("b"), app("c", "10.0.0.1")];
@@ -224,7 +224,7 @@ fn cloudflare_proxies_requested_names_but_no_private_address() -> anyhow::Result
 
 #[test]
 fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("cloudflare-full", "set quota 200")?;
     for (account, lines, records, requests) in [
         ("cloudflare", "", 500, 5),
@@ -243,7 +243,7 @@ fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Re
 
 #[test]
 fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("webhook", "set simple")?;
     for account in PROVIDERS {
         let containers = [
@@ -270,7 +270,7 @@ fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
 
 #[test]
 fn webhook_receives_only_what_it_reports_as_supported() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("webhook", "set simple")?;
     mock.control("webhook", "add equal.example.org A 10.0.0.3")?;
     let containers = [
@@ -286,7 +286,7 @@ fn webhook_receives_only_what_it_reports_as_supported() -> anyhow::Result<()> {
 
 #[test]
 fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("cloudflare", "set limit 300")?;
     let directives =
         mock.directive("cloudflare", "zone example.org example.net") + &mock.directive("gandi", "");
@@ -301,7 +301,7 @@ fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Re
 
 #[test]
 fn wrong_permission_zone_or_url_is_named_without_showing_the_token() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for (account, lines, path, wanted) in [
         (
             "cloudflare",
@@ -338,7 +338,7 @@ fn wrong_permission_zone_or_url_is_named_without_showing_the_token() -> anyhow::
 
 #[test]
 fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for account in ["cloudflare", "gandi"] {
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(&file, "token-that-is-wrong")?;
@@ -365,7 +365,7 @@ fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Resul
 fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let modules = program::python_modules("octodns_gandi")?;
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let accounts = ["cloudflare", "gandi"];
     let directives = accounts.map(|account| mock.directive(account, "")).concat();
     let publisher = PublisherFixture::with(&directives, [app("app", "198.51.100.1,198.51.100.2")])?;
@@ -393,7 +393,7 @@ fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()>
 
 #[test]
 fn events_and_bad_labels_are_reported_as_in_external_dns_docker() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let publisher = PublisherFixture::with(&mock.directive("webhook", ""), [])?;
     publisher.await_line(&["preflight check passed"])?;
     publisher.engine.control().run(app("app", "1.2.3"));
@@ -411,7 +411,7 @@ fn events_and_bad_labels_are_reported_as_in_external_dns_docker() -> anyhow::Res
 
 #[test]
 fn alias_that_loses_to_addresses_is_logged() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let containers = [
         app("a", "10.0.0.1"),
         container("b", "a.example.org", "far.example.net"),
@@ -423,7 +423,7 @@ fn alias_that_loses_to_addresses_is_logged() -> anyhow::Result<()> {
 
 #[test]
 fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let publisher = PublisherFixture::with(
         &mock.directive("gandi", "backoff 1h 1h"),
         [app("app", "198.51.100.1")],
@@ -439,7 +439,7 @@ fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result
 
 #[test]
 fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for (account, lines) in [("cloudflare", ""), ("cloudflare-2", "zone example.org")] {
         mock.control(account, "set pending example.org app.example.org")?;
         let publisher = PublisherFixture::with(
@@ -454,7 +454,7 @@ fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
 
 #[test]
 fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("cloudflare", "set scarce 3")?;
     let lines = "zone_id example.org 0123456789abcdef0123456789abcdef";
     let _publisher = PublisherFixture::with(
@@ -472,7 +472,7 @@ fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()>
 
 #[test]
 fn provider_that_refuses_all_names_is_not_retried_for_each() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let lines = format!("backoff 1h 1h\ncomment {}", "x".repeat(90));
     let containers = (0..100).map(|n| app(&format!("n{n}"), "198.51.100.1"));
     let publisher = PublisherFixture::with(&mock.directive("cloudflare", &lines), containers)?;
@@ -484,7 +484,7 @@ fn provider_that_refuses_all_names_is_not_retried_for_each() -> anyhow::Result<(
 
 #[test]
 fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("webhook", "set simple")?;
     let containers = ["app", "refused"].map(|name| app(name, "10.0.0.1,10.0.0.2"));
     let publisher = PublisherFixture::with(&mock.directive("webhook", ""), containers)?;
@@ -495,7 +495,7 @@ fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> 
 
 #[test]
 fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
     let address = silent.local_addr()?;
     let mut directives = format!(
@@ -516,7 +516,7 @@ fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
 
 #[test]
 fn ownership_records_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for (account, suffix, ownership_name) in [
         ("gandi", "-own-%{record_type}", "app-own-a"),
         ("webhook", ".%{record_type}.own", "_any.a.own"),

@@ -23,7 +23,7 @@ const ROUNDS: u32 = 5;
 
 #[test]
 fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let rounds = std::env::var("PORTOLAN_WEBHOOK_ROUNDS").map_or(Ok(ROUNDS), |it| it.parse())?;
     let directory = tempfile::tempdir()?;
     let (hosts, next) = (
@@ -66,7 +66,7 @@ fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<(
 
 #[test]
 fn a_refused_wildcard_alias_is_set_aside_without_a_failure() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let account = "webhook-unifi";
     let wildcards = container("w", "*.a.example.org,*.b.example.org", "lb.example.net");
     let publisher = PublisherFixture::with(&mock.directive(account, ""), [wildcards])?;
@@ -79,7 +79,7 @@ fn a_refused_wildcard_alias_is_set_aside_without_a_failure() -> anyhow::Result<(
 
 #[test]
 fn a_name_that_is_stored_before_a_refused_one_is_also_served() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let account = "webhook-opnsense";
     let containers = ["a", "refused"].map(|label| app(label, "10.0.0.1"));
     let _publisher =
@@ -89,7 +89,7 @@ fn a_name_that_is_stored_before_a_refused_one_is_also_served() -> anyhow::Result
 
 #[test]
 fn a_name_that_is_stored_before_a_failed_reload_is_also_served() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let account = "webhook-opnsense";
     mock.control(account, "set busy")?;
     let directive = mock.directive(account, "ownership none");
@@ -99,7 +99,7 @@ fn a_name_that_is_stored_before_a_failed_reload_is_also_served() -> anyhow::Resu
 
 #[test]
 fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     for (outage, error) in [("all", "answers 500"), ("writes", "fails to write any")] {
         let account = &format!("webhook-{outage}");
         mock.control(account, &format!("set outage {outage}"))?;
@@ -117,7 +117,7 @@ fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
 
 #[test]
 fn a_single_name_is_retried_soon_after_an_error() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("webhook", "set outage writes")?;
     let directive = mock.directive("webhook", "interval 1h");
     let publisher = PublisherFixture::with(&directive, [app("app", "10.0.0.1")])?;
@@ -128,7 +128,7 @@ fn a_single_name_is_retried_soon_after_an_error() -> anyhow::Result<()> {
 
 #[test]
 fn write_that_succeeds_despite_an_error_keeps_its_ownership_record() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     mock.control("webhook", "set late")?;
     let publisher =
         PublisherFixture::with(&mock.directive("webhook", ""), [app("app", "10.0.0.1")])?;
@@ -139,7 +139,7 @@ fn write_that_succeeds_despite_an_error_keeps_its_ownership_record() -> anyhow::
 
 #[test]
 fn a_router_that_only_deletes_is_not_sent_all_updates() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let names: Vec<String> = (0..10).map(|n| format!("n{n}.example.org")).collect();
     let all = |id, address| container(id, &names.join(","), address);
     let directive = mock.directive("webhook", "backoff 1h 1h");
@@ -155,7 +155,7 @@ fn a_router_that_only_deletes_is_not_sent_all_updates() -> anyhow::Result<()> {
 
 #[test]
 fn a_name_whose_second_value_is_refused_gets_its_old_record_back() -> anyhow::Result<()> {
-    let mock = MockProviders::launch()?;
+    let mock = MockProviders::start()?;
     let directive = mock.directive("webhook", "backoff 1h 1h");
     let publisher = PublisherFixture::with(&directive, [app("app", "10.0.0.3")])?;
     publisher.await_line(&["preflight check passed"])?;

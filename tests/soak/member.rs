@@ -41,7 +41,7 @@ pub(super) struct SoakMember {
 impl SoakMember {
     /// Starts the engine and the server.
     pub(super) fn start(number: u16, mut variables: CorefileVariables) -> anyhow::Result<Self> {
-        let dockerd = Dockerd::launch(false)?;
+        let dockerd = Dockerd::start(false)?;
         variables.push(("ENGINE", dockerd.engine().host().to_owned()));
         variables.push(("N", number.to_string()));
         Ok(Self {

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use anyhow::Context as _;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::TestProcess;
@@ -52,7 +51,7 @@ pub(super) struct ExternalServices {
 
 impl ExternalServices {
     pub(super) fn start() -> anyhow::Result<Self> {
-        let providers = MockProviders::start()?.context("no providers")?;
+        let providers = MockProviders::start()?;
         providers.control("webhook", "set fault hang")?;
         let echo = FakeHttpService::start("127.0.0.1", 8000)?;
         echo.respond("200 OK", "192.0.2.7");

@@ -59,7 +59,7 @@ fn a_gateway_without_upstreams_does_not_resolve_other_names() -> anyhow::Result<
 
 #[test]
 fn the_publisher_publishes_with_the_token_of_its_secret() -> anyhow::Result<()> {
-    let mock = MockProviders::start()?.expect("the mock starts");
+    let mock = MockProviders::start()?;
     let objects = render(&publishing_to(&mock))?;
     let api = FakeKubernetes::start()?;
     api.put(&ingress("web", "web.example.org", "192.0.2.1"));
@@ -85,7 +85,7 @@ fn the_cluster_role_grants_exactly_what_the_gateway_requests() -> anyhow::Result
 
 #[test]
 fn the_roles_of_namespaces_grant_exactly_what_the_publisher_requests() -> anyhow::Result<()> {
-    let mock = MockProviders::start()?.expect("the mock starts");
+    let mock = MockProviders::start()?;
     let values = publishing_to(&mock)
         .with("watchedResources", ["Service", "HTTPRoute"])
         .with("watchedNamespaces", ["prod", "staging"]);

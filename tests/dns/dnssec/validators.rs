@@ -80,11 +80,6 @@ impl Validators {
     }
 }
 
-/// Always returns `true`, because the functions that run a validator fail if it is missing.
-pub(super) fn validators_installed() -> bool {
-    true
-}
-
 /// Runs dig for `NAME TYPE OPTION...` and returns its output with whitespace collapsed. The name is
 /// relative to the zone.
 pub(super) fn dig_in_zone(server: SocketAddr, question: &str) -> anyhow::Result<String> {
