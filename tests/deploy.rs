@@ -17,4 +17,5 @@ mod prometheus;
 pub(crate) mod python;
 mod release;
 mod restricted;
+mod setup;
 mod systemd;

@@ -1,0 +1,82 @@
+//! Tests of the functions with which scripts/setup installs things.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Output;
+
+use anyhow::ensure;
+use portolan_testkit::program::{self, require};
+
+#[test]
+fn a_server_is_announced_and_unpacked_without_its_maintainer_scripts() -> anyhow::Result<()> {
+    require(&["cc", "dpkg-deb"])?;
+    let checkout = tempfile::tempdir()?;
+    let root = checkout.path();
+    let marker = root.join("enabled");
+    write_script(&root.join("package/usr/sbin/sampled"), "echo sample $1")?;
+    write_script(
+        &root.join("package/DEBIAN/postinst"),
+        &format!("touch {}", marker.display()),
+    )?;
+    fs::write(
+        root.join("package/DEBIAN/control"),
+        "Package: sample\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: sample\n",
+    )?;
+    // This APT only downloads, and only into the cache that it is given.
+    write_script(
+        &root.join("target/tools/bin/apt-get"),
+        r#"for argument; do case $argument in Dir::Cache=*) cache=${argument#*=} ;; esac; done
+        case "$*" in
+        *" update") ;;
+        *" --download-only "*) echo downloading && dpkg-deb --build package "$cache/archives" >&2 ;;
+        *) exit 100 ;;
+        esac"#,
+    )?;
+
+    let unpack = "unpack_packages sampled=sample";
+    let output = run_installers(root, &format!("{unpack}; {unpack}; sampled runs"))?;
+
+    ensure!(output.status.success(), "{output:?}");
+    assert_eq!(
+        String::from_utf8(output.stdout)?,
+        "== Unpacking these Debian packages into target/tools, with their dependencies: sample\n\
+         downloading\nsample runs\n"
+    );
+    ensure!(!marker.exists(), "the maintainer script has run");
+    Ok(())
+}
+
+#[test]
+fn a_download_must_match_its_checksum() -> anyhow::Result<()> {
+    require(&["curl"])?;
+    let checkout = tempfile::tempdir()?;
+    let download = r#"download "file://$PWD/program" "file://$PWD/checksums" copy"#;
+
+    let intact = format!("echo one >program; sha256sum program >checksums; {download}");
+    let output = run_installers(checkout.path(), &intact)?;
+    ensure!(output.status.success(), "{output:?}");
+
+    let output = run_installers(checkout.path(), &format!("echo two >program; {download}"))?;
+    let stderr = String::from_utf8(output.stderr)?;
+    ensure!(!output.status.success(), "{stderr}");
+    ensure!(stderr.contains("does not match its checksum"), "{stderr}");
+    Ok(())
+}
+
+/// Runs shell commands in `checkout`, with the functions of scripts/installers.sh.
+fn run_installers(checkout: &Path, commands: &str) -> anyhow::Result<Output> {
+    let script =
+        format!(r#"set -euo pipefail; . "$0/common.sh"; . "$0/installers.sh"; {commands}"#);
+    let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
+    Ok(program::command("bash")
+        .args(["-c", &script, scripts])
+        .current_dir(checkout)
+        .output()?)
+}
+
+fn write_script(path: &Path, commands: &str) -> anyhow::Result<()> {
+    fs::create_dir_all(path.parent().unwrap_or(path))?;
+    fs::write(path, format!("#!/bin/sh\n{commands}\n"))?;
+    Ok(fs::set_permissions(path, Permissions::from_mode(0o755))?)
+}
