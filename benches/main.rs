@@ -26,7 +26,7 @@ mod queries;
 mod servers;
 mod statistics;
 #[path = "../tests/support.rs"]
-#[expect(dead_code, reason = "tests need more of it")]
+#[expect(dead_code, reason = "it has items that only the tests use")]
 mod support;
 mod table;
 

@@ -2,7 +2,7 @@
 //! names cost.
 
 #[path = "../tests/publish/peer.rs"]
-#[expect(dead_code, reason = "tests need more of it")]
+#[expect(dead_code, reason = "it has items that only the tests use")]
 mod peer;
 
 use std::time::Duration;
@@ -149,7 +149,7 @@ fn latency(
             removals.push(seconds_until(0)?);
         }
     }
-    // Of 100 times, this takes the 99th.
+    // With 100 rounds, 99 would select the slowest time.
     let ([median, p99], [removal]) = (percentiles(starts, [50, 98]), percentiles(removals, [100]));
     Ok(format!("{median:.2} | {p99:.2} | {removal:.2}"))
 }

@@ -5,18 +5,18 @@
 //! is the CPU time of the server's processes divided by the number of responses. It excludes other
 //! activity on the machine, and is the number to compare.
 
+mod part;
 mod plot;
 mod report;
 mod resources;
 mod rounds;
-mod scenario;
 mod setup;
 mod targets;
 
 use std::fs;
 
+use self::part::QueryPart;
 use self::resources::RESOURCE_PARTS;
-use self::scenario::QueryScenario;
 use crate::machine;
 use crate::options::Options;
 
@@ -48,8 +48,8 @@ const VERSIONS: [(&str, &str); 11] = [
 ];
 
 pub(crate) fn parts() -> Vec<&'static str> {
-    let scenarios = QueryScenario::ALL.map(QueryScenario::word);
-    [&scenarios[..], &RESOURCE_PARTS.map(|(name, _)| name)].concat()
+    let parts = QueryPart::ALL.map(QueryPart::word);
+    [&parts[..], &RESOURCE_PARTS.map(|(name, _)| name)].concat()
 }
 
 /// Runs the selected parts, prints their results, and writes the comparison page if that is wanted.
@@ -57,9 +57,9 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let (settings, load_before) = (describe(options), machine::load("before"));
     println!("{}", settings.join("\n"));
     let (mut all, mut resources) = (Vec::new(), Vec::new());
-    let scenarios = QueryScenario::ALL.map(|scenario| (scenario.word(), scenario));
-    let queries_ran = options.run_parts(scenarios, |_, scenario| {
-        let results = rounds::run(scenario, options)?;
+    let parts = QueryPart::ALL.map(|part| (part.word(), part));
+    let queries_ran = options.run_parts(parts, |_, part| {
+        let results = rounds::run(part, options)?;
         print!("{}", report::table(&results));
         all.push(results);
         Ok(())

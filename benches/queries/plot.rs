@@ -1,7 +1,7 @@
-//! An SVG bar chart with one group of bars per scenario and one for memory.
+//! An SVG bar chart with one group of bars per part and one for memory.
 
-use super::rounds::ScenarioResults;
-use super::scenario::QueryScenario;
+use super::part::QueryPart;
+use super::rounds::PartResults;
 use crate::load::RoundSample;
 use crate::servers;
 use crate::statistics::mebibytes;
@@ -14,13 +14,11 @@ struct BarGroup {
 }
 
 /// Renders all results as an SVG image.
-pub(crate) fn svg(all: &[ScenarioResults]) -> String {
-    let large = all
-        .iter()
-        .find(|results| results.scenario == QueryScenario::Large);
+pub(crate) fn svg(all: &[PartResults]) -> String {
+    let large = all.iter().find(|results| results.part == QueryPart::Large);
     let groups: Vec<_> = all
         .iter()
-        .map(BarGroup::for_scenario)
+        .map(BarGroup::for_part)
         .chain(large.map(BarGroup::for_memory))
         .collect();
     let lines = groups.iter().map(|group| group.bars.len() + 2);
@@ -66,12 +64,12 @@ pub(crate) fn svg(all: &[ScenarioResults]) -> String {
 }
 
 impl BarGroup {
-    /// Builds the group for a scenario's main metric.
-    fn for_scenario(results: &ScenarioResults) -> Self {
-        let title = results.scenario.title();
-        let (what, length): (_, fn(&RoundSample) -> f64) = match results.scenario {
-            QueryScenario::Latency => ("us until half of the responses", |it| it.p50),
-            QueryScenario::Churn => ("us until 99 of 100 responses", |it| it.p99),
+    /// Builds the group for a part's main metric.
+    fn for_part(results: &PartResults) -> Self {
+        let title = results.part.title();
+        let (what, length): (_, fn(&RoundSample) -> f64) = match results.part {
+            QueryPart::Latency => ("us until half of the responses", |it| it.p50),
+            QueryPart::Churn => ("us until 99 of 100 responses", |it| it.p99),
             _ => ("us of processor time a response", |it| it.cost),
         };
         let bars = results
@@ -85,7 +83,7 @@ impl BarGroup {
     }
 
     /// Builds the group for the servers' resident memory.
-    fn for_memory(results: &ScenarioResults) -> Self {
+    fn for_memory(results: &PartResults) -> Self {
         let bars = results.rows.iter().filter(|row| row.name != servers::ECHO);
         Self {
             title: "100,000 local names: MiB of resident memory".to_owned(),

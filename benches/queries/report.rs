@@ -1,7 +1,7 @@
 //! The tables of the CPU time and latency of queries, and the comparison page.
 
 use super::resources::ResourceResults;
-use super::rounds::{ScenarioResults, ServerResults};
+use super::rounds::{PartResults, ServerResults};
 use crate::load::RoundSample;
 use crate::statistics::{mebibytes, median, quartiles};
 use crate::table::Table;
@@ -25,7 +25,7 @@ echo       A server that returns each packet unchanged, 32 at a time, to show th
 pub(crate) fn page(
     facts: &[String],
     targets: &Table,
-    all: &[ScenarioResults],
+    all: &[PartResults],
     resources: &[ResourceResults],
 ) -> String {
     let tables = all.iter().map(table);
@@ -38,9 +38,9 @@ pub(crate) fn page(
     )
 }
 
-/// Returns the table of one scenario, with its notes.
-pub(crate) fn table(results: &ScenarioResults) -> Table {
-    let mut table = if results.scenario.is_timed() {
+/// Returns the table of one part, with its notes.
+pub(crate) fn table(results: &PartResults) -> Table {
+    let mut table = if results.part.is_timed() {
         timed_table(results)
     } else {
         cost_table(results)
@@ -51,16 +51,16 @@ pub(crate) fn table(results: &ScenarioResults) -> Table {
     table
 }
 
-/// Returns the table of a scenario that measures CPU time.
-fn cost_table(results: &ScenarioResults) -> Table {
+/// Returns the table of a part that measures CPU time.
+fn cost_table(results: &PartResults) -> Table {
     // If the reference peer is not selected, compare with the first build.
-    let peer = results.row(results.scenario.peer());
+    let peer = results.row(results.part.peer());
     let peer = peer.unwrap_or_else(|| &results.rows[0]);
     let columns = format!(
         "server | us/query | quartiles | x {} | qps | {LAST_COLUMNS}",
         peer.name
     );
-    let mut table = Table::new(results.scenario.title(), &columns);
+    let mut table = Table::new(results.part.title(), &columns);
     for row in &results.rows {
         let [lower, upper] = quartiles(row.samples.iter().map(|sample| sample.cost));
         table.row(format!(
@@ -75,10 +75,10 @@ fn cost_table(results: &ScenarioResults) -> Table {
     table
 }
 
-/// Returns the table of a scenario that measures latency.
-fn timed_table(results: &ScenarioResults) -> Table {
+/// Returns the table of a part that measures latency.
+fn timed_table(results: &PartResults) -> Table {
     let columns = format!("server | p50 | p99 | p99, quartiles | qps | us/query | {LAST_COLUMNS}");
-    let mut table = Table::new(results.scenario.title(), &columns);
+    let mut table = Table::new(results.part.title(), &columns);
     for row in &results.rows {
         let [lower, upper] = quartiles(row.samples.iter().map(|sample| sample.p99));
         table.row(format!(

@@ -32,7 +32,7 @@ pub(crate) const RESOURCE_PARTS: [(&str, Measurement); 5] = [
     ("etcd", etcd::measure),
 ];
 
-/// The figures of one resource scenario.
+/// The figures of one resource part.
 pub(crate) struct ResourceResults {
     title: String,
     pub(crate) figures: Vec<ResourceFigure>,

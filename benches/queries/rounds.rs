@@ -1,4 +1,4 @@
-//! Runs the rounds of a scenario. The servers are loaded in turn in every round, so that noise
+//! Runs the rounds of a part. The servers are loaded in turn in every round, so that noise
 //! affects all of them.
 
 use std::fs::File;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use portolan_testkit::wait::clock;
 
-use super::scenario::QueryScenario;
+use super::part::QueryPart;
 use super::{MILLISECONDS, NAMES, ROUNDS};
 use crate::load::RoundSample;
 use crate::load::spec::{LoadShape, LoadSpec, NameSelection};
@@ -18,16 +18,16 @@ use crate::servers::features::{ForwarderFeature, LOG_FILE};
 use crate::servers::{ECHO, MeasuredServer};
 use crate::{load, names, statistics};
 
-/// The measurements of all servers in one scenario.
-pub(crate) struct ScenarioResults {
-    pub(crate) scenario: QueryScenario,
+/// The measurements of all servers in one part.
+pub(crate) struct PartResults {
+    pub(crate) part: QueryPart,
     /// One row per server, with Portolan first.
     pub(crate) rows: Vec<ServerResults>,
-    /// Sentences that show whether the servers did the work that the scenario is about.
+    /// Sentences that show whether the servers did the work that the part is about.
     pub(crate) notes: Vec<String>,
 }
 
-/// The measurements of one server in one scenario.
+/// The measurements of one server in one part.
 pub(crate) struct ServerResults {
     pub(crate) name: String,
     /// One sample per round.
@@ -49,10 +49,10 @@ struct MeasurementSeries<'a> {
     work_before: f64,
 }
 
-/// The load of one row in the report of a scenario.
+/// The load of one row in the report of a part.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SeriesLoad {
-    /// The scenario's own load.
+    /// The part's own load.
     Usual,
     /// The same, while containers start and stop.
     Churning,
@@ -60,7 +60,7 @@ enum SeriesLoad {
     Blocked(u32),
 }
 
-impl ScenarioResults {
+impl PartResults {
     /// Returns the results of the server `name`, if it was measured.
     pub(crate) fn row(&self, name: &str) -> Option<&ServerResults> {
         self.rows.iter().find(|row| row.name == name)
@@ -124,11 +124,11 @@ impl MeasurementSeries<'_> {
     }
 }
 
-/// Measures a scenario.
-pub(crate) fn run(scenario: QueryScenario, options: &Options) -> anyhow::Result<ScenarioResults> {
-    let names = scenario.names(options.names.unwrap_or(NAMES));
-    let stage = scenario.start_servers(&names, options)?;
-    let (name, address) = scenario.sample(&names);
+/// Measures a part.
+pub(crate) fn run(part: QueryPart, options: &Options) -> anyhow::Result<PartResults> {
+    let names = part.names(options.names.unwrap_or(NAMES));
+    let stage = part.start_servers(&names, options)?;
+    let (name, address) = part.sample(&names);
     for server in stage.servers.iter().filter(|server| server.name != ECHO) {
         server.await_answer(&name, address)?;
         if let Some(ForwarderFeature::Blocklist(_)) = server.feature {
@@ -138,8 +138,8 @@ pub(crate) fn run(scenario: QueryScenario, options: &Options) -> anyhow::Result<
     }
     let mut turns = Vec::new();
     for server in &stage.servers {
-        let cost = warm_up(scenario, server, &names, stage.client)?;
-        let pause = pause(scenario, server, &names, stage.client, cost)?;
+        let cost = warm_up(part, server, &names, stage.client)?;
+        let pause = pause(part, server, &names, stage.client, cost)?;
         let second = match server.feature {
             Some(ForwarderFeature::Blocklist(count)) => Some(SeriesLoad::Blocked(count)),
             _ => server.churn.is_some().then_some(SeriesLoad::Churning),
@@ -158,16 +158,16 @@ pub(crate) fn run(scenario: QueryScenario, options: &Options) -> anyhow::Result<
         }
     }
     let milliseconds = options.milliseconds.unwrap_or(MILLISECONDS);
-    for round in 1..=scenario.rounds(options.rounds.unwrap_or(ROUNDS)) {
+    for round in 1..=part.rounds(options.rounds.unwrap_or(ROUNDS)) {
         for turn in load::in_turn(&mut turns, round) {
             let run = LoadSpec {
                 server: turn.server.address,
-                shape: scenario.shape(turn.pause),
+                shape: part.shape(turn.pause),
                 selection: match turn.load {
                     SeriesLoad::Blocked(count) => NameSelection::Listed(count),
-                    _ => scenario.selection(&names, round),
+                    _ => part.selection(&names, round),
                 },
-                edns: scenario.uses_edns(),
+                edns: part.uses_edns(),
                 milliseconds,
             };
             let start = clock();
@@ -193,8 +193,8 @@ pub(crate) fn run(scenario: QueryScenario, options: &Options) -> anyhow::Result<
             resident_kib: turn.server.resident_kib()?,
         })
     });
-    Ok(ScenarioResults {
-        scenario,
+    Ok(PartResults {
+        part,
         rows: rows.collect::<anyhow::Result<_>>()?,
         notes,
     })
@@ -203,13 +203,13 @@ pub(crate) fn run(scenario: QueryScenario, options: &Options) -> anyhow::Result<
 /// Returns the interval between open-loop queries. `cost` is the server's CPU time per response
 /// under a closed-loop load, in microseconds.
 fn pause(
-    scenario: QueryScenario,
+    part: QueryPart,
     server: &MeasuredServer,
     names: &NameSet,
     client: CpuAffinity,
     cost: f64,
 ) -> anyhow::Result<Duration> {
-    if scenario != QueryScenario::Latency {
+    if part != QueryPart::Latency {
         return Ok(PAUSE);
     }
     // Measure again, because a lighter load means smaller batches and a higher cost.
@@ -217,8 +217,8 @@ fn pause(
     for _ in 0..2 {
         let run = LoadSpec {
             server: server.address,
-            shape: scenario.shape(pause),
-            selection: scenario.selection(names, 0),
+            shape: part.shape(pause),
+            selection: part.selection(names, 0),
             edns: false,
             milliseconds: 300,
         };
@@ -234,26 +234,25 @@ fn half_load_interval(cost: f64) -> Duration {
 
 /// Warms up a server's caches and returns its CPU time per response, in microseconds.
 fn warm_up(
-    scenario: QueryScenario,
+    part: QueryPart,
     server: &MeasuredServer,
     names: &NameSet,
     client: CpuAffinity,
 ) -> anyhow::Result<f64> {
-    let is_short =
-        scenario.is_timed() || matches!(scenario, QueryScenario::Tcp | QueryScenario::CacheMiss);
+    let is_short = part.is_timed() || matches!(part, QueryPart::Tcp | QueryPart::CacheMiss);
     let run = LoadSpec {
         server: server.address,
-        shape: match scenario {
-            QueryScenario::Tcp => LoadShape::Tcp,
+        shape: match part {
+            QueryPart::Tcp => LoadShape::Tcp,
             _ => LoadShape::Many,
         },
-        selection: scenario.selection(names, 0),
-        edns: scenario.uses_edns(),
+        selection: part.selection(names, 0),
+        edns: part.uses_edns(),
         milliseconds: if is_short { 300 } else { 0 },
     };
     let cost = load::measure(server, &run, client)?.cost;
     // dnsdist caches answers separately for each transport.
-    if let shape @ LoadShape::Encrypted(_) = scenario.shape(PAUSE) {
+    if let shape @ LoadShape::Encrypted(_) = part.shape(PAUSE) {
         let run = LoadSpec {
             shape,
             milliseconds: 3000,
@@ -264,5 +263,5 @@ fn warm_up(
     Ok(cost)
 }
 
-/// The open-loop query interval of scenarios that use a fixed rate.
+/// The open-loop query interval of parts that use a fixed rate.
 const PAUSE: Duration = Duration::from_micros(50);

@@ -1,7 +1,7 @@
-//! Starts the servers that take part in each scenario.
+//! Starts the servers that take part in each part.
 
 use super::LIST_NAMES;
-use super::scenario::QueryScenario;
+use super::part::QueryPart;
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
 use crate::options::Options;
@@ -12,17 +12,17 @@ use crate::servers::{
     start_portolan,
 };
 
-/// The running servers of a scenario, and the core for its client.
+/// The running servers of a part, and the core for its client.
 pub(crate) struct ScenarioSetup {
     /// The servers that are measured.
     pub(crate) servers: Vec<MeasuredServer>,
-    /// Their upstream, in forwarding scenarios.
+    /// Their upstream, in forwarding parts.
     _upstream: Option<MeasuredServer>,
     /// The core that the client runs on.
     pub(crate) client: CpuAffinity,
 }
 
-impl QueryScenario {
+impl QueryPart {
     /// Starts each Portolan binary and the selected peers.
     pub(crate) fn start_servers(
         self,
@@ -69,7 +69,7 @@ impl QueryScenario {
     }
 
     /// Returns the forwarders that are compared with a bare Portolan, each with its feature. There
-    /// are none in a scenario with local names.
+    /// are none in a part with local names.
     fn forwarders(self, list_names: u32) -> Vec<(&'static str, Option<ForwarderFeature>)> {
         use ForwarderFeature::{
             Blocklist, DenyForAll, DenyForNamedClients, ForwardBlocks, ForwardLines, Log,
@@ -160,7 +160,7 @@ impl QueryScenario {
         })
     }
 
-    /// Returns whether a peer takes part in this scenario with local names.
+    /// Returns whether a peer takes part in this part with local names.
     fn has_local_peer(self, name: &str) -> bool {
         match name {
             _ if self == Self::Churn => false,
@@ -170,7 +170,7 @@ impl QueryScenario {
             UNBOUND => !matches!(self, Self::Zone | Self::Nxdomain),
             // CoreDNS closes a connection after 128 queries, and the client does not reconnect.
             COREDNS => self != Self::Tcp,
-            // BIND skips some scenarios to save time.
+            // BIND skips some parts to save time.
             NAMED => !matches!(self, Self::Edns | Self::V6),
             // dnsmasq has one thread and forks for each connection.
             DNSMASQ => matches!(self, Self::Many | Self::Few | Self::Large | Self::Latency),
@@ -189,5 +189,5 @@ pub(crate) fn start_upstream(names: &NameSet) -> anyhow::Result<MeasuredServer> 
     Ok(upstream)
 }
 
-/// The number of forwarded zones in the scenario `forwards`.
+/// The number of forwarded zones in the part `forwards`.
 const FORWARDED_ZONES: u32 = 2000;

@@ -3,24 +3,19 @@
 mod list;
 
 use self::list::{RESOURCE_TARGETS, TARGETS};
+use super::part::QueryPart;
 use super::report::ratios;
 use super::resources::ResourceResults;
-use super::rounds::{ScenarioResults, ServerResults};
-use super::scenario::QueryScenario;
+use super::rounds::{PartResults, ServerResults};
 use crate::load::RoundSample;
 use crate::statistics::{mebibytes, median, quartiles};
 use crate::table::Table;
 
-/// The targets of one Portolan variant: the scenario, the label in the table, the variant's report
+/// The targets of one Portolan variant: the part, the label in the table, the variant's report
 /// name, and the limits.
-type QueryTargets = (
-    QueryScenario,
-    &'static str,
-    &'static str,
-    &'static [QueryLimit],
-);
+type QueryTargets = (QueryPart, &'static str, &'static str, &'static [QueryLimit]);
 
-/// The targets for one quantity of a resource scenario: the report name of the Portolan variant,
+/// The targets for one quantity of a resource part: the report name of the Portolan variant,
 /// the quantity, and the limits.
 type ResourceTargets = (&'static str, &'static str, &'static [ResourceLimit]);
 
@@ -39,7 +34,7 @@ enum QueryLimit {
     Memory(f64),
 }
 
-/// A limit on a quantity of a resource scenario.
+/// A limit on a quantity of a resource part.
 #[derive(Clone, Copy)]
 enum ResourceLimit {
     /// At most this value.
@@ -50,11 +45,11 @@ enum ResourceLimit {
     Ratio(f64, &'static str, &'static str),
 }
 
-/// Returns the table of the targets whose scenarios and peers were measured.
-pub(crate) fn table(all: &[ScenarioResults], resources: &[ResourceResults]) -> Table {
+/// Returns the table of the targets whose parts and peers were measured.
+pub(crate) fn table(all: &[PartResults], resources: &[ResourceResults]) -> Table {
     let mut table = Table::new("Targets", " | bar | measured | ");
-    for &(scenario, what, own, limits) in TARGETS {
-        let results = all.iter().find(|results| results.scenario == scenario);
+    for &(part, what, own, limits) in TARGETS {
+        let results = all.iter().find(|results| results.part == part);
         let row = |name: &str| results?.row(name);
         for (cells, is_met) in limits
             .iter()

@@ -1,4 +1,7 @@
 //! The third-party servers that Portolan is compared with.
+//!
+//! `testkit::servers` is not used, because these servers are pinned to cores and get the same number
+//! of workers.
 
 use anyhow::bail;
 

@@ -3,19 +3,19 @@
 use super::QueryLimit::{Cost, Memory, P50, P99, Responses};
 use super::ResourceLimit::{AtLeastPeer, AtMost, Ratio};
 use super::{QueryTargets, ResourceLimit, ResourceTargets};
+use crate::queries::part::QueryPart::{
+    Blocklist, CacheHit, CacheMiss, Churn, Clients, Few, Forwards, Https, Large, Latency, Log,
+    Many, Nxdomain, QueryHistory, Rules, Tls, Zone,
+};
 use crate::queries::resources::{
     ANSWER_COST, BYTES_PER_NAME, BYTES_PER_ZONE, DISK_PER_QUERY, LIST_MIB, MEMORY_PER_QUERY,
     REFRESH_LOST, REFRESH_MIB, SEARCH_TIME, UPDATE_RATE, WORST_LATENCY,
-};
-use crate::queries::scenario::QueryScenario::{
-    Blocklist, CacheHit, CacheMiss, Churn, Clients, Few, Forwards, Https, Large, Latency, Log,
-    Many, Nxdomain, QueryHistory, Rules, Tls, Zone,
 };
 use crate::servers::{
     COREDNS, DNSDIST, ECHO, KNOT, NO_METRICS, NO_SEGMENTS, NSD, PORTOLAN, UNBOUND, USUAL_COREDNS,
 };
 
-/// The targets of the scenarios that run in rounds, in table order.
+/// The targets of the parts that run in rounds, in table order.
 #[rustfmt::skip]
 pub(super) const TARGETS: &[QueryTargets] = &[
     (Many, "local, many sources", PORTOLAN, &[
@@ -71,7 +71,7 @@ pub(super) const TARGETS: &[QueryTargets] = &[
     (Large, "memory, 100,000 names", PORTOLAN, &[Memory(MAX_RESIDENT_MIB)]),
 ];
 
-/// The targets of the resource scenarios, in table order.
+/// The targets of the resource parts, in table order.
 #[rustfmt::skip]
 pub(super) const RESOURCE_TARGETS: &[ResourceTargets] = &[
     (LIST, BYTES_PER_NAME, &[Ratio(0.33, "dnsmasq, list", BYTES_PER_NAME)]),

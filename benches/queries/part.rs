@@ -10,7 +10,7 @@ use crate::{names, servers};
 
 /// A combination of server role, transport and load that the query benchmark measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum QueryScenario {
+pub(crate) enum QueryPart {
     /// Local names, queried by many clients.
     Many,
     /// Local names, in bursts from a few clients.
@@ -57,7 +57,7 @@ pub(crate) enum QueryScenario {
     Churn,
 }
 
-impl QueryScenario {
+impl QueryPart {
     pub(crate) const ALL: [Self; 22] = [
         Self::Many,
         Self::Few,
@@ -83,7 +83,7 @@ impl QueryScenario {
         Self::Churn,
     ];
 
-    /// Returns the scenario's name on the command line.
+    /// Returns the part's name on the command line.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Many => "many",
@@ -111,7 +111,7 @@ impl QueryScenario {
         }
     }
 
-    /// Returns the scenario's title in reports.
+    /// Returns the part's title in reports.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Many => "local names, 192 sockets with one query each",
@@ -153,7 +153,7 @@ impl QueryScenario {
         }
     }
 
-    /// Returns whether the scenario compares a bare forwarder with forwarders that have a feature.
+    /// Returns whether the part compares a bare forwarder with forwarders that have a feature.
     pub(crate) fn compares_features(self) -> bool {
         matches!(
             self,
@@ -171,12 +171,12 @@ impl QueryScenario {
         matches!(self, Self::Edns | Self::Zone | Self::Nxdomain)
     }
 
-    /// Returns whether the scenario measures latency.
+    /// Returns whether the part measures latency.
     pub(crate) fn is_timed(self) -> bool {
         matches!(self, Self::Latency | Self::Churn)
     }
 
-    /// Returns the scenario's names: `requested` many, unless the scenario fixes the number.
+    /// Returns the part's names: `requested` many, unless the part fixes the number.
     pub(crate) fn names(self, requested: u32) -> NameSet {
         NameSet::new(match self {
             Self::Large | Self::Churn => MANY_NAMES,
@@ -236,5 +236,5 @@ impl QueryScenario {
     }
 }
 
-/// The number of names in the large scenarios.
+/// The number of names in the large parts.
 const MANY_NAMES: u32 = 100_000;
