@@ -142,11 +142,10 @@ test-long: (test "--profile" "long" "--run-ignored" "only" "--no-capture")
 # Test the promised times exactly, one test at a time. Needs root and an idle machine.
 [group('long tests')]
 strict-timing:
-    PORTOLAN_STRICT_TIMING=1 cargo nextest run --workspace --locked -j 1 \
-        -E 'binary(integration) & test(/^docker::|^gossip::|timing/)'
+    PORTOLAN_STRICT_TIMING=1 cargo nextest run --workspace --locked -j 1 -E 'binary(integration)'
 
 # These tests run without nextest, which would end them after five minutes.
-# Run one of all, zones, dnssec, publish, pools and kubernetes for an hour, with faults. Needs root.
+# Test a subject for an hour, with faults: all, zones, dnssec, publish, pools or kubernetes. Needs root.
 [group('long tests')]
 soak subject="all" $PORTOLAN_SOAK_SECONDS="3600":
     #!/usr/bin/env bash
@@ -165,7 +164,7 @@ soak subject="all" $PORTOLAN_SOAK_SECONDS="3600":
         PORTOLAN_SOAK_SECONDS=60 run gossip::publish::a_partition
         PORTOLAN_RANDOM_ZONES=100000 cargo test --locked -p portolan-publish plan::properties
         ;;
-    pools) run pools::loss ;;
+    pools) run --include-ignored pools::loss ;;
     kubernetes) run --include-ignored --test-threads 4 kubernetes::outage kubernetes::client ;;
     *) echo "unknown subject; use all, zones, dnssec, publish, pools or kubernetes" >&2 && exit 2 ;;
     esac

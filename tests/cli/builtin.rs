@@ -1,6 +1,8 @@
 //! Tests of the built-in configuration, which applies when there is no Corefile.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http::HttpRequest;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::program::{self, require, require_root};
 use portolan_testkit::wait::eventually;
@@ -14,7 +16,7 @@ struct IsolatedServer(TestProcess);
 impl IsolatedServer {
     /// Starts the server without a Corefile.
     fn start(arguments: &str) -> anyhow::Result<Self> {
-        require(&["nsenter", "ip", "dig", "bash"])?;
+        require(&["nsenter", "ip", "dig"])?;
         require_root()?;
         let command = format!("ip link set lo up && exec {BINARY} {arguments} -log-format text");
         let process = ProcessBuilder::program("unshare")?
@@ -32,12 +34,10 @@ impl IsolatedServer {
         run_to_completion(command, "")
     }
 
-    /// Fetches an HTTP page and returns the headers and body.
+    /// Fetches an HTTP page and returns its body.
     fn fetch(&self, port: u16, page: &str) -> anyhow::Result<String> {
-        let script = format!(
-            "exec 3<>/dev/tcp/127.0.0.1/{port} && printf 'GET /{page} HTTP/1.0\\r\\n\\r\\n' >&3 && cat <&3"
-        );
-        Ok(self.run(&["bash", "-c", &script])?.stdout)
+        let request = HttpRequest::get(&format!("/{page}"));
+        NetworkNamespace::of_process(self.0.pid())?.enter(|| request.send(port)?.success())
     }
 
     /// Fails unless a DNS server listens on a port.
@@ -67,10 +67,7 @@ fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::R
         (8181, "ready", "OK"),
         (9153, "metrics", "coredns_build_info"),
     ] {
-        let fetched = eventually(|| {
-            let answer = server.fetch(port, page).ok()?;
-            answer.starts_with("HTTP/1.0 200 OK").then_some(answer)
-        });
+        let fetched = eventually(|| server.fetch(port, page));
         let answer = fetched.with_context(|| format!("{page}: {:?}", server.0.lines()))?;
         ensure!(answer.contains(expected), "{page}: {answer}");
     }

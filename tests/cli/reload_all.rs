@@ -71,7 +71,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles, etcd: &EtcdClust
 
 #[test]
 fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<()> {
-    require(&["dnssec-keygen", "etcd"])?;
+    require(&["dnssec-keygen"])?;
     let key = DnssecKeyFiles::new("-a 13 -f KSK file.example")?;
     let etcd = EtcdCluster::start(1)?;
     etcd.put("/skydns/example/etcd/www", r#"{"host":"192.0.2.7"}"#)?;

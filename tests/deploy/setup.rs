@@ -66,8 +66,9 @@ fn a_download_must_match_its_checksum() -> anyhow::Result<()> {
 
 /// Runs shell commands in `checkout`, with the functions of scripts/installers.sh.
 fn run_installers(checkout: &Path, commands: &str) -> anyhow::Result<Output> {
-    let script =
-        format!(r#"set -euo pipefail; . "$0/common.sh"; . "$0/installers.sh"; {commands}"#);
+    let script = format!(
+        r#"set -euo pipefail; touch Cargo.toml; . "$0/common.sh"; . "$0/installers.sh"; {commands}"#
+    );
     let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
     Ok(program::command("bash")
         .args(["-c", &script, scripts])

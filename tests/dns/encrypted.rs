@@ -6,9 +6,8 @@ use std::time::Duration;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{Record, RecordType};
 use portolan_testkit::client::{DnsClient, Query};
-use portolan_testkit::program::require;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
-use portolan_testkit::wait::{clock, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, time_limit};
 use tempfile::TempDir;
 
 use super::answer::{NETWORK_ERROR, ede, rcode};
@@ -44,7 +43,6 @@ const QUESTIONS: &[(&str, RecordType)] = &[
 
 #[test]
 fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
-    require(&["knotd", "unbound"])?;
     let trust = TestCa::new()?;
     let knot = Knot::start()?;
     let unbound = Unbound::start(
@@ -87,7 +85,6 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
 
 #[test]
 fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> {
-    require(&["unbound"])?;
     let trust = TestCa::new()?;
     for identity in [
         trust.identity("other.example", CertificateValidity::Current)?,
@@ -103,7 +100,7 @@ fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> 
             let server = TestServer::start(&corefile)?;
             let start = clock();
             let query = Query::new("secret.example", RecordType::A).edns(1232);
-            let response = server.udp().send_query(&query)?;
+            let response = server.udp().timeout(TEST_TIMEOUT).send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::ServFail);
             assert_eq!(ede(&response), Some(NETWORK_ERROR));
             assert!(start.elapsed() < time_limit(Duration::from_millis(1500)));
@@ -118,7 +115,6 @@ fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> 
 
 #[test]
 fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
-    require(&["unbound"])?;
     let trust = TestCa::new()?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let behind = ScriptedUpstream::answering(0)?;
@@ -133,6 +129,7 @@ fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
             let start = clock();
             let response = server
                 .udp()
+                .timeout(TEST_TIMEOUT)
                 .query(&format!("n{round}.test"), RecordType::A)?;
             assert_eq!(
                 rcode(&response),

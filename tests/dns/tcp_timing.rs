@@ -169,7 +169,10 @@ fn timing_client_that_does_not_read_is_disconnected() -> anyhow::Result<()> {
             Err(_) => break,
         }
         let begun = clock();
-        let response = server.udp().query("local.test", RecordType::A)?;
+        let response = server
+            .udp()
+            .timeout(TEST_TIMEOUT)
+            .query("local.test", RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NoError);
         assert!(begun.elapsed() < time_limit(Duration::from_millis(500)));
     }

@@ -71,7 +71,6 @@ fn variants(name: &str, qtype: RecordType) -> [Query; 5] {
 
 #[test]
 fn a_response_passes_unchanged() -> anyhow::Result<()> {
-    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
     let direct = [DnsClient::udp(knot.addr()), DnsClient::tcp(knot.addr())];
@@ -99,7 +98,6 @@ fn a_response_passes_unchanged() -> anyhow::Result<()> {
 
 #[test]
 fn a_record_without_data_passes() -> anyhow::Result<()> {
-    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(
         ".:@dns {{\n forward . {}\n cache\n}}\n",
@@ -120,7 +118,6 @@ fn a_record_without_data_passes() -> anyhow::Result<()> {
 
 #[test]
 fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
-    require(&["knotd"])?;
     let knot = Knot::start()?;
     let corefile = format!(
         ".:@dns {{\n forward . {}\n cache {{\n keepttl\n }}\n}}\n",
@@ -158,7 +155,6 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
 
 #[test]
 fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
-    require(&["knotd"])?;
     let knot = Knot::start()?;
     for cache in ["", "cache"] {
         let server = TestServer::start(&format!(
@@ -184,7 +180,6 @@ fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
 
 #[test]
 fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
-    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(
         ".:@dns {{\n forward . {}\n cache\n}}\n",
@@ -209,7 +204,6 @@ fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
 
 #[test]
 fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
-    require(&["knotd"])?;
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
     for client in server.both() {
@@ -230,7 +224,7 @@ fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn ad_bit_of_a_validating_upstream_is_relayed() -> anyhow::Result<()> {
-    require(&["knotd", "unbound", "keymgr"])?;
+    require(&["keymgr"])?;
     let knot = Knot::start()?;
     let unbound = Unbound::validating(knot.addr(), &[knot.key("signed.test")?])?;
     unbound.await_secure("www.signed.test")?;

@@ -9,7 +9,7 @@ use portolan_testkit::client::Query;
 use portolan_testkit::netns::{CapturedPacket, NetworkNamespace, PacketCapture};
 use portolan_testkit::program::{require, require_root};
 use portolan_testkit::tls::{CertificateValidity, PemIdentity};
-use portolan_testkit::wait::{clock, eventually, pause, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
 
 use super::answer::{NETWORK_ERROR, ede, rcode};
 use super::encrypted::{NAME, TestCa};
@@ -31,7 +31,7 @@ fn upstream_packets(
     for number in 0..3 {
         let start = clock();
         let query = Query::new(&format!("n{number}.{SECRET}.example"), RecordType::A).edns(1232);
-        let response = server.udp().send_query(&query)?;
+        let response = server.udp().timeout(TEST_TIMEOUT).send_query(&query)?;
         assert_eq!(rcode(&response), code, "{}", server.output());
         if code == ResponseCode::ServFail {
             assert_eq!(ede(&response), Some(NETWORK_ERROR));
@@ -50,7 +50,7 @@ fn upstream_packets(
 #[test]
 fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result<()> {
     require_root()?;
-    require(&["unbound", "ip"])?;
+    require(&["ip"])?;
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     let capture = PacketCapture::start(&namespace)?;

@@ -10,13 +10,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::fs::File;
-use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::http::HttpRequest;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::program;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
@@ -238,13 +238,10 @@ pub(super) fn signal(pid: u32, signal: &str) -> anyhow::Result<()> {
 
 /// Checks that the engine at `socket` answers `/_ping`.
 fn ping(socket: &Path) -> anyhow::Result<()> {
-    let mut stream = UnixStream::connect(socket)?;
+    let stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(TEST_TIMEOUT))?;
-    stream.write_all(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    ensure!(answer.contains(" 200 "), "{answer}");
-    Ok(())
+    let request = HttpRequest::get("/_ping").host("docker");
+    request.send_over(stream)?.success().map(drop)
 }
 
 /// Returns the processes whose command line mentions a path in `directory`.

@@ -107,7 +107,7 @@ impl Sshd {
             chown(path(name), Some(NOBODY), None)?;
         }
         let socket = engine.strip_prefix("unix://").context("not a socket")?;
-        let process = ProcessBuilder::new("unshare")
+        let process = ProcessBuilder::program("unshare")?
             .args(["--mount", "--propagation", "private", "sh", "-c"])
             .args([fill(START).as_str(), socket])
             .start()?;

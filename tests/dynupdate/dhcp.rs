@@ -80,6 +80,7 @@ fn isc_dhcp_registers_a_device_and_removes_it() -> anyhow::Result<()> {
     let fixture = DhcpFixture::start(&["dhcpd", "busybox"])?;
     let configuration = block(GUIDE, "ddns-update-style")?.replace("/etc/dhcp/", "");
     let command = ProcessBuilder::program("dhcpd")?
+        .unconfined()
         .args(["-d", "-cf", "dhcpd.conf", "-lf", "leases", "--no-pid"])
         .file("dhcpd.conf", &format!("ping-check false;\n{configuration}"))
         .file("ddns.key", &key_file())
@@ -165,6 +166,7 @@ impl Lease {
 /// Returns the command for one of Kea's services, which keeps its files in its working directory.
 fn kea(program: &str, configuration: &str) -> anyhow::Result<ProcessBuilder> {
     Ok(ProcessBuilder::program(program)?
+        .unconfined()
         .args(["-c", "kea.conf"])
         .file("kea.conf", configuration)
         .env("KEA_PIDFILE_DIR", ".")

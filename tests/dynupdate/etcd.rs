@@ -26,7 +26,6 @@ const STORE_FAILED: &str = "dynupdate_store_failed";
 
 #[test]
 fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let hosts = [start_host(&etcd)?, start_host(&etcd)?];
     let start = unix_seconds();
@@ -63,7 +62,7 @@ fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<
 
 #[test]
 fn another_host_serves_and_deletes_a_record_whose_host_is_down() -> anyhow::Result<()> {
-    require(&["etcd", "nsupdate"])?;
+    require(&["nsupdate"])?;
     let etcd = EtcdCluster::start(1)?;
     let (mut first, second) = (start_host(&etcd)?, start_host(&etcd)?);
     first.nsupdate("update add printer.example.org 60 A 192.0.2.9")?;
@@ -77,7 +76,6 @@ fn another_host_serves_and_deletes_a_record_whose_host_is_down() -> anyhow::Resu
 
 #[test]
 fn a_host_with_another_seed_serves_the_zone_from_etcd() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     // This seed needs several transactions.
     let names = (0..300).map(|number| format!("host{number} A 192.0.2.1\n"));
@@ -96,7 +94,6 @@ fn a_host_with_another_seed_serves_the_zone_from_etcd() -> anyhow::Result<()> {
 
 #[test]
 fn a_seed_that_a_dead_host_left_incomplete_is_replaced() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     etcd.put(&format!("{PREFIX}incomplete"), "")?;
     etcd.put(&name_key("left"), format::ADDRESS)?;
@@ -110,7 +107,6 @@ fn a_seed_that_a_dead_host_left_incomplete_is_replaced() -> anyhow::Result<()> {
 
 #[test]
 fn a_zone_that_is_deleted_from_etcd_is_seeded_again() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let host = start_seeded(&etcd, "seeded A 192.0.2.1\n")?;
     add("added").apply(host.tcp())?;
@@ -121,7 +117,6 @@ fn a_zone_that_is_deleted_from_etcd_is_seeded_again() -> anyhow::Result<()> {
 
 #[test]
 fn an_update_beyond_the_limits_of_a_transaction_is_refused() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
     let with_names = |count: usize, rtype: &str, value: &str| {
@@ -149,7 +144,6 @@ fn an_update_beyond_the_limits_of_a_transaction_is_refused() -> anyhow::Result<(
 
 #[test]
 fn the_store_uses_a_client_certificate_and_a_password() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start_with_tls()?;
     etcd.enable_auth("open sesame")?;
     let (endpoint, tls) = (etcd.endpoint_property(), etcd.tls_property());

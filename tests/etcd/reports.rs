@@ -86,7 +86,7 @@ fn status_explain_and_records_name_the_keys() -> anyhow::Result<()> {
 
 /// The tests of `portolan-etcd-client` exceed smaller limits in every run.
 #[test]
-#[ignore = "writes 128 MiB to etcd, and waits 30 s for the next full read"]
+#[ignore = "writes 128 MiB to etcd, and waits 30 s for the next full read: just test-long"]
 fn beyond_the_size_limit_the_last_complete_copy_is_served() -> anyhow::Result<()> {
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
     let value = "x".repeat(1 << 20);

@@ -118,8 +118,10 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
             .directive(ACCOUNT, "")
             .replace("127.0.0.1", &host.ip.to_string()),
     );
+    // A member that came up before the seed would publish alone, and the seed would delete its name.
     for number in 0..3 {
         cluster.node_mut(number).start()?;
+        cluster.node(number).await_ready()?;
     }
     let await_values =
         |label: &str, wanted| host.enter(|| mock.await_values(ACCOUNT, label, wanted));

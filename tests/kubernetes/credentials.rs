@@ -124,7 +124,7 @@ fn the_server_has_to_prove_its_name_and_the_token_stays_out_of_the_log() -> anyh
 
 #[test]
 fn a_version_1_client_certificate_works_and_can_be_replaced_by_a_token() -> anyhow::Result<()> {
-    require(&["haproxy", "openssl"])?;
+    require(&["openssl"])?;
     let client = PemIdentity::version_1("first")?;
     let secure = SecureApi::start(&[&client])?;
     let [certificate, key] = [client.certificate, client.key].map(|it| STANDARD.encode(it));
@@ -139,7 +139,6 @@ fn a_version_1_client_certificate_works_and_can_be_replaced_by_a_token() -> anyh
 
 #[test]
 fn the_fields_of_a_user_become_headers() -> anyhow::Result<()> {
-    require(&["haproxy"])?;
     let impersonating = "token: first, as: dns, as-uid: '7', as-groups: [a, b], \
                          as-user-extra: {example.org/scope: [c]}";
     for (user, prefix, wanted) in [

@@ -29,7 +29,6 @@ echo s3cret >&2; cat output"#;
 
 #[test]
 fn all_watchers_share_a_token_that_is_renewed_when_it_is_refused() -> anyhow::Result<()> {
-    require(&["haproxy"])?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     plugin.prints(&json!({"token": "first", "expirationTimestamp": "2200-01-01T00:00:00Z"}))?;
     let server = KubernetesFixture::start(&secure.kubeconfig(&plugin.user("sh")), &directive(ALL))?;
@@ -56,7 +55,7 @@ fn all_watchers_share_a_token_that_is_renewed_when_it_is_refused() -> anyhow::Re
 
 #[test]
 fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
-    require(&["haproxy", "openssl"])?;
+    require(&["openssl"])?;
     let first = PemIdentity::version_1("first")?;
     let second = PemIdentity::version_1("second")?;
     let (secure, plugin) = (SecureApi::start(&[&first, &second])?, FakePlugin::new()?);
@@ -72,7 +71,6 @@ fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
 
 #[test]
 fn a_failing_plugin_is_a_problem_until_it_works() -> anyhow::Result<()> {
-    require(&["haproxy"])?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     let server = watch_services(&secure.kubeconfig(&plugin.user("sh")))?;
     server.await_output(
@@ -113,7 +111,6 @@ fn no_plugin_runs_for_check_or_for_plain_http() -> anyhow::Result<()> {
 #[test]
 fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::Result<()> {
     require_root()?;
-    require(&["haproxy"])?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     plugin.prints(&json!({"token": "first"}))?;
     let directory = plugin.0.path();

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
-use portolan_testkit::program::require;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
@@ -15,7 +14,6 @@ use crate::server::TestServer;
 
 #[test]
 fn requests_pass_the_proxy_of_the_kubeconfig() -> anyhow::Result<()> {
-    require(&["haproxy"])?;
     let (secure, runtime) = (SecureApi::start(&[])?, Runtime::new()?);
     let proxy = start_proxy(&runtime, secure.port)?;
     // Only the proxy knows this name.
@@ -38,7 +36,6 @@ fn requests_pass_the_proxy_of_the_kubeconfig() -> anyhow::Result<()> {
 
 #[test]
 fn an_unusable_proxy_in_the_environment_is_ignored() -> anyhow::Result<()> {
-    require(&["haproxy"])?;
     let secure = SecureApi::start(&[])?;
     let corefile = format!("example.org:@dns {{; bind 127.0.0.1; {} }}", directive(""));
     let server = TestServer::start_with(&corefile.replace(';', "\n"), |launch, _| {

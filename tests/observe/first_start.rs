@@ -56,8 +56,8 @@ fn a_console_whose_port_is_in_use_is_logged_when_the_port_is_free() -> anyhow::R
 #[test]
 fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
     // The script would install these.
-    require(&["cc", "make", "curl", "git"])?;
-    // This toolchain runs the binary under test instead of building a release.
+    require(&["cc", "curl", "git"])?;
+    // This toolchain runs the binary under test instead of building one.
     let home = tempfile::tempdir()?;
     let toolchain = home.path().join(".cargo/bin");
     fs::create_dir_all(&toolchain)?;

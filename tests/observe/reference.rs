@@ -207,7 +207,7 @@ fn exposed(text: &str) -> anyhow::Result<MetricCatalog> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::Result<()> {
-    require(&["kdig", "dnssec-keygen", "etcd"])?;
+    require(&["kdig", "dnssec-keygen"])?;
     let documented = documented()?;
     let upstream = FakeUpstream::answering().await?;
     let directory = tempfile::tempdir()?;

@@ -1,7 +1,6 @@
 //! Tests the download of a block list on a host whose resolver is the server itself.
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{command, isolated, start};
@@ -11,7 +10,6 @@ use crate::dns::upstream::ScriptedUpstream;
 
 #[test]
 fn a_list_is_downloaded_even_if_the_only_resolver_blocks_its_host() -> anyhow::Result<()> {
-    require(&["nginx"])?;
     isolated("", || {
         let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);
         lists.put("ads.txt", "example.org\n")?;

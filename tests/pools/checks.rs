@@ -2,7 +2,6 @@
 
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
-use portolan_testkit::program::require;
 use portolan_testkit::servers;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::wait::eventually;
@@ -77,7 +76,6 @@ fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
 
 #[test]
 fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
-    require(&["knotd"])?;
     let (knot, silent) = (
         UpdateServerKind::Knot.start()?,
         std::net::UdpSocket::bind("127.0.0.1:0")?,

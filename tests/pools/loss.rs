@@ -13,33 +13,20 @@ use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
 
 #[test]
-fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() -> anyhow::Result<()>
-{
-    require(&["ip", "iptables-restore"])?;
-    require_root()?;
-    let mut network = VirtualNetwork::start(2)?;
+fn timing_dead_targets_go_in_time() -> anyhow::Result<()> {
+    let network = start_network()?;
     let (far, address) = (network.namespace(1), network.address(1).to_string());
-    let [_live, refusing, _silent] = far.enter(|| {
+    let [refusing, _silent] = far.enter(|| {
         Ok([
-            FakeHttpService::start(&address, 80)?,
             FakeHttpService::start(&address, 81)?,
             FakeHttpService::start(&address, 82)?,
         ])
     })?;
-    let pools = [
-        ("tcp", "tcp 80"),
-        ("http", "http 80"),
-        ("refused", "tcp 81"),
-        ("silent", "tcp 82"),
-    ];
-    let pools = pools.map(|(name, check)| {
-        format!("pool {name}.example.org {{; target {address}; check {check}; all_down nodata; }};")
-    });
     network.namespace(0).enter(|| {
-        let site = TestServer::start(&corefile(&pools.concat()))?;
+        let site = start_pools(&address, [("refused", "tcp 81"), ("silent", "tcp 82")])?;
         // A failure right after a probe takes longest to detect.
         eventually(|| {
-            ensure!(site.metric("portolan_checks_total")? >= 4.0);
+            ensure!(site.metric("portolan_checks_total")? >= 2.0);
             Ok(())
         })?;
         far.run(
@@ -55,14 +42,24 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
             eprintln!("{name}: out after {:.2?}", died.elapsed());
             ensure!(died.elapsed() < time_limit(Duration::from_secs(most)));
         }
+        Ok(())
+    })
+}
 
-        // Loss shows only over many intervals: `just soak pools`.
-        let soak = soak_time(0);
-        if soak.is_zero() {
-            return Ok(());
-        }
+#[test]
+#[ignore = "takes five minutes: just test-long"]
+fn live_targets_stay_despite_loss() -> anyhow::Result<()> {
+    let mut network = start_network()?;
+    let address = network.address(1).to_string();
+    let _live = network
+        .namespace(1)
+        .enter(|| FakeHttpService::start(&address, 80))?;
+    network.namespace(0).enter(|| {
+        let site = start_pools(&address, [("tcp", "tcp 80"), ("http", "http 80")])?;
+        await_addresses(&site, "tcp", &address)?;
+        await_addresses(&site, "http", &address)?;
         network.lose(0.05)?;
-        let end = clock() + soak;
+        let end = clock() + soak_time(300);
         while clock() < end {
             ensure!(
                 addresses(&site, "tcp")? == address && addresses(&site, "http")? == address,
@@ -71,13 +68,21 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
             );
             pause(Duration::from_millis(500));
         }
-        for line in site
-            .metrics()?
-            .lines()
-            .filter(|it| it.starts_with("portolan_checks_total"))
-        {
-            eprintln!("{line}");
-        }
+        eprintln!("{} checks", site.metric("portolan_checks_total")?);
         Ok(())
     })
+}
+
+fn start_network() -> anyhow::Result<VirtualNetwork> {
+    require(&["ip", "iptables-restore"])?;
+    require_root()?;
+    VirtualNetwork::start(2)
+}
+
+/// Starts a server with a pool for each pair of a label and a check, whose target is `address`.
+fn start_pools(address: &str, pools: [(&str, &str); 2]) -> anyhow::Result<TestServer> {
+    let pools = pools.map(|(name, check)| {
+        format!("pool {name}.example.org {{; target {address}; check {check}; all_down nodata; }};")
+    });
+    TestServer::start(&corefile(&pools.concat()))
 }

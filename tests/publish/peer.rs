@@ -190,7 +190,13 @@ fn knot(zone: &str) -> ServerBuilder {
 /// Creates the database of PowerDNS and starts the server, without waiting until it serves.
 fn start_power_dns(zone: &str) -> anyhow::Result<OutsideServer> {
     program::require(&["pdns_server", "pdnsutil", "sqlite3"])?;
-    let (addr, root) = (free_address(), program::tools_directory().join("root"));
+    let (addr, tools) = (free_address(), program::tools_directory());
+    let is_unpacked = program::find("pdns_server")?.starts_with(&tools);
+    let root = if is_unpacked {
+        tools.join("root")
+    } else {
+        "/".into()
+    };
     let (port, root) = (addr.port(), root.display());
     let configuration = format!(
         "launch=gsqlite3\ngsqlite3-database=pdns.db\nlocal-address=127.0.0.1\nlocal-port={port}\n\

@@ -70,7 +70,7 @@ fn unbound_validates_what_it_validates_from_bind_with_opt_out() -> anyhow::Resul
 
 /// Serves a zone as `file` and as `secondary`, through an incremental change and a new salt.
 fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
-    require(&["named", "unbound", "dnssec-signzone"])?;
+    require(&["dnssec-signzone"])?;
     let (key, at, metrics) = (DnssecKeyFiles::recommended()?, free_address(), free_port());
     let mut text = sign(&key, ZONE, options, "-")?;
     let bind = PeerKind::Bind.primary(&["example.org".to_owned()], &text, at)?;
@@ -125,7 +125,7 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
 
 #[test]
 fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Result<()> {
-    require(&["unbound", "dnssec-keygen", "ldns-signzone"])?;
+    require(&["dnssec-keygen", "ldns-signzone"])?;
     let key = DnssecKeyFiles::recommended()?;
     let sign = |iterations| {
         let (zone, _) = ZONE.split_once("$GENERATE").context("no $GENERATE")?;

@@ -4,7 +4,6 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::etcd::EtcdCluster;
-use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
 
 use super::{
@@ -24,7 +23,6 @@ pub(super) const ADDRESS: &str =
 
 #[test]
 fn the_sample_of_format_1_is_served_and_extended() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     etcd.put_many(SAMPLE.lines().filter_map(|line| line.split_once(' ')))?;
     let host = start_host(&etcd)?;
@@ -48,7 +46,6 @@ fn the_sample_of_format_1_is_served_and_extended() -> anyhow::Result<()> {
 
 #[test]
 fn an_unknown_format_is_neither_read_nor_written() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let running = start_host(&etcd)?;
     add("printer").apply(running.tcp())?;
@@ -72,7 +69,6 @@ fn an_unknown_format_is_neither_read_nor_written() -> anyhow::Result<()> {
 
 #[test]
 fn a_bad_value_is_reported_and_changes_nothing() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
     add("printer").apply(host.tcp())?;
@@ -94,7 +90,6 @@ fn a_bad_value_is_reported_and_changes_nothing() -> anyhow::Result<()> {
 
 #[test]
 fn a_lost_head_loses_no_record_and_can_be_written_by_hand() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
     add("printer").apply(host.tcp())?;

@@ -10,7 +10,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::program::require;
-use portolan_testkit::wait::{clock, eventually, pause, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
 
 use super::proxy::{Loss, LossyProxy};
 use super::{
@@ -25,7 +25,6 @@ use crate::support::portolan;
 
 #[test]
 fn losing_any_of_three_members_and_two_hosts_loses_no_record_and_no_answer() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(3)?;
     let mut hosts = [start_host(&etcd)?, start_host(&etcd)?];
     let addresses = [hosts[0].addr(), hosts[1].addr()];
@@ -52,7 +51,7 @@ fn losing_any_of_three_members_and_two_hosts_loses_no_record_and_no_answer() -> 
 
 #[test]
 fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
-    require(&["etcd", "dig"])?;
+    require(&["dig"])?;
     let etcd = EtcdCluster::start(1)?;
     let properties = format!(
         "{KILL_PROPERTIES}\nstore etcd\n{}",
@@ -66,7 +65,6 @@ fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
 
 #[test]
 fn without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(3)?;
     let host = start_host(&etcd)?;
     add_at_each(std::slice::from_ref(&host), &mut Vec::new())?;
@@ -75,7 +73,7 @@ fn without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()
         etcd.kill(2);
         let start = clock();
         ensure_reason(
-            &add("new").expect(host.tcp(), ResponseCode::ServFail)?,
+            &add("new").expect(host.tcp().timeout(TEST_TIMEOUT), ResponseCode::ServFail)?,
             "in etcd",
         )?;
         ensure!(start.elapsed() < time_limit(Duration::from_secs(3)));
@@ -90,7 +88,6 @@ fn without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()
 
 #[test]
 fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(1)?;
     add("printer").apply(start_host(&etcd)?.tcp())?;
     etcd.kill(0);
@@ -107,7 +104,6 @@ fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
 
 #[test]
 fn an_alias_zone_denies_no_name_until_its_zone_has_loaded() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let mut etcd = EtcdCluster::start(1)?;
     add("printer").apply(start_host(&etcd)?.tcp())?;
     etcd.kill(0);
@@ -126,7 +122,6 @@ fn an_alias_zone_denies_no_name_until_its_zone_has_loaded() -> anyhow::Result<()
 
 #[test]
 fn an_update_whose_confirmation_is_lost_is_applied_once() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let proxy = LossyProxy::start(&etcd, "names/lost.", Loss::OneConnection)?;
     let host = UpdateServer::launch(portolan(), &etcd_corefile(&proxy.endpoint_property(), ""))?;
@@ -141,7 +136,6 @@ fn an_update_whose_confirmation_is_lost_is_applied_once() -> anyhow::Result<()> 
 
 #[test]
 fn a_change_whose_host_dies_before_it_replies_is_served_by_the_others() -> anyhow::Result<()> {
-    require(&["etcd"])?;
     let etcd = EtcdCluster::start(1)?;
     let proxy = LossyProxy::start(&etcd, "names/lost.", Loss::AllConnections)?;
     let corefile = etcd_corefile(&proxy.endpoint_property(), "");

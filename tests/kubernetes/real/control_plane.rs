@@ -1,10 +1,11 @@
-//! Runs etcd and kube-apiserver from `PATH`, with generated certificates.
+//! Runs etcd and kube-apiserver with generated certificates.
 
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
+use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::kubeconfig;
 use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 use portolan_testkit::program;
@@ -18,8 +19,7 @@ pub(super) struct ControlPlane {
     server: Option<TestProcess>,
     /// The API server's port.
     port: u16,
-    /// The etcd process and its client URL.
-    etcd: (TestProcess, String),
+    etcd: EtcdCluster,
     /// The directory with the certificates and keys.
     directory: TempDir,
 }
@@ -45,16 +45,10 @@ openssl x509 -in v1.crt -text | grep -q 'Version: 1'";
 impl ControlPlane {
     /// Generates certificates and starts etcd and the API server.
     pub(super) fn start() -> anyhow::Result<Self> {
-        let [clients, peers] = [(); 2].map(|()| format!("http://127.0.0.1:{}", free_port()));
-        let etcd = launch(&format!(
-            "etcd --unsafe-no-fsync --listen-client-urls={clients} --advertise-client-urls={clients} \
-             --listen-peer-urls={peers} --initial-advertise-peer-urls={peers} \
-             --initial-cluster=default={peers}"
-        ))?;
         let mut plane = Self {
             server: None,
             port: free_port(),
-            etcd: (etcd, clients),
+            etcd: EtcdCluster::start(1)?,
             directory: TempDir::new()?,
         };
         plane.run(program::command("sh").args(["-c", CERTIFICATES]))?;
@@ -73,9 +67,10 @@ impl ControlPlane {
 
     /// Starts the API server, and waits until it is ready.
     pub(super) fn resume(&mut self) -> anyhow::Result<()> {
-        let (at, port, etcd) = (self.directory.path().display(), self.port, &self.etcd.1);
-        let server = launch(&format!(
-            "kube-apiserver --etcd-servers={etcd} --bind-address=127.0.0.1 --secure-port={port} \
+        let (at, port) = (self.directory.path().display(), self.port);
+        let etcd = self.etcd.urls().join(",");
+        let arguments = format!(
+            "--etcd-servers={etcd} --bind-address=127.0.0.1 --secure-port={port} \
              --advertise-address=127.0.0.1 --endpoint-reconciler-type=none --cert-dir={at} \
              --tls-cert-file={at}/server.crt --tls-private-key-file={at}/server.key \
              --client-ca-file={at}/ca.crt --authorization-mode=RBAC \
@@ -83,7 +78,10 @@ impl ControlPlane {
              --service-account-key-file={at}/server.key \
              --service-account-signing-key-file={at}/server.key \
              --service-cluster-ip-range=10.96.0.0/24"
-        ))?;
+        );
+        let server = ProcessBuilder::program("kube-apiserver")?
+            .args(arguments.split(' '))
+            .start()?;
         eventually_within(Duration::from_mins(5), || self.kubectl("get --raw /readyz"))
             .map_err(|error| error.context(server.lines().join("\n")))?;
         self.server = Some(server);
@@ -144,12 +142,4 @@ impl ControlPlane {
         );
         Ok(String::from_utf8(output.stdout)?)
     }
-}
-
-/// Starts a program that is in `PATH`.
-fn launch(line: &str) -> anyhow::Result<TestProcess> {
-    ProcessBuilder::new("/usr/bin/env")
-        .env("PATH", &std::env::var("PATH")?)
-        .args(line.split(' '))
-        .start()
 }

@@ -36,7 +36,8 @@ pub fn find(program: &str) -> anyhow::Result<PathBuf> {
         .with_context(|| missing(program))
 }
 
-/// Returns a command that runs `program` with [`search_path`] as its `PATH`.
+/// Returns a command that runs `program` with [`search_path`] as its `PATH`. Call [`require`] first
+/// to check that the program is there.
 pub fn command(program: &str) -> Command {
     let mut command = Command::new(program);
     command.env("PATH", search_path());
@@ -105,7 +106,12 @@ pub fn require_docker() -> anyhow::Result<()> {
 }
 
 fn missing(name: &str) -> String {
-    format!("{name} is missing: `scripts/setup test` installs it")
+    let command = match name {
+        "docker" | "dockerd" | "containerd" => "apt-get install docker.io",
+        "kube-apiserver" => "scripts/setup long",
+        _ => "scripts/setup test",
+    };
+    format!("{name} is missing: `{command}` installs it")
 }
 
 #[cfg(test)]

@@ -142,6 +142,7 @@ impl ServerBuilder {
         let (program, arguments) = self.kind.command();
         let addr = self.addr.unwrap_or_else(free_address);
         let mut launch = ProcessBuilder::program(program)?
+            .unconfined()
             .args(arguments.iter().copied().chain([CONFIG_FILE]))
             .file(CONFIG_FILE, &settings::render(self, addr));
         for (name, text) in &self.files {

@@ -139,7 +139,7 @@ impl PemIdentity {
         std::fs::write(&file, key.serialize_pem())?;
         // OpenSSL 3.2 and later need `-x509v1`, which earlier versions do not know.
         for option in ["-x509v1", "-x509"] {
-            let output = Command::new("openssl")
+            let output = Command::new(crate::program::find("openssl")?)
                 .args(["req", "-new", option, "-config", "/dev/null", "-subj"])
                 .args([&format!("/CN={common_name}"), "-key"])
                 .arg(file.path())
