@@ -383,7 +383,11 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<ScannedRecords> {
             walk.spans
                 .reserve(usize::from(count).min(MAX_RESERVED_SPANS));
         }
-        for _ in 0..count {
+        for remaining in (1..=count).rev() {
+            // Some firewalls remove the OPT record, but leave it in the count.
+            if at == wire.len() && remaining == 1 && section == Section::Additional && !walk.edns {
+                break;
+            }
             let record = RawRecord::read(wire, at)?;
             if !validate::has_valid_names(wire, &walk.spans, at, &record) {
                 return None;

@@ -80,13 +80,14 @@ fn invalid_responses_are_rejected() {
 }
 
 #[test]
-fn a_response_cut_off_at_any_length_is_rejected() {
+fn a_response_cut_off_anywhere_but_before_its_opt_is_rejected() {
     let wire = ResponseBuilder::new(0x8180)
         .a()
         .opt(0, &[0, 15, 0, 2, 0, 22])
         .build();
     assert!(Message::parse(wire.clone()).is_ok());
-    for length in 0..wire.len() {
+    let before_opt = ResponseBuilder::new(0x8180).a().build().len();
+    for length in (0..wire.len()).filter(|length| *length != before_opt) {
         assert!(Message::parse(wire[..length].to_vec()).is_err(), "{length}");
     }
 }
@@ -96,7 +97,8 @@ fn an_incomplete_response_with_tc_keeps_its_header_and_question() {
     let wire = ResponseBuilder::new(0x8380).a().a().opt(0, &[]).build();
     let intact = Message::parse(wire.clone()).unwrap();
     assert_eq!(intact.records().count(), 2);
-    for length in 33..wire.len() {
+    let before_opt = intact.wire().len();
+    for length in (33..wire.len()).filter(|length| *length != before_opt) {
         let message = Message::parse(wire[..length].to_vec()).unwrap();
         assert_eq!(message.records().count(), 0, "{length}");
         assert_eq!(message.wire().len(), 33, "{length}");
@@ -112,9 +114,9 @@ fn an_incomplete_response_with_tc_keeps_its_header_and_question() {
 
 #[test]
 fn record_counts_that_are_too_high_are_rejected() {
-    for at in [7, 9, 11] {
+    for (at, excess) in [(7, 1), (9, 1), (11, 2)] {
         let mut wire = ResponseBuilder::new(0x8180).a().build();
-        wire[at] += 1;
+        wire[at] += excess;
         assert_eq!(
             Message::parse(wire.clone()).unwrap_err(),
             MessageError::Record,
@@ -123,6 +125,19 @@ fn record_counts_that_are_too_high_are_rejected() {
         wire[at - 1] = 0xff;
         assert_eq!(Message::parse(wire).unwrap_err(), MessageError::Record);
     }
+}
+
+#[test]
+fn an_opt_record_that_is_counted_but_missing_is_tolerated() {
+    let intact = ResponseBuilder::new(0x8180).a().build();
+    let mut wire = intact.clone();
+    wire[11] = 1;
+    let message = Message::parse(wire.clone()).unwrap();
+    assert_eq!((message.wire(), message.has_edns()), (&intact[..], false));
+
+    // A record that has begun is cut off, and not missing.
+    wire.push(0);
+    assert_eq!(Message::parse(wire).unwrap_err(), MessageError::Record);
 }
 
 #[test]
