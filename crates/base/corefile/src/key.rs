@@ -11,7 +11,7 @@ use crate::token::Token;
 use crate::zone::{ZoneSpec, expand};
 
 /// The address of a server block: its protocol, zones and port.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServerBlockKey {
     /// The protocol on which the block listens.
     pub scheme: ServerBlockScheme,

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub mod cancel;
+pub(crate) mod id;
 pub(crate) mod refused_clients;
 pub(crate) mod routes;
 pub(crate) mod routing;

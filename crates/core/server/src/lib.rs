@@ -34,6 +34,7 @@ mod testing;
 mod trace;
 mod zones;
 
+pub use block::id::ServerBlockId;
 pub use block::refused_clients::RefusedClientLog;
 pub use block::routing::ListenerRouting;
 pub use block::startup::SourceStartupProgress;

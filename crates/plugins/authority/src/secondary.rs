@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
-use portolan_server::NotifyHandler;
+use portolan_server::{NotifyHandler, ServerBlockId};
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_tsig::TsigKeyring;
 use tokio::sync::watch;
@@ -44,8 +44,8 @@ pub(crate) struct SecondaryTasks {
 struct RunningSecondary {
     identity: SecondaryDirectiveKey,
     zone_set: Arc<SecondaryZoneSet>,
-    /// The IDs (Corefile keys and view name) of the server blocks that have used these zones.
-    blocks: Mutex<BTreeSet<String>>,
+    /// The server blocks that have used these zones.
+    blocks: Mutex<BTreeSet<ServerBlockId>>,
     /// Whether these zones have been registered with the readiness check.
     gates_readiness: AtomicBool,
     /// Cancels the refresh tasks.
@@ -86,13 +86,13 @@ impl SecondaryTasks {
     pub(crate) fn for_block(
         &self,
         directives: &[Located<SecondaryZones>],
-        block_id: &str,
+        block_id: &ServerBlockId,
         keys: &TsigKeyring,
     ) -> (Vec<DirectiveZones>, Option<Arc<dyn NotifyHandler>>) {
         let (mut directive_zones, mut zone_sets) = (Vec::new(), Vec::new());
         for directive in directives {
             let running = self.reuse_or_start(identity(directive, keys), block_id);
-            running.blocks().insert(block_id.to_owned());
+            running.blocks().insert(block_id.clone());
             zone_sets.push(Arc::clone(&running.zone_set));
             directive_zones.push(DirectiveZones {
                 plugin: "secondary",
@@ -125,7 +125,7 @@ impl SecondaryTasks {
     fn reuse_or_start(
         &self,
         identity: SecondaryDirectiveKey,
-        block_id: &str,
+        block_id: &ServerBlockId,
     ) -> Arc<RunningSecondary> {
         let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|running| running.strong_count() > 0);
@@ -172,7 +172,7 @@ impl SecondaryTasks {
 }
 
 impl RunningSecondary {
-    fn blocks(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    fn blocks(&self) -> MutexGuard<'_, BTreeSet<ServerBlockId>> {
         self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -10,7 +10,7 @@ use portolan_kubernetes::directive::K8sGateway;
 use portolan_server::bind::BindDirective;
 use portolan_server::{
     ListenAddr, LocalRecordLayer, NotifyHandler, QueryStage, ResponseFilter, ServedZones,
-    SourceStartupProgress, TransferHandler, ZoneFeed, ZoneQueryStage, bind,
+    ServerBlockId, SourceStartupProgress, TransferHandler, ZoneFeed, ZoneQueryStage, bind,
 };
 use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
@@ -164,7 +164,7 @@ impl ZoneServices {
         tasks: &TaskTracker,
         (activated, stop): (&CancellationToken, &CancellationToken),
     ) -> anyhow::Result<Option<ServerBlockZones>> {
-        let block_id = block.id();
+        let block_id = ServerBlockId::new(block.keys, block.bind, block.view);
         // If several directives provide the same zone, the first one wins.
         let (secondary_zones, notified) =
             self.secondary_zones
@@ -209,17 +209,16 @@ impl ZoneServices {
             &local.feeds,
         );
         let secondaries = AllowedSecondaries::new(block.transfer);
-        let serials = self
-            .serials
-            .for_block(block_id, secondaries.clone(), ClockReading::now());
+        let serials =
+            self.serials
+                .for_block(block_id.clone(), secondaries.clone(), ClockReading::now());
         let server = block.server_label()?;
-        let endpoint_id = format!("{:?} {:?}", block.keys, block.bind);
         let families = self.families.for_block(&server, block.view);
         let (signers, signing, transferred) = match block.dnssec {
             Some(dnssec) => {
                 presigned::refuse_to_sign(dnssec, &directive_zones)?;
                 let context = SigningContext {
-                    id: format!("{endpoint_id} {}", block.view),
+                    id: block_id.clone(),
                     server: &server,
                     transfer: block.transfer,
                     layers: local.layers,
@@ -238,7 +237,7 @@ impl ZoneServices {
         let transferred = TransferredZones {
             served: transferred,
             always_axfr: signed.map(|it| it.zones.clone()).unwrap_or_default(),
-            endpoint_id,
+            block_id,
         };
         let assembly = ZoneAssembler::new(
             directive_zones,
@@ -270,12 +269,6 @@ impl ZoneServices {
 }
 
 impl ZoneDirectives<'_> {
-    /// Returns a string that identifies the block across reloads: its keys and its view.
-    fn id(&self) -> String {
-        let keys = self.keys.iter().map(|key| format!("{:?}", key.value));
-        keys.chain([self.view.to_owned()]).collect()
-    }
-
     /// Returns the `server` label of the block's metrics: its first listener.
     fn server_label(&self) -> anyhow::Result<String> {
         let first = self.keys.first();

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use arc_swap::ArcSwap;
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
-use portolan_server::{ServedZones, TransferHandler, TransferLimiter};
+use portolan_server::{ServedZones, ServerBlockId, TransferHandler, TransferLimiter};
 use portolan_tsig::TsigKeyring;
 use portolan_zone::ZoneJournalSet;
 use prometheus::{IntCounterVec, Opts, Registry};
@@ -40,9 +40,8 @@ pub(crate) struct TransferServices {
     notifies: IntCounterVec,
     /// The expiry time metrics of secondary zones.
     expires: ZoneExpiryMetrics,
-    /// The IXFR journals of each server block, indexed by its Corefile keys (zones and ports) and
-    /// bind addresses so that they survive a reload.
-    journals: Mutex<BTreeMap<String, Weak<ArcSwap<ZoneJournalSet>>>>,
+    /// The IXFR journals of each server block, which survive a reload.
+    journals: Mutex<BTreeMap<ServerBlockId, Weak<ArcSwap<ZoneJournalSet>>>>,
 }
 
 /// The zones of one block in the form that secondaries receive.
@@ -51,9 +50,8 @@ pub(crate) struct TransferredZones {
     pub(crate) served: ServedZones,
     /// Zones at or below these names are always transferred in full, never incrementally.
     pub(crate) always_axfr: Vec<Name>,
-    /// The server block's Corefile keys (zones and ports) and bind addresses, which identify its
-    /// IXFR journals across reloads.
-    pub(crate) endpoint_id: String,
+    /// The server block, which identifies the IXFR journals.
+    pub(crate) block_id: ServerBlockId,
 }
 
 impl TransferServices {
@@ -106,7 +104,7 @@ impl TransferServices {
         if directives.is_empty() {
             return None;
         }
-        let journals = self.journals_of(&zones.endpoint_id);
+        let journals = self.journals_of(&zones.block_id);
         let secondaries = directives
             .iter()
             .flat_map(|transfer| notify_targets(transfer, keys));
@@ -136,14 +134,14 @@ impl TransferServices {
     }
 
     /// Returns the block's journals from the previous configuration, or new ones.
-    fn journals_of(&self, endpoint_id: &str) -> Arc<ArcSwap<ZoneJournalSet>> {
+    fn journals_of(&self, block_id: &ServerBlockId) -> Arc<ArcSwap<ZoneJournalSet>> {
         let mut known = self.journals.lock().unwrap_or_else(PoisonError::into_inner);
         known.retain(|_, journals| journals.strong_count() > 0);
-        if let Some(journals) = known.get(endpoint_id).and_then(Weak::upgrade) {
+        if let Some(journals) = known.get(block_id).and_then(Weak::upgrade) {
             return journals;
         }
         let journals = Arc::new(ArcSwap::default());
-        known.insert(endpoint_id.to_owned(), Arc::downgrade(&journals));
+        known.insert(block_id.clone(), Arc::downgrade(&journals));
         journals
     }
 }

@@ -25,7 +25,7 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("bind ADDRESS|INTERFACE..
     .properties(&[PropertySyntax::words("except ADDRESS|INTERFACE...")]);
 
 /// One `bind` directive of a server block. If a block has several, their addresses are combined.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BindDirective {
     /// The addresses and interfaces to listen on. Never empty.
     pub addresses: Vec<BindTarget>,

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
+use portolan_server::ServerBlockId;
 use portolan_zone::{SoaSerialAllocator, SoaSerialPartition, is_newer};
 use tokio::time::Instant;
 
@@ -43,10 +44,11 @@ struct SerialAssignerState {
     started: ClockReading,
 }
 
-/// The SOA serial state of all server blocks, indexed by each block's keys (zones and ports) and
-/// view.
+/// The SOA serial state of all server blocks.
 #[derive(Debug, Default)]
-pub(crate) struct ZoneSerialRegistry(Mutex<BTreeMap<String, Arc<Mutex<SerialAssignerState>>>>);
+pub(crate) struct ZoneSerialRegistry(
+    Mutex<BTreeMap<ServerBlockId, Arc<Mutex<SerialAssignerState>>>>,
+);
 
 /// The serial state of one zone.
 #[derive(Debug)]
@@ -308,16 +310,15 @@ impl ZoneSerialAssigner {
 }
 
 impl ZoneSerialRegistry {
-    /// Returns the serial assigner of the server block identified by `keys`, creating its state on
-    /// first use.
+    /// Returns the serial assigner of a server block, creating its state on first use.
     pub(crate) fn for_block(
         &self,
-        keys: String,
+        block_id: ServerBlockId,
         secondaries: AllowedSecondaries,
         now: ClockReading,
     ) -> ZoneSerialAssigner {
         let mut blocks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let state = blocks.entry(keys).or_insert_with(|| {
+        let state = blocks.entry(block_id).or_insert_with(|| {
             Arc::new(Mutex::new(SerialAssignerState {
                 assigned: BTreeMap::new(),
                 secondary_serials: BTreeMap::new(),

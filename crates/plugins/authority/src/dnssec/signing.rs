@@ -11,7 +11,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_corefile::position::Located;
 use portolan_problems::ProblemReporter;
-use portolan_server::{LocalRecordLayer, ServedZones, SigningQueue, ZoneSigningContext};
+use portolan_server::{
+    LocalRecordLayer, ServedZones, ServerBlockId, SigningQueue, ZoneSigningContext,
+};
 use portolan_zone::ZoneMap;
 use portolan_zone::dnssec::{RENEWAL_PERIOD, SignatureCache, SigningPolicy, ZoneKey};
 use prometheus::Registry;
@@ -35,7 +37,7 @@ pub(crate) struct SigningServices {
     /// The queue of the signing thread, which is started on first use.
     queue: Mutex<Option<SigningQueue>>,
     /// The state of each block that survives a reload.
-    retained: Mutex<BTreeMap<String, Weak<RetainedSigningState>>>,
+    retained: Mutex<BTreeMap<ServerBlockId, Weak<RetainedSigningState>>>,
     families: SigningMetrics,
     /// The earliest plausible current time, in Unix seconds. A clock that shows an earlier time is
     /// wrong.
@@ -56,7 +58,7 @@ struct RetainedSigningState {
 /// The properties of a server block that affect how its zones are signed.
 pub(crate) struct SigningContext<'a> {
     /// The identity under which the block's keys and signatures survive a reload.
-    pub(crate) id: String,
+    pub(crate) id: ServerBlockId,
     /// The `server` label of the metrics.
     pub(crate) server: &'a str,
     pub(crate) transfer: &'a [Located<TransferSettings>],

@@ -30,7 +30,11 @@ impl SimulatedPrimary {
             unlisted: [&Name::root()].into_iter().collect(),
         };
         Self {
-            serials: ZoneSerialRegistry::default().for_block(String::new(), secondaries, started),
+            serials: ZoneSerialRegistry::default().for_block(
+                ServerBlockId::default(),
+                secondaries,
+                started,
+            ),
             started,
             serial_source: SerialSource::Origin,
             takes_local_names: true,

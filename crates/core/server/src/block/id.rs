@@ -1,0 +1,34 @@
+//! The identity of a server block across reloads.
+
+use std::sync::Arc;
+
+use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::position::Located;
+
+use crate::bind::BindDirective;
+
+/// The key under which a server block keeps state across reloads.
+///
+/// Two blocks of one configuration may differ only in `bind`, or only in their view. They have
+/// different clients, so they must not share records. Cloning is cheap.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ServerBlockId {
+    keys: Arc<[ServerBlockKey]>,
+    bind: Arc<[BindDirective]>,
+    view: Arc<str>,
+}
+
+impl ServerBlockId {
+    /// Creates the identity of a block. `view` is the name of its view, or an empty string.
+    pub fn new(
+        keys: &[Located<ServerBlockKey>],
+        bind: &[Located<BindDirective>],
+        view: &str,
+    ) -> Self {
+        Self {
+            keys: keys.iter().map(|key| key.value.clone()).collect(),
+            bind: bind.iter().map(|line| line.value.clone()).collect(),
+            view: view.into(),
+        }
+    }
+}
