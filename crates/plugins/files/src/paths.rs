@@ -10,7 +10,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 /// The result of listing the files that a configured path refers to.
@@ -93,6 +93,8 @@ pub(crate) struct FileStamp {
     /// The size in bytes.
     pub(crate) size: u64,
     pub(crate) modified: SystemTime,
+    /// The ctime. Unlike the modification time, a program such as `cp -p` cannot keep it.
+    pub(crate) changed: SystemTime,
 }
 
 /// Lists the files that `path` refers to.
@@ -262,11 +264,14 @@ impl FileStamp {
         if !metadata.is_file() {
             return Err(io::Error::other("not a regular file"));
         }
+        let seconds = Duration::from_secs(metadata.ctime().unsigned_abs());
+        let nanoseconds = Duration::from_nanos(metadata.ctime_nsec().unsigned_abs());
         Ok(Self {
             device: metadata.dev(),
             inode: metadata.ino(),
             size: metadata.len(),
             modified: metadata.modified()?,
+            changed: SystemTime::UNIX_EPOCH + seconds + nanoseconds,
         })
     }
 }

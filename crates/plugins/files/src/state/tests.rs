@@ -374,6 +374,7 @@ fn stamp(size: u64) -> FileStamp {
         inode: 1,
         size,
         modified: SystemTime::UNIX_EPOCH,
+        changed: SystemTime::UNIX_EPOCH,
     }
 }
 
