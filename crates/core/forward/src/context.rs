@@ -27,6 +27,8 @@ pub struct ForwardContext {
     pub tracker: TaskTracker,
     /// Cancels the background tasks.
     pub token: CancellationToken,
+    /// Closes the connections to upstreams, even if queries wait on them.
+    pub(crate) shutdown: CancellationToken,
     /// The metric families of forwarding and caching.
     pub families: ForwardMetrics,
     /// The tokio runtime for background tasks, regardless of which thread starts them. `None` if
@@ -50,6 +52,7 @@ impl ForwardContext {
     pub fn new(tracker: TaskTracker, token: CancellationToken, families: ForwardMetrics) -> Self {
         Self {
             tracker,
+            shutdown: token.clone(),
             token,
             families,
             runtime: Handle::try_current().ok(),
@@ -59,6 +62,13 @@ impl ForwardContext {
             sockets: SocketRegistry::default(),
             neighbors: NeighborNetworks::default(),
         }
+    }
+
+    /// Lets connections outlive [`Self::token`], so that a reload fails no query that waits on one.
+    /// They close when their stanza is dropped, or else when `shutdown` is cancelled.
+    pub fn with_shutdown(mut self, shutdown: CancellationToken) -> Self {
+        self.shutdown = shutdown;
+        self
     }
 
     /// Sets the limit on queries that wait for upstreams.

@@ -18,6 +18,7 @@ use portolan_proto::{Qname, Rtype};
 pub use preview::ForwardPreview;
 
 use crate::cache::{CacheEntry, CacheLookup};
+use crate::question::MAX_STANZA_LIMIT;
 use crate::resolver::loops::LoopDetector;
 use crate::stanza::table::StanzaTable;
 use crate::{
@@ -89,19 +90,19 @@ impl Resolver {
 
     /// Returns the first `forward` directive that matches `qname`.
     pub fn stanza_for(&self, qname: &Qname) -> Option<&Arc<ForwardStanza>> {
-        let found = self.fetcher.matching_stanza(qname, 0);
+        let found = self.fetcher.matching_stanza(qname);
         found.map(|(_, stanza)| stanza)
     }
 
     /// Returns whether any `forward` directive matches `qname`.
     pub fn claims(&self, qname: &Qname) -> bool {
-        self.fetcher.matching_stanza(qname, 0).is_some()
+        self.fetcher.matching_stanza(qname).is_some()
     }
 
     /// Returns whether the first `forward` directive that matches `qname` is for a zone other than
     /// the root.
     pub fn has_zone_forward(&self, qname: &Qname) -> bool {
-        let first = self.fetcher.matching_stanza(qname, 0);
+        let first = self.fetcher.matching_stanza(qname);
         first.is_some_and(|(_, stanza)| !stanza.is_for_root())
     }
 
@@ -109,8 +110,26 @@ impl Resolver {
     /// (EDE 18) before the cache is consulted.
     pub fn allows(&self, qname: &Qname, client: IpAddr) -> bool {
         self.fetcher
-            .matching_stanza(qname, 0)
+            .matching_stanza(qname)
             .is_some_and(|(_, stanza)| stanza.allows(client))
+    }
+
+    /// Returns the same as [`Self::allows`], and restricts `question` to the `forward` directives that
+    /// `client` may use. The query is then not passed on to another one, and gets no cached answer
+    /// that came from one.
+    pub fn admit(&self, question: &mut Question, client: IpAddr) -> bool {
+        let mut allowed = 0;
+        let is_unrestricted = self
+            .fetcher
+            .stanzas
+            .reachable(&question.qname)
+            .all(|stanza| {
+                let is_allowed = stanza.allows(client);
+                allowed = MAX_STANZA_LIMIT.min(allowed + u8::from(is_allowed));
+                is_allowed
+            });
+        question.stanza_limit = (!is_unrestricted).then_some(allowed);
+        allowed > 0
     }
 
     /// Answers immediately from the cache or for a special-use name, or returns `None`. Starts a
@@ -203,7 +222,7 @@ impl Resolver {
         {
             return None;
         }
-        let (_, stanza) = fetcher.matching_stanza(&question.qname, 0)?;
+        let (_, stanza) = fetcher.matching_stanza(&question.qname)?;
         let guard = fetcher.in_flight.begin_inline(question, now)?;
         let first = stanza.first_attempt(question, now)?;
         Some(InlineUpstreamQuery {

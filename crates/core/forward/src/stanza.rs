@@ -24,7 +24,7 @@ use arc_swap::ArcSwap;
 use portolan_proto::{Message, Name, Qname, Rcode, Section};
 use smallvec::SmallVec;
 use tokio::time::Instant;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::clients::AllowedClients;
 use crate::problems::UpstreamOutage;
@@ -77,8 +77,8 @@ pub struct ForwardStanza {
     /// Limits how many queries are hedged.
     hedging: Arc<HedgeBudget>,
     context: ForwardContext,
-    /// Cancels probes and maintenance when the stanza is dropped.
-    _cancel_on_drop: DropGuard,
+    /// Cancels probes, maintenance and connections when the stanza is dropped.
+    _cancel_on_drop: [DropGuard; 2],
 }
 
 /// The answer from one `forward` directive, and whether the query falls through to the next one.
@@ -170,6 +170,7 @@ impl ForwardStanza {
             token.clone(),
         ));
         let upstreams = upstreams(&targets, &[], &settings, context);
+        let tokens = [token, settings.connection_token.clone()];
         let forward = Arc::new(Self {
             clients: AllowedClients::new(config.allow_from.as_ref(), context.neighbors.clone()),
             config,
@@ -184,7 +185,7 @@ impl ForwardStanza {
             concurrent: AtomicUsize::new(0),
             hedging: Arc::new(HedgeBudget::new()),
             context: context.clone(),
-            _cancel_on_drop: token.drop_guard(),
+            _cancel_on_drop: tokens.map(CancellationToken::drop_guard),
         });
         Ok(UnstartedForwardStanza { forward, origins })
     }
@@ -439,7 +440,7 @@ impl ForwardStanza {
     }
 
     /// Returns whether any answers can fall through to the next `forward` directive.
-    fn may_fall_through(&self) -> bool {
+    pub(crate) fn may_fall_through(&self) -> bool {
         !self.config.next.is_empty() || self.config.next_on_nodata
     }
 
@@ -561,7 +562,6 @@ fn scope(from: &Name, block: &[Name]) -> Vec<Name> {
 #[cfg(test)]
 mod tests {
     use prometheus::Registry;
-    use tokio_util::sync::CancellationToken;
     use tokio_util::task::TaskTracker;
 
     use super::*;

@@ -82,6 +82,7 @@ pub(super) async fn resolver(
             stop.clone(),
             services.forward_families.clone(),
         )
+        .with_shutdown(services.stop.clone())
         .with_max_in_flight(services.pending)
         .with_socket_budget(services.socket_budget.clone())
         .with_neighbors(services.sources.network.neighbors())

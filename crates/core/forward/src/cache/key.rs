@@ -7,8 +7,8 @@ use crate::Question;
 /// Maximum length of a key without options: name, type, class and flags.
 const MAX_KEY: usize = MAX_NAME + 5;
 
-/// A cache key on the stack: the lower-case name, type, class, and DO and CD bits. EDNS options
-/// that are sent upstream are included after the name.
+/// A cache key on the stack: the lower-case name, type, class, DO and CD bits, and stanza limit.
+/// EDNS options that are sent upstream are included after the name.
 ///
 /// DO and CD are part of the key because upstreams answer such queries differently: with
 /// signatures, and without validation (RFC 6840 §5.9). An answer to one kind of query must not be
@@ -28,7 +28,9 @@ impl CacheKey {
         let name = question.qname.as_wire();
         let [t0, t1] = question.qtype.0.to_be_bytes();
         let [c0, c1] = question.qclass.0.to_be_bytes();
-        let flags = u8::from(question.dnssec_ok) | u8::from(question.checking_disabled) << 1;
+        let flags = u8::from(question.dnssec_ok)
+            | u8::from(question.checking_disabled) << 1
+            | question.stanza_limit_bits() << 3;
         let mut octets = [0; MAX_KEY];
         let (head, tail) = octets.split_at_mut(name.len());
         head.copy_from_slice(name);
@@ -77,6 +79,7 @@ mod tests {
     use portolan_proto::Class;
 
     use super::*;
+    use crate::question::MAX_STANZA_LIMIT;
 
     #[test]
     fn everything_that_affects_the_answer_is_in_the_key() {
@@ -87,6 +90,8 @@ mod tests {
             |q: &mut Question| q.qclass = Class::CH,
             |q: &mut Question| q.dnssec_ok = true,
             |q: &mut Question| q.checking_disabled = true,
+            |q: &mut Question| q.stanza_limit = Some(0),
+            |q: &mut Question| q.stanza_limit = Some(MAX_STANZA_LIMIT),
             |q: &mut Question| q.options = Some([0, 8, 0, 0].into()),
             |q: &mut Question| q.options = Some([0, 8, 0, 1, 7].into()),
             |q: &mut Question| *q = q.with_name(&"b.example".parse().unwrap()),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use portolan_proto::{Flags, Message, Qname};
+use portolan_proto::{Class, Flags, Message, Qname};
 use tokio::sync::SemaphorePermit;
 
 use super::in_flight::{InFlightQueries, UpstreamFetchResult};
@@ -45,22 +45,29 @@ pub(super) struct LateAnswerCacher {
 }
 
 impl UpstreamFetcher {
-    /// Returns the first `forward` directive at or after index `from` that matches `qname`, with
-    /// its index.
-    pub(super) fn matching_stanza(
-        &self,
-        qname: &Qname,
-        from: usize,
-    ) -> Option<(usize, &Arc<ForwardStanza>)> {
-        self.stanzas.find(qname, from)
+    /// Returns the first `forward` directive that matches `qname`, with its index.
+    pub(super) fn matching_stanza(&self, qname: &Qname) -> Option<(usize, &Arc<ForwardStanza>)> {
+        self.stanzas.find(qname, 0)
+    }
+
+    /// Iterates over the stanzas that may be asked `question`, in order. It leaves out those that the
+    /// client may not use, and those that do not forward the name because it is special-use.
+    fn usable_stanzas(&self, question: &Question) -> impl Iterator<Item = &Arc<ForwardStanza>> {
+        let qname = &question.qname;
+        let special = special_use::zone(qname).filter(|_| question.qclass == Class::IN);
+        let limit = question.stanza_limit.map_or(usize::MAX, usize::from);
+        let allowed = self.stanzas.reachable(qname).take(limit);
+        allowed.filter(move |stanza| {
+            special.is_none_or(|zone| stanza.forwards_special(qname, zone.kind))
+        })
     }
 
     /// Synthesizes the answer for a special-use name. Returns `None` for other names, and for those
     /// that are to be forwarded.
     pub(super) fn special_use_answer(&self, question: &Question) -> Option<ForwardAnswer> {
         let zone = special_use::zone(&question.qname)?;
-        let (_, stanza) = self.matching_stanza(&question.qname, 0)?;
-        if stanza.forwards_special(&question.qname, zone.kind) {
+        self.matching_stanza(&question.qname)?;
+        if self.usable_stanzas(question).next().is_some() {
             return None;
         }
         special_use::answer(question, zone)
@@ -148,7 +155,7 @@ impl UpstreamFetcher {
             return Duration::ZERO;
         }
         let is_upstream = |address| {
-            let stanza = self.matching_stanza(&question.qname, 0);
+            let stanza = self.matching_stanza(&question.qname);
             stanza.is_some_and(|(_, stanza)| stanza.has_upstream_at(address))
         };
         match origin.remote_address() {
@@ -242,9 +249,10 @@ impl UpstreamFetcher {
     /// Completes if the query is found to be in a forwarding loop, and never otherwise.
     async fn detect_loop(&self, question: &Question, timer: &LoopCheckTimer) {
         timer.wait().await;
+        let first = self.usable_stanzas(question).next();
         // Boxed, because the future is large and few queries get this far.
         if let Ok(_permit) = self.context.loop_checks.try_acquire()
-            && let Some((_, stanza)) = self.matching_stanza(&question.qname, 0)
+            && let Some(stanza) = first
             && let upstreams = stanza.upstreams_for(&question.qname)
             && Box::pin(self.loops.detect(&upstreams, question)).await
         {
@@ -264,16 +272,14 @@ impl UpstreamFetcher {
         let _permit = self.permit()?;
         // One deadline for all stanzas, since clients do not wait any longer.
         let deadline = tokio::time::Instant::now() + TOTAL_BUDGET;
-        let mut from = 0;
         let mut last_answer: Option<ForwardAnswer> = None;
-        while let Some((position, stanza)) = self.matching_stanza(&question.qname, from) {
+        for stanza in self.usable_stanzas(question) {
             let late = LateAnswerCacher::new(self, question, generation);
             let exchange = stanza.exchange(question, deadline, late).await?;
             if !exchange.next {
                 return Ok(exchange.answer);
             }
             last_answer = Some(exchange.answer);
-            from = position + 1;
         }
         // The last stanza has nothing to fall through to.
         last_answer.ok_or_else(ForwardError::no_stanza)

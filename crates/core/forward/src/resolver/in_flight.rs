@@ -394,7 +394,7 @@ fn key(question: &Question) -> InFlightQueryKey {
     let [t0, t1] = question.qtype.0.to_be_bytes();
     let [c0, c1] = question.qclass.0.to_be_bytes();
     let mut key = InFlightQueryKey::from_slice(question.qname.as_wire());
-    key.extend_from_slice(&[t0, t1, c0, c1, flags]);
+    key.extend_from_slice(&[t0, t1, c0, c1, flags, question.stanza_limit_bits()]);
     key.extend_from_slice(question.options.as_deref().unwrap_or_default());
     key
 }

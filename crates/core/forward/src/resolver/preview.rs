@@ -39,7 +39,7 @@ impl Resolver {
     /// Returns the upstreams that would be tried now, or `None` if no `forward` directive matches
     /// the name.
     pub fn preview(&self, question: &Question) -> Option<ForwardPreview> {
-        let (stanza, forward) = self.fetcher.matching_stanza(&question.qname, 0)?;
+        let (stanza, forward) = self.fetcher.matching_stanza(&question.qname)?;
         Some(ForwardPreview {
             stanza,
             upstreams: forward.order(question),

@@ -33,6 +33,18 @@ impl StanzaTable {
         &self.stanzas
     }
 
+    /// Iterates over the stanzas that a query for `qname` can reach: the first that matches, and those
+    /// to which `next` or `next_on_nodata` may pass it.
+    #[inline]
+    pub(crate) fn reachable(&self, qname: &Qname) -> impl Iterator<Item = &Arc<ForwardStanza>> {
+        let following = |&(position, stanza): &(usize, &Arc<ForwardStanza>)| {
+            stanza
+                .may_fall_through()
+                .then(|| self.find(qname, position + 1))?
+        };
+        std::iter::successors(self.find(qname, 0), following).map(|(_, stanza)| stanza)
+    }
+
     /// Returns the first stanza at or after position `from` that matches `qname`, with its position.
     #[inline]
     pub(crate) fn find(&self, qname: &Qname, from: usize) -> Option<(usize, &Arc<ForwardStanza>)> {

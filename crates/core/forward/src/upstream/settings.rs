@@ -39,8 +39,10 @@ pub(crate) struct UpstreamSettings {
     pub(super) sockets: SocketRegistry,
     /// Tracks the probe and connection tasks.
     pub(super) tracker: TaskTracker,
-    /// Cancels the probe and connection tasks.
+    /// Cancels the probe and maintenance tasks.
     pub(crate) token: CancellationToken,
+    /// Cancels the connection tasks.
+    pub(crate) connection_token: CancellationToken,
 }
 
 impl UpstreamSettings {
@@ -77,6 +79,7 @@ impl UpstreamSettings {
             sockets: context.sockets.clone(),
             tracker: context.tracker.clone(),
             token,
+            connection_token: context.shutdown.child_token(),
         }
     }
 }

@@ -41,7 +41,7 @@ impl StreamTransport {
             peer: target.addr,
             source: settings.source,
         };
-        let (tracker, token) = (settings.tracker.clone(), settings.token.clone());
+        let (tracker, token) = (settings.tracker.clone(), settings.connection_token.clone());
         let dialer = |proof: Option<&TlsPeer>| UpstreamDialer {
             link,
             handshake: proof.map(|proof| TlsHandshaker {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::encrypted::TlsFixture;
 use crate::hedging::{assert_slowest, handler_with_mute, latencies_at_50_qps};
-use crate::support::{ResolverFixture, question, question_with_type};
+use crate::support::{ResolverFixture, eventually, question, question_with_type, sleep_ms};
 
 /// The longest latency in milliseconds: the hedge delay for an upstream that has never answered,
 /// and the time to connect to the next one.
@@ -71,6 +71,33 @@ async fn an_upstream_over_tls_that_falls_silent_costs_one_hedge_delay() {
     latencies_at_50_qps(&setup, 25).await;
     mute.store(true, Ordering::Relaxed);
     assert_slowest(&latencies_at_50_qps(&setup, 100).await, FAILOVER, "TLS");
+}
+
+#[tokio::test(start_paused = true)]
+async fn queries_over_tcp_and_tls_outlive_a_reload() {
+    let (trust, upstream) = (TlsFixture::new(), FakeUpstream::answering().await.unwrap());
+    let front = trust.front_of(upstream.addr()).await;
+    assert_connections_drain(
+        ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await,
+    )
+    .await;
+    assert_connections_drain(trust.setup(&[front.addr()], |_| {}).await).await;
+}
+
+/// Asserts that a query in flight is answered after a reload has stopped its configuration, and that
+/// the connections close when nothing uses that configuration any longer.
+pub(crate) async fn assert_connections_drain(setup: ResolverFixture) {
+    let question = question("a.example");
+    let reload = async {
+        sleep_ms(1).await;
+        setup.context.token.cancel();
+    };
+    let (answer, ()) = tokio::join!(setup.query(&question), reload);
+    assert_eq!(answer.unwrap().message.rcode(), Rcode::NOERROR);
+    let tasks = setup.context.tracker.clone();
+    assert!(!tasks.is_empty());
+    drop(setup);
+    eventually("a connection stays open", || tasks.is_empty()).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,6 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::TaskTracker;
 
+use crate::connections::assert_connections_drain;
 use crate::encrypted::TlsFixture;
 use crate::hedging::{assert_slowest, latencies_at_50_qps};
 use crate::support::{ResolverFixture, question};
@@ -62,6 +63,12 @@ async fn no_query_is_lost_when_the_server_closes_a_connection() {
         let sent = server.setup.counter("coredns_forward_requests_total");
         assert_eq!(sent, 36.0, "none is a failure");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_outlives_a_reload() {
+    let server = FakeDohServer::start("0", |_| StreamAction::Answer).await;
+    assert_connections_drain(server.setup).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -16,5 +16,6 @@ mod failover;
 mod hedging;
 mod https;
 mod inline;
+mod next;
 mod special_use;
 mod support;

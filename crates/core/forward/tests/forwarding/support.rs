@@ -266,6 +266,7 @@ pub(crate) fn context() -> (ForwardContext, Registry) {
     let registry = Registry::new();
     let families = ForwardMetrics::register(&registry).unwrap();
     let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families)
+        .with_shutdown(CancellationToken::new())
         .with_socket_budget(SocketBudget::from_limits(1 << 20, u64::MAX, 1));
     (context, registry)
 }

@@ -251,10 +251,14 @@ impl PendingQuery {
     pub(crate) fn question(&self) -> Option<Question> {
         let query = Query::read(&self.message).ok()?;
         let question = forward::question(&self.block, &query, self.transport);
-        Some(match &self.target {
+        let mut question = match &self.target {
             Some(target) => question.with_name(target),
             None => question,
-        })
+        };
+        if let Some(resolver) = self.block.resolver() {
+            resolver.admit(&mut question, self.client.ip());
+        }
+        Some(question)
     }
 
     /// Returns the parameters of the response, without a size limit if it will be modified

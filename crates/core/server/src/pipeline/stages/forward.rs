@@ -23,7 +23,9 @@ impl QueryStageRunner<'_> {
     ) -> QueryProgress {
         let query = self.query;
         let client = self.received.client.ip();
-        if !resolver.allows(&query.qname, client) {
+        let question = missed.get_or_insert_default();
+        question.refill(query, upstream_transport(self.received.transport));
+        if !resolver.admit(question, client) {
             let refused = &self.block.hooks().refused_clients;
             refused.log(resolver, &query.qname, client, self.received.now);
             let params = self
@@ -36,8 +38,6 @@ impl QueryStageRunner<'_> {
                 ..QueryOutcome::answered("forward", Rcode::REFUSED)
             });
         }
-        let question = missed.get_or_insert_default();
-        question.refill(query, upstream_transport(self.received.transport));
         pass_options(question, query, self.block);
         // The targets of local CNAMEs belong to local names, which are never blocked.
         let policy = self.block.forward_policy();
