@@ -62,6 +62,16 @@ fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyho
 }
 
 #[test]
+fn a_silent_server_does_not_hold_up_other_lists() -> anyhow::Result<()> {
+    let (lists, silent) = (list_server()?, TcpListener::bind("127.0.0.1:0")?);
+    let waiting = format!("blocklist http://{}/ads.txt", silent.local_addr()?);
+    let site = FilteringServer::start(&waiting, &[])?;
+    let _connection = silent.accept()?;
+    site.reload(&format!("{waiting} {}", lists.url("ads.txt")))?;
+    site.await_rules("example.org", "example.net")
+}
+
+#[test]
 fn directives_and_reloads_share_one_download() -> anyhow::Result<()> {
     let lists = list_server()?;
     let url = lists.url("ads.txt");

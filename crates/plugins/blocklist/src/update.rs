@@ -28,7 +28,7 @@ use crate::store::ListText;
 pub(crate) struct ListUpdateContext {
     pub(crate) budget: ListBudget,
     pub(crate) reads: ListReadQueue,
-    /// Held during a download, so that there is only one at a time.
+    /// Held during a download that makes progress, so that only one list grows in memory at a time.
     pub(crate) download_turn: Arc<Mutex<()>>,
     pub(crate) state_directory: StateDirectory,
     pub(crate) tasks: TaskTracker,

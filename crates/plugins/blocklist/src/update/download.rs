@@ -3,7 +3,9 @@
 use std::error::Error as _;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
@@ -14,7 +16,7 @@ use hyper::header::{
 };
 use hyper::{Request, Response, StatusCode};
 use portolan_client::{HttpClient, HttpProxy, ServerEndpoint, TlsVerification};
-use tokio::sync::mpsc;
+use tokio::sync::{MutexGuard, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -37,6 +39,8 @@ pub(super) struct ListDownload<'a> {
     pub(super) store: Option<&'a Path>,
     pub(super) allowance: RuleSetSize,
     pub(super) tasks: &'a TaskTracker,
+    /// The bytes that have arrived in the current [`PROGRESS_INTERVAL`].
+    pub(super) received: AtomicUsize,
 }
 
 /// A new version of a list, whose copy has not been committed yet.
@@ -56,6 +60,11 @@ struct BodyReader {
 
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(5);
 
+/// A download that receives less than [`MIN_PROGRESS_BYTES`] in this time lets the next one start.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+
+const MIN_PROGRESS_BYTES: usize = 100_000;
+
 const MAX_REDIRECTS: usize = 5;
 
 /// The number of received pieces that may wait for the parser.
@@ -64,8 +73,12 @@ const MAX_QUEUED_PIECES: usize = 2;
 const MAX_VALIDATOR_BYTES: usize = 256;
 
 impl ListDownload<'_> {
-    /// Returns the new version, or `None` if the list has not changed.
-    pub(super) async fn run(self) -> Result<Option<DownloadedList>, ListLoadError> {
+    /// Returns the new version, or `None` if the list has not changed. If the server is slow, the
+    /// download gives up its `turn` and continues beside the next one.
+    pub(super) async fn run(
+        self,
+        turn: &mut Option<MutexGuard<'_, ()>>,
+    ) -> Result<Option<DownloadedList>, ListLoadError> {
         let connections = CancellationToken::new();
         let _close_connections = connections.clone().drop_guard();
         let download = async {
@@ -77,7 +90,14 @@ impl ListDownload<'_> {
                 status => Err(failure(format!("the server answers {status}"))),
             }
         };
-        let result = timeout(DOWNLOAD_TIMEOUT, download).await;
+        let mut download = pin!(timeout(DOWNLOAD_TIMEOUT, download));
+        let result = loop {
+            match timeout(PROGRESS_INTERVAL, &mut download).await {
+                Ok(result) => break result,
+                Err(_) if self.received.swap(0, Ordering::Relaxed) >= MIN_PROGRESS_BYTES => {}
+                Err(_) => *turn = None,
+            }
+        };
         result.map_err(|_| failure("it did not arrive within 5 minutes"))?
     }
 
@@ -162,7 +182,7 @@ impl ListDownload<'_> {
                 copy: body.copy,
             })
         });
-        let sent = send_body(response.into_body(), sender).await;
+        let sent = send_body(response.into_body(), sender, &self.received).await;
         let parsed = parser.await.map_err(failure)?;
         sent.and(parsed)
     }
@@ -172,6 +192,7 @@ impl ListDownload<'_> {
 async fn send_body(
     mut body: Incoming,
     parser: mpsc::Sender<Option<Bytes>>,
+    received: &AtomicUsize,
 ) -> Result<(), ListLoadError> {
     loop {
         let frame = tokio::select! {
@@ -183,6 +204,7 @@ async fn send_body(
             failure(format!("the download was cut off: {cause}"))
         })?;
         let piece = frame.map(|frame| frame.into_data().unwrap_or_default());
+        received.fetch_add(piece.as_ref().map_or(0, Bytes::len), Ordering::Relaxed);
         let is_last = piece.is_none();
         if parser.send(piece).await.is_err() || is_last {
             return Ok(());

@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use portolan_server::BlockedResponse;
@@ -133,7 +134,7 @@ impl UrlFollower {
                 self.stored_at.as_ref() == Some(path) && tokio::fs::metadata(path).await.is_ok()
             }
         };
-        let _turn = context.download_turn.lock().await;
+        let mut turn = Some(context.download_turn.lock().await);
         let download = ListDownload {
             url: &self.url,
             hosts: &settings.hosts,
@@ -145,8 +146,9 @@ impl UrlFollower {
             store: path.as_deref(),
             allowance: self.updater.share.allowance(),
             tasks: &context.tasks,
+            received: AtomicUsize::new(0),
         };
-        match download.run().await? {
+        match download.run(&mut turn).await? {
             Some(downloaded) => self.replace(downloaded, path).await?,
             None => {
                 self.updater.problems.replace(LIST_NOT_STORED, None);
