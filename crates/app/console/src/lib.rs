@@ -32,6 +32,7 @@ mod http;
 mod page;
 mod queries;
 mod records;
+mod scan;
 mod sources;
 mod status;
 mod text;

@@ -20,12 +20,12 @@ use self::hidden::TableRecordsOfName;
 use self::owner::owner;
 use self::search::RecordFilterMatcher;
 use self::zones::ZoneRecords;
-use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::api::{RecordItem, RecordProvenance};
 use crate::dynamic::zones::ListedDynamicZone;
 use crate::http::list::ListPage;
 use crate::http::{json, parameters};
+use crate::{Console, scan};
 
 impl Console {
     /// Returns the requested records with an entity tag, or "not modified" if the client's tag is
@@ -70,11 +70,7 @@ impl Console {
             return RecordPageBuilder::new(&filter).finish();
         };
         let snapshot = self.0.server.table().load_full();
-        // This takes tens of milliseconds for 100,000 names, so it must not block the other
-        // endpoints.
-        let page = tokio::task::spawn_blocking(move || {
-            build_page(&listing, &snapshot, &filter, &layout, &host)
-        });
+        let page = scan::run(move || build_page(&listing, &snapshot, &filter, &layout, &host));
         // The task is not expected to fail.
         let nothing = || RecordPageBuilder::new(&RecordFilter::default()).finish();
         page.await.unwrap_or_else(|_| nothing())

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use portolan_table::{NameCounts, RecordSourceGroup};
 
-use crate::Console;
 use crate::api::RecordSourceItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
 use crate::http::parameters::UrlParameterError;
 use crate::status::etcd;
 use crate::text::format_timestamp;
+use crate::{Console, scan};
 
 /// The kind and name that identify a source.
 type RecordSourceKey = (&'static str, Arc<str>);
@@ -30,7 +30,7 @@ impl Console {
         let (name_counts, _) = self.0.builder.counts().await;
         let mut items = self.all_sources(&name_counts);
         let layout = Arc::clone(&self.0.active_config.load());
-        let zones = tokio::task::spawn_blocking(move || zones::sources(&layout));
+        let zones = scan::run(move || zones::sources(&layout));
         items.extend(zones.await.unwrap_or_default());
         let list = ListPage::paginate(items, &page, |source| {
             format!("{} {}", source.kind, source.name)

@@ -7,19 +7,13 @@ use portolan_dynupdate::DynamicRrset;
 use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use portolan_zone::{Zone, read_rdata, type_name, value_text};
-use tokio::sync::Semaphore;
 
 use super::failure::RecordFailure;
 use super::input::domain_name;
 use super::requests::path_segment;
 use super::zones::ListedDynamicZone;
-use crate::Console;
 use crate::http::parameters::{UrlParameterError, expect_none};
-
-/// The number of exports that are formatted at the same time. Further requests wait.
-const MAX_CONCURRENT_EXPORTS: usize = 2;
-
-static EXPORTS: Semaphore = Semaphore::const_new(MAX_CONCURRENT_EXPORTS);
+use crate::{Console, scan};
 
 impl Console {
     /// Responds with a zone file from which the `file` property of `dynupdate` can seed a zone.
@@ -39,13 +33,7 @@ impl Console {
         let served = blocks.find_map(|block| block.zones.enclosing(&apex)?.content.ok());
         let served = served.ok_or_else(|| RecordFailure::not_loaded(&apex))?;
         let handle = zone.handle.clone();
-        // A large zone takes too long for the thread that all endpoints share.
-        // The work holds the permit, because it continues if the client disconnects.
-        let permit = EXPORTS.acquire().await;
-        let text = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            zone_file(&served, &handle.all_rrsets())
-        });
+        let text = scan::run(move || zone_file(&served, &handle.all_rrsets()));
         let text = text.await.map_err(|error| RecordFailure::Server {
             status: 500,
             detail: format!("the export was interrupted: {error}"),

@@ -19,7 +19,6 @@ use super::{
     QueryFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts, kubernetes,
     split,
 };
-use crate::ConsoleHandles;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::active::inspector::RecordSourceInspector;
@@ -32,6 +31,7 @@ use crate::sources::zones;
 use crate::status::members::is_member_unreachable;
 use crate::status::upstreams::failure;
 use crate::text::{display_name, elapsed_since};
+use crate::{ConsoleHandles, scan};
 
 /// The data collected to explain one query.
 pub(crate) struct CollectedQueryFacts {
@@ -564,7 +564,7 @@ impl QueryFactCollector<'_> {
                     is_member_unreachable: is_member_unreachable(self.handles, source),
                 }
             });
-        let similar = tokio::task::spawn_blocking(move || similar_names(&name, &listing));
+        let similar = scan::run(move || similar_names(&name, &listing));
         if let Ok((names, has_siblings)) = similar.await {
             facts.similar = names;
             let unreachable_since = self
