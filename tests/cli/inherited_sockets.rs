@@ -1,14 +1,16 @@
 //! Tests a server on sockets that it inherits through `LISTEN_FDS`, as from systemd.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
-use std::process::Child;
+use std::process::{Child, Command};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::socket::{setsockopt, sockopt};
@@ -19,6 +21,8 @@ use portolan_testkit::program;
 use portolan_testkit::wait::{eventually, pause};
 use tempfile::TempDir;
 
+use super::fixture::{BINARY, run_to_completion};
+use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 
 /// The address that every test name has.
@@ -35,6 +39,16 @@ struct ActivatedServer {
 
 impl ActivatedServer {
     fn start(corefile: &str, first: impl AsFd, second: impl AsFd) -> anyhow::Result<Self> {
+        Self::start_with(corefile, &[], first, second)
+    }
+
+    /// Starts a server with additional environment variables.
+    fn start_with(
+        corefile: &str,
+        variables: &[(&str, &OsStr)],
+        first: impl AsFd,
+        second: impl AsFd,
+    ) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         fs::write(directory.path().join("Corefile"), corefile)?;
         let duplicate =
@@ -43,6 +57,7 @@ impl ActivatedServer {
         let script = "LISTEN_PID=$$ LISTEN_FDS=2 exec \"$0\" 3<&0 4<&1 </dev/null >log 2>&1";
         let child = program::command("sh")
             .args(["-c", script, env!("CARGO_BIN_EXE_portolan")])
+            .envs(variables.iter().copied())
             .current_dir(directory.path())
             .stdin(duplicate(&first)?)
             .stdout(duplicate(&second)?)
@@ -157,6 +172,79 @@ fn a_missing_socket_is_opened_and_an_unused_one_is_reported() -> anyhow::Result<
         ensure!(client.query("local.example", RecordType::A)?.answers.len() == 1);
     }
     Ok(())
+}
+
+#[test]
+fn the_log_names_the_only_address_of_the_inherited_sockets() -> anyhow::Result<()> {
+    let (udp, tcp) = sockets()?;
+    let address = udp.local_addr()?;
+    let corefile = corefile(address.port(), "").replace("bind 127.0.0.1", "");
+    let server = ActivatedServer::start(&corefile, &udp, &tcp)?;
+    server.await_log(&format!("DNS is listening on {address} (UDP and TCP)"))
+}
+
+#[test]
+fn bind_beside_a_socket_for_all_addresses_names_that_socket() -> anyhow::Result<()> {
+    let port = free_port();
+    let (udp, tcp) = (
+        UdpSocket::bind(("0.0.0.0", port))?,
+        TcpListener::bind(("0.0.0.0", port))?,
+    );
+    let server = ActivatedServer::start(&corefile(port, ""), &udp, &tcp)?;
+    server.await_log(&format!("The inherited socket 0.0.0.0:{port} has the port"))?;
+    server.await_log(&format!("ListenDatagram=127.0.0.1:{port}"))
+}
+
+#[test]
+fn a_server_that_switches_users_reads_its_state_before_it_answers() -> anyhow::Result<()> {
+    program::require_root()?;
+    let (upstream, (udp, tcp)) = (ScriptedUpstream::answering(300)?, sockets()?);
+    let (address, state) = (udp.local_addr()?, TempDir::new()?);
+    let (port, seed) = (address.port(), state.path().join("seed"));
+    fs::write(
+        &seed,
+        format!("@ 60 SOA ns admin 1 60 60 600 60\n@ NS ns.example.net.\nwww A {ADDRESS}\n"),
+    )?;
+    std::os::unix::fs::chown(state.path(), Some(1000), None)?;
+    let corefile = corefile(port, &format!("blocklist\nforward . {}", upstream.addr()))
+        + &format!(
+            "example.org:{port} {{\nbind 127.0.0.1\ndynupdate {{\nfile {}\n}}\n}}\n",
+            seed.display()
+        );
+    let variables = [
+        ("PORTOLAN_USER", OsStr::new("1000")),
+        ("STATE_DIRECTORY", state.path().as_os_str()),
+    ];
+    let start = || ActivatedServer::start_with(&corefile, &variables, &udp, &tcp);
+    let server = start()?;
+    server.await_log("Portolan-")?;
+    let mut deny = Command::new(BINARY);
+    deny.args([
+        "block",
+        "deny",
+        "games.example",
+        "--at",
+        &format!("portolan/{port}"),
+    ]);
+    run_to_completion(deny, "")?.ensure_code(0)?;
+    server.stop()?;
+
+    // These queries wait in the socket while no server runs.
+    let blocked = LoadPlan::new("games.example", 200, Duration::from_mins(2));
+    let blocked = LoadGenerator::start(address, &blocked, |_, response| {
+        let is_blocked = response.rcode == ResponseCode::NXDomain;
+        is_blocked
+            .then_some(())
+            .ok_or_else(|| format!("{response:?}"))
+    })?;
+    let loads = [blocked, load(address, "www.example.org", 200)?];
+    ensure!(eventually(|| loads.iter().all(|load| load.sent() >= 10)));
+    let server = start()?;
+    server.await_log("Portolan-")?;
+    loads
+        .map(LoadGenerator::stop)
+        .iter()
+        .try_for_each(|report| report.ensure_all_correct(10))
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 
 use portolan_corefile::location::ConfigLocation;
 use portolan_proto::Name;
@@ -38,6 +39,25 @@ impl ListenerConfigLocations {
             &port.to_string(),
             "by changing the server block in the Corefile (for example .:5354), or with -dns.port \
              5354 if the block has no port",
+        );
+        located_error(
+            self.listeners.get(&error.addr),
+            format_args!("Listen: {error}"),
+            &remedy,
+        )
+    }
+
+    /// Builds the error for a listener with `bind`, whose port is held by the inherited socket for all
+    /// addresses at `bound`.
+    pub(crate) fn inherited_socket_error(
+        &self,
+        error: &portolan_server::BindError,
+        bound: SocketAddr,
+    ) -> anyhow::Error {
+        let remedy = format!(
+            "\nThe inherited socket {bound} has the port on all addresses. Remove `bind`, or list the \
+             same addresses in the socket unit, as in ListenDatagram={0} and ListenStream={0}",
+            error.addr
         );
         located_error(
             self.listeners.get(&error.addr),

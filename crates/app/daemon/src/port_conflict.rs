@@ -4,7 +4,7 @@ use std::io;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use portolan_server::{BindError, ListenAddr, ListenScheme};
+use portolan_server::{BindError, ListenAddr, ListenScheme, Server};
 use portolan_telemetry::admin;
 use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 
@@ -49,8 +49,18 @@ pub(crate) fn check<'a>(
 }
 
 /// Returns the error for a DNS listener that cannot be opened, with its configuration location and
-/// a remedy. The remedy is specific if systemd-resolved holds the port.
-pub(crate) fn dns_error(locations: &ListenerConfigLocations, error: &BindError) -> anyhow::Error {
+/// a remedy. The remedy is specific if an inherited socket or systemd-resolved holds the port.
+pub(crate) fn dns_error(
+    server: &Server,
+    locations: &ListenerConfigLocations,
+    error: &BindError,
+) -> anyhow::Error {
+    let mut inherited = server.inherited_addresses(error.addr.port).into_iter();
+    if error.source.kind() == ErrorKind::AddrInUse
+        && let Some(bound) = inherited.find(|bound| bound.ip().is_unspecified())
+    {
+        return locations.inherited_socket_error(error, bound);
+    }
     let described = locations.dns_error(error);
     let is_taken = error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
     let sockets = || std::fs::read_to_string(PROC_NET_UDP).unwrap_or_default();

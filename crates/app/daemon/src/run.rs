@@ -165,7 +165,9 @@ impl Supervisor {
         let readiness = Readiness::default();
         let services = SharedServices::new(&metrics, &readiness, queries.handle(), sockets)?;
         if privilege_drop.is_some() {
+            // The ports are opened as root, but stored rules and records are read as the final user.
             services.state_directory.hold();
+            services.server.hold_queries();
         }
         let admin_services = AdminServices {
             metrics: metrics.clone(),
@@ -211,8 +213,10 @@ impl Supervisor {
         services.sources.has_final_user.send_replace(true);
         services.state_directory.release();
         services.settings.open_if_requested().await;
+        services.blocklists.apply_settings();
         let databases = services.dynupdate.wait_for_databases().await;
         databases.map_err(crate::dynupdate::start_error)?;
+        services.server.release_queries();
         banner(&zones);
         supervisor.counters.loaded(&supervisor.digests.current);
         Ok(supervisor)
@@ -279,9 +283,10 @@ impl Supervisor {
             .and_then(|()| self.admin.prepare(&endpoints))
             .map_err(|error| locations.admin_error(error))
             .and_then(|admin| {
-                let dns = self.services.server.prepare(routings);
+                let server = &self.services.server;
+                let dns = server.prepare(routings);
                 Ok((
-                    dns.map_err(|error| port_conflict::dns_error(&locations, &error))?,
+                    dns.map_err(|error| port_conflict::dns_error(server, &locations, &error))?,
                     admin,
                 ))
             });

@@ -6,6 +6,7 @@ pub mod bind;
 pub(crate) mod connection;
 pub(crate) mod connections;
 pub(crate) mod discovery;
+pub(crate) mod gate;
 pub(crate) mod handshakes;
 pub(crate) mod https;
 pub(crate) mod inherited;

@@ -1,8 +1,8 @@
 //! The server's listeners, and their reconfiguration while it runs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::UdpSocket;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::net::{SocketAddr, UdpSocket};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fmt, thread};
@@ -18,6 +18,7 @@ use crate::clock::now;
 use crate::listen::address::ListenerSockets;
 use crate::listen::connection::ListenerContext;
 use crate::listen::connections::ConnectionRegistry;
+use crate::listen::gate::ServingGate;
 use crate::listen::handshakes::HandshakeLimiter;
 use crate::listen::udp::UdpWorker;
 use crate::listen::{problems, quic, tcp};
@@ -45,6 +46,8 @@ pub struct Server {
     /// The default number of UDP workers per listener.
     workers: usize,
     inherited: InheritedSockets,
+    /// The gate of [`Self::hold_queries`], if that was called.
+    gate: OnceLock<Arc<ServingGate>>,
     /// Reports the inherited sockets that no listener uses.
     reporter: ProblemReporter,
     listeners: Mutex<BTreeMap<ListenAddr, ActiveListener>>,
@@ -99,6 +102,7 @@ impl Server {
             limits,
             workers: workers.max(1),
             inherited: InheritedSockets::default(),
+            gate: OnceLock::new(),
             reporter: ProblemReporter::new(),
             listeners: Mutex::default(),
             stopped: Mutex::default(),
@@ -109,6 +113,19 @@ impl Server {
     #[must_use]
     pub fn with_inherited_sockets(self, inherited: InheritedSockets) -> Self {
         Self { inherited, ..self }
+    }
+
+    /// Makes the listeners that start from now on leave their queries in the kernel, until
+    /// [`Self::release_queries`] is called. This has an effect only once.
+    pub fn hold_queries(&self) {
+        self.gate.get_or_init(Arc::default);
+    }
+
+    /// Lets the listeners answer the queries that have waited, and all later ones.
+    pub fn release_queries(&self) {
+        if let Some(gate) = self.gate.get() {
+            gate.open();
+        }
     }
 
     /// Opens the sockets of the listeners that do not exist yet.
@@ -217,6 +234,14 @@ impl Server {
         self.lock().keys().copied().collect()
     }
 
+    /// Returns the addresses of the inherited sockets on `port`.
+    pub fn inherited_addresses(&self, port: u16) -> BTreeSet<SocketAddr> {
+        self.inherited
+            .addresses()
+            .filter(|bound| bound.port() == port)
+            .collect()
+    }
+
     /// Returns the record table.
     pub fn table(&self) -> &Arc<RecordTable> {
         &self.shared.table
@@ -275,8 +300,7 @@ impl Server {
         let (udp, workers) = if addr.scheme == ListenScheme::Quic {
             let udp: Vec<_> = sockets.udp.into_iter().map(Arc::new).collect();
             for socket in &udp {
-                self.queries
-                    .run(quic::listen(Arc::clone(&context), Arc::clone(socket)));
+                self.run_listener(quic::listen(Arc::clone(&context), Arc::clone(socket)));
             }
             (udp, Vec::new())
         } else {
@@ -294,7 +318,7 @@ impl Server {
             (0..).zip(sockets.udp).filter_map(start).unzip()
         };
         for socket in sockets.tcp {
-            self.queries.run(tcp::listen(Arc::clone(&context), socket));
+            self.run_listener(tcp::listen(Arc::clone(&context), socket));
         }
         ActiveListener {
             routing,
@@ -335,7 +359,25 @@ impl Server {
             stop: stop.clone(),
         };
         let thread = thread::Builder::new().name(format!("udp{addr}/{index}"));
-        Ok((socket, thread.spawn(move || worker.run())?))
+        let gate = self.gate.get().cloned();
+        let run = move || {
+            if let Some(gate) = gate {
+                gate.wait_blocking();
+            }
+            worker.run();
+        };
+        Ok((socket, thread.spawn(run)?))
+    }
+
+    /// Starts the task that accepts the connections of one socket.
+    fn run_listener(&self, listen: impl Future<Output = ()> + Send + 'static) {
+        let gate = self.gate.get().cloned();
+        self.queries.run(async move {
+            if let Some(gate) = gate {
+                gate.wait().await;
+            }
+            listen.await;
+        });
     }
 
     /// Returns whether a stopped listener still holds a socket on `port`.

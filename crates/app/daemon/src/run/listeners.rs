@@ -25,8 +25,16 @@ impl LoggedListeners {
                 ListenScheme::Quic => "QUIC",
             };
             let port = listener.port;
+            let inherited = server.inherited_addresses(port);
+            let is_specific = |bound: &SocketAddr| !bound.ip().is_unspecified();
             match listener.ip.filter(|ip| !ip.is_unspecified()) {
                 Some(_) => tracing::info!("DNS is listening on {listener} ({protocol})"),
+                // A listener that has inherited sockets opens none for the other addresses.
+                None if !inherited.is_empty() && inherited.iter().all(is_specific) => {
+                    for bound in inherited {
+                        tracing::info!("DNS is listening on {bound} ({protocol})");
+                    }
+                }
                 None => {
                     tracing::info!("DNS is listening on port {port} of all addresses ({protocol})");
                 }

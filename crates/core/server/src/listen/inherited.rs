@@ -99,6 +99,12 @@ impl InheritedSockets {
         Ok(Some(sockets))
     }
 
+    /// Iterates over the addresses of all sockets.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        let udp = self.udp.iter().map(|(bound, _)| *bound);
+        udp.chain(self.tcp.iter().map(|(bound, _)| *bound))
+    }
+
     /// Iterates over the sockets that none of `listeners` serves.
     pub(crate) fn unused(
         &self,
