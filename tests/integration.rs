@@ -25,5 +25,6 @@ mod publish;
 mod querylog;
 mod releases;
 mod server;
+mod situations;
 mod soak;
 mod support;

@@ -1,0 +1,63 @@
+//! Tests of `forward` during a reload, and behind another `forward`.
+
+use std::thread;
+
+use anyhow::{Context as _, ensure};
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RecordType;
+use portolan_proto::Rcode;
+use portolan_testkit::process::Signal;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
+
+use crate::dns::answer::rcode;
+use crate::dns::upstream::{ScriptedUpstream, after};
+use crate::server::TestServer;
+use crate::support::dig;
+
+#[test]
+fn a_query_on_an_upstream_connection_outlives_a_reload() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        after(500, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
+    })?;
+    let server = TestServer::start(&format!(".:@dns {{\nforward . {}\n}}\n", upstream.addr()))?;
+    let client = server.tcp();
+    let waiting = thread::spawn(move || client.query("slow.example", RecordType::A));
+    ensure!(eventually(|| upstream.count() > 0));
+    server.process.signal(Signal::SIGHUP)?;
+    let response = waiting.join().ok().context("the client panicked")??;
+    assert_eq!(rcode(&response), ResponseCode::NoError);
+    server.await_count("Reloading complete", 1)
+}
+
+#[test]
+fn allow_from_applies_to_a_forward_that_next_reaches() -> anyhow::Result<()> {
+    let first = ScriptedUpstream::start(|query| {
+        ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send()
+    })?;
+    let office = ScriptedUpstream::answering(60)?;
+    let server = TestServer::start(&format!(
+        ".:@dns {{\nbind 127.0.0.1\ncache\n\
+         template IN A alias.example {{\nanswer \"alias.example. 60 IN CNAME target.example.\"\n}}\n\
+         forward . {} {{\nnext NXDOMAIN\n}}\nforward . {} {{\nallow_from 127.0.0.2/32\n}}\n}}\n",
+        first.addr(),
+        office.addr()
+    ))?;
+    for name in ["wiki.example", "alias.example"] {
+        for transport in ["+notcp", "+tcp"] {
+            for (client, is_allowed) in [
+                ("127.0.0.3", false),
+                ("127.0.0.2", true),
+                ("127.0.0.3", false),
+            ] {
+                let text = dig(server.addr(), &["-b", client, transport, name])?;
+                ensure!(text.contains("192.0.2.1") == is_allowed, "{client}: {text}");
+                ensure!(is_allowed || text.contains("NXDOMAIN"), "{client}: {text}");
+            }
+        }
+    }
+    Ok(())
+}
