@@ -8,6 +8,10 @@ tools=$PWD/target/tools
 cargo_programs=${CARGO_HOME:-$HOME/.cargo}/bin
 export PATH="$tools/bin:$cargo_programs:$PATH:/usr/sbin:/sbin"
 export PIP_ROOT_USER_ACTION=ignore
+# Where the tests look for programs, whatever the user's PATH is.
+test_path=$tools/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
+[[ ! -e target || -w target ]] || fail "target belongs to another user; run: sudo chown -R $(id -un) $PWD/target"
 
 scratch=$(mktemp --directory)
 trap 'rm -rf "$scratch"' EXIT
@@ -19,8 +23,11 @@ say() { printf '== %s\n' "$*"; }
 has() { command -v "$1" >/dev/null; }
 
 as_root() {
-    if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
+    if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo --preserve-env=http_proxy,https_proxy,no_proxy "$@"; fi
 }
+
+# Returns whether the first version is at most the second.
+is_at_most() { printf '%s\n' "$1" "$2" | sort --version-sort --check=quiet; }
 
 # Sets `missing` to the packages whose program, or file with an absolute path, is not there, and fails if there are none.
 #
@@ -29,7 +36,7 @@ find_missing() {
     local pair
     missing=()
     for pair in "$@"; do
-        [[ $pair == /* && -e ${pair%%=*} ]] || has "${pair%%=*}" || missing+=("${pair#*=}")
+        [[ $pair == /* && -e ${pair%%=*} ]] || PATH=$test_path has "${pair%%=*}" || missing+=("${pair#*=}")
     done
     [ "${#missing[@]}" -gt 0 ] || return 1
     has apt-get || fail "this is not Debian; please install what Debian calls ${missing[*]}"
@@ -40,6 +47,7 @@ find_missing() {
 #   install_packages PROGRAM=PACKAGE...
 install_packages() {
     find_missing "$@" || return 0
+    [ "$(id -u)" -eq 0 ] || has sudo || fail "sudo is missing; as root, run: apt-get install ${missing[*]}"
     say "Installing these Debian packages on this machine, with their dependencies: ${missing[*]}"
     as_root apt-get update -qq
     as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove "${missing[@]}" >/dev/null
@@ -148,27 +156,36 @@ link_program() {
 }
 
 # Installs a Rust program beside Cargo: conda-forge's build, a build from PyPI if one is named, or else from its source.
-# These programs do little work, so they are not optimized.
+# These programs do little work, so they are not optimized. One that is older than VERSION is replaced.
 #
-#   rust_program PROGRAM [CONDA_PACKAGE PYPI_PACKAGE]
+#   rust_program PROGRAM [VERSION PYPI_PACKAGE]
 rust_program() {
-    if has "$1"; then return; fi
+    if has "$1" && is_at_most "${2:-0}" "$("$1" --version | awk 'NR == 1 { print $2 }')"; then return; fi
     say "Installing $1 into $cargo_programs"
-    if conda_program "$1" "${2:-$1}" "$cargo_programs" 2>/dev/null; then return; fi
-    if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3"; then
+    if conda_program "$1" "$1${2:+>=$2}" "$cargo_programs" 2>/dev/null; then return; fi
+    if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3>=$2"; then
         install -D "$scratch/pip-$1/bin/$1" "$cargo_programs/$1"
     else
-        cargo install --locked --quiet --debug --config profile.dev.debug=false "$1"
+        cargo install --locked --force --quiet --debug --config profile.dev.debug=false "$1"
     fi
 }
 
 # Returns whether Rust is as new as Cargo.toml asks for.
 has_recent_rust() {
     has cargo && has rustc || return 1
-    local required found
-    required=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-    found=$(rustc --version | cut -d' ' -f2)
-    printf '%s\n' "$required" "$found" | sort --version-sort --check=quiet
+    is_at_most "$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)" "$(rustc --version | cut -d' ' -f2)"
+}
+
+# Prints Rust's name for the system that a C compiler builds for. The compiler knows it better than the kernel does,
+# because a 32-bit Raspberry Pi OS runs a 64-bit kernel.
+#
+#   rust_host "$(cc -dumpmachine)"
+rust_host() {
+    case $1 in
+    arm*) echo armv7-unknown-linux-gnueabihf ;;
+    *musl) echo "${1%%-*}-unknown-linux-musl" ;;
+    *) echo "${1%%-*}-unknown-linux-gnu" ;;
+    esac
 }
 
 # Installs or updates Rust with rustup.
@@ -179,10 +196,11 @@ rust_toolchain() {
     if has rustup; then
         rustup update "$toolchain"
     else
-        installer=https://static.rust-lang.org/rustup/dist/$(uname -m | sed s/armv7l/armv7/)-unknown-$(cc -dumpmachine | grep -o 'linux.*')/rustup-init
+        installer=https://static.rust-lang.org/rustup/dist/$(rust_host "$(cc -dumpmachine)")/rustup-init
         download "$installer" "$installer.sha256" "$scratch/rustup-init"
-        chmod +x "$scratch/rustup-init"
-        "$scratch/rustup-init" -y --no-modify-path --profile minimal --component clippy,rustfmt --default-toolchain "$toolchain"
+        # The directory for temporary files may not allow programs to run.
+        install -D "$scratch/rustup-init" "$tools/rustup-init"
+        "$tools/rustup-init" -y --no-modify-path --profile minimal --component clippy,rustfmt --default-toolchain "$toolchain"
     fi
     hash -r
     has_recent_rust || fail "the default Rust toolchain is older than Cargo.toml asks for; run: rustup default $toolchain"

@@ -37,6 +37,8 @@ const RESERVED: [&str; 8] = [
 fn no_shipped_file_has_a_name_that_someone_else_could_register() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut git = program::command("git");
+    // Root runs the tests in a clone that belongs to another user.
+    git.args(["-c", "safe.directory=*"]);
     git.args(["ls-files", "--", ":!tests", ":!*/tests/*", ":!*/tests.rs"]);
     let files = succeed(git.current_dir(root))?;
     ensure!(files.lines().any(|file| file == "deploy/compose/host.yml"));

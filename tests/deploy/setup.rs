@@ -64,6 +64,34 @@ fn a_download_must_match_its_checksum() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn rustup_is_chosen_by_the_system_of_the_c_compiler() -> anyhow::Result<()> {
+    let checkout = tempfile::tempdir()?;
+    for (compiler, host) in [
+        ("x86_64-linux-gnu", "x86_64-unknown-linux-gnu"),
+        ("aarch64-redhat-linux", "aarch64-unknown-linux-gnu"),
+        ("x86_64-alpine-linux-musl", "x86_64-unknown-linux-musl"),
+        ("arm-linux-gnueabihf", "armv7-unknown-linux-gnueabihf"),
+    ] {
+        let output = run_installers(checkout.path(), &format!("rust_host {compiler}"))?;
+        assert_eq!(String::from_utf8(output.stdout)?.trim(), host);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_program_that_the_tests_would_not_find_is_missing() -> anyhow::Result<()> {
+    let checkout = tempfile::tempdir()?;
+    write_script(&checkout.path().join("home/bin/sampled"), "true")?;
+
+    let commands =
+        "PATH=$PWD/home/bin:$PATH; find_missing sampled=sample sh=dash; echo ${missing[*]}";
+    let output = run_installers(checkout.path(), commands)?;
+
+    assert_eq!(String::from_utf8(output.stdout)?, "sample\n");
+    Ok(())
+}
+
 /// Runs shell commands in `checkout`, with the functions of scripts/installers.sh.
 fn run_installers(checkout: &Path, commands: &str) -> anyhow::Result<Output> {
     let script = format!(
