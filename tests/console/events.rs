@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use portolan_testkit::http;
 use portolan_testkit::http::HttpRequest;
 use portolan_testkit::wait::{clock, eventually, time_limit};
@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::for_this_build;
 use crate::server::TestServer;
+use crate::support::portolan;
 
 /// A server with names of a file.
 const COREFILE: &str = ".:@dns {
@@ -126,6 +127,39 @@ fn clients_receive_live_and_missed_events() -> anyhow::Result<()> {
             return Ok(());
         }
     }
+}
+
+#[test]
+fn query_events_arrive_while_names_keep_changing() -> anyhow::Result<()> {
+    let state = tempfile::tempdir()?;
+    let corefile = COREFILE.replace(
+        "hosts.txt",
+        "hosts.txt\nquerylog\nconsole {\ntoken_file token\n}",
+    );
+    let command = portolan()
+        .env("STATE_DIRECTORY", &state.path().to_string_lossy())
+        .file("token", "a-token-for-the-event-stream-of-this-test")
+        .file("hosts.txt", "192.0.2.1 first.example.org\n");
+    let server = TestServer::launch(command, &corefile)?;
+    let bearer = "Authorization: Bearer a-token-for-the-event-stream-of-this-test";
+    let mut listener =
+        EventStreamClient::start(server.ports.health, "?only=change,query", &[bearer])?
+            .ok()
+            .context("refused")?;
+    server.ports.address("first.example.org")?;
+    // Each change follows the event of the one before it, well within the delay of query events.
+    for number in 0..100 {
+        write(&server, &format!("192.0.2.1 n{number}.example.org\n"))?;
+        loop {
+            let (kind, _, data) = listener.next()?.context("the end")?;
+            if kind == "query" {
+                return Ok(());
+            } else if data["name"] == format!("n{number}.example.org.") {
+                break;
+            }
+        }
+    }
+    bail!("no query event arrived during 100 changes")
 }
 
 #[test]

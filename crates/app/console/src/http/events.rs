@@ -1,9 +1,10 @@
 //! The API's stream of server-sent events.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::time::Duration;
 
-use portolan_querylog::{HistoryFollower, LoggedQuery};
+use portolan_querylog::HistoryFollower;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, ServerSentEvent};
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -26,8 +27,6 @@ struct EventSubscriber {
     console: Console,
     /// The event kinds that the client subscribed to.
     kinds: BTreeSet<&'static str>,
-    /// The ID of the last name change (addition or removal) that was sent to the client.
-    last_change_id: u64,
     events: mpsc::Sender<ServerSentEvent>,
 }
 
@@ -61,11 +60,11 @@ impl Console {
         let subscriber = EventSubscriber {
             console: self.clone(),
             kinds,
-            // An ID that has not been assigned yet comes from an earlier process.
-            last_change_id: last.filter(|last| *last <= count).unwrap_or(count),
             events,
         };
-        let stream = subscriber.run(queries);
+        // An ID that has not been assigned yet comes from an earlier process.
+        let last_change_id = last.filter(|last| *last <= count).unwrap_or(count);
+        let stream = subscriber.run(queries, last_change_id);
         let stream = self.0.stop.clone().run_until_cancelled_owned(stream);
         self.0.tasks.spawn(stream);
         AdminResponse::Events(receiver)
@@ -74,54 +73,54 @@ impl Console {
 
 impl EventSubscriber {
     /// Sends events until the client disconnects.
-    async fn run(mut self, mut queries: Option<HistoryFollower>) {
-        let mut count = self.console.0.builder.change_log().count();
-        // Send missed changes immediately.
-        count.mark_changed();
+    async fn run(self, queries: Option<HistoryFollower>, last_change_id: u64) {
+        // Each kind has its own loop, so that frequent events of one do not interrupt another.
+        tokio::select! {
+            () = self.events.closed() => {}
+            _ = self.send_statuses(), if self.kinds.contains("status") => {}
+            _ = self.send_changes(last_change_id), if self.kinds.contains("change") => {}
+            _ = self.send_queries(queries) => {}
+        }
+    }
+
+    async fn send_statuses(&self) -> Result<Infallible, SubscriberDisconnected> {
         let mut ticks = tokio::time::interval(STATUS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let sent = tokio::select! {
-                () = self.events.closed() => Err(SubscriberDisconnected),
-                _ = ticks.tick(), if self.kinds.contains("status") => self.send_status().await,
-                Ok(()) = count.changed(), if self.kinds.contains("change") => {
-                    self.send_changes().await
-                }
-                entries = next_queries(&mut queries) => self.send_queries(&entries).await,
-            };
-            if sent.is_err() {
-                return;
+            ticks.tick().await;
+            let status = self.console.status().await;
+            self.send("status", None, &status).await?;
+        }
+    }
+
+    /// Sends an event for each addition or removal of a name after the one with `last_id`.
+    async fn send_changes(&self, mut last_id: u64) -> Result<Infallible, SubscriberDisconnected> {
+        let log = self.console.0.builder.change_log();
+        let mut count = log.count();
+        loop {
+            let host = self.console.host();
+            for entry in log.since(last_id) {
+                let item = change_item(&entry, &host);
+                self.send("change", Some(entry.id), &item).await?;
+                last_id = entry.id;
+            }
+            count.changed().await.map_err(|_| SubscriberDisconnected)?;
+        }
+    }
+
+    /// Sends an event for each new entry of the query log, if the client has subscribed to them.
+    async fn send_queries(
+        &self,
+        follower: Option<HistoryFollower>,
+    ) -> Result<Infallible, SubscriberDisconnected> {
+        let Some(mut follower) = follower else {
+            return std::future::pending().await;
+        };
+        loop {
+            for entry in follower.next_entries().await {
+                self.send("query", None, &entry).await?;
             }
         }
-    }
-
-    async fn send_status(&self) -> Result<(), SubscriberDisconnected> {
-        let status = self.console.status().await;
-        self.send("status", None, &status).await
-    }
-
-    async fn send_queries(&self, entries: &[LoggedQuery]) -> Result<(), SubscriberDisconnected> {
-        for entry in entries {
-            self.send("query", None, entry).await?;
-        }
-        Ok(())
-    }
-
-    /// Sends an event for each change since the last one sent.
-    async fn send_changes(&mut self) -> Result<(), SubscriberDisconnected> {
-        let host = self.console.host();
-        for entry in self
-            .console
-            .0
-            .builder
-            .change_log()
-            .since(self.last_change_id)
-        {
-            let item = change_item(&entry, &host);
-            self.send("change", Some(entry.id), &item).await?;
-            self.last_change_id = entry.id;
-        }
-        Ok(())
     }
 
     /// Sends one event, waiting for room in the client's queue.
@@ -134,13 +133,5 @@ impl EventSubscriber {
         let data = json(payload);
         let sent = self.events.send(ServerSentEvent { kind, id, data }).await;
         sent.map_err(|_| SubscriberDisconnected)
-    }
-}
-
-/// Waits for new entries of the query log, or forever if the client has not subscribed to them.
-async fn next_queries(follower: &mut Option<HistoryFollower>) -> Vec<LoggedQuery> {
-    match follower {
-        Some(follower) => follower.next_entries().await,
-        None => std::future::pending().await,
     }
 }
