@@ -24,6 +24,7 @@ use tempfile::TempDir;
 use super::fixture::{BINARY, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
+use crate::support::portolan;
 
 /// The address that every test name has.
 const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
@@ -254,4 +255,10 @@ fn a_descriptor_that_is_no_socket_stops_the_start() -> anyhow::Result<()> {
     let mut server = ActivatedServer::start(&corefile, &udp, File::open("/dev/null")?)?;
     ensure!(server.child.wait()?.code() == Some(1));
     server.await_log("descriptor 4 is neither a UDP nor a TCP socket")
+}
+
+#[test]
+fn descriptors_are_not_taken_without_listen_pid() -> anyhow::Result<()> {
+    let command = portolan().env("LISTEN_FDS", "2");
+    TestServer::launch(command, ".:@dns {\nwhoami\n}\n")?.end()
 }

@@ -10,8 +10,12 @@ const FIRST_DESCRIPTOR: usize = 3;
 /// Takes the sockets that `LISTEN_FDS` announces. This changes the environment, so call it before
 /// any thread starts.
 pub(crate) fn inherited_sockets() -> anyhow::Result<InheritedSockets> {
-    let mut passed = ListenFd::from_env();
     let mut sockets = InheritedSockets::default();
+    // Without `LISTEN_PID`, the descriptors may be meant for a parent. `ListenFd` would take them.
+    if std::env::var_os("LISTEN_PID").is_none_or(|pid| pid.is_empty()) {
+        return Ok(sockets);
+    }
+    let mut passed = ListenFd::from_env();
     for index in 0..passed.len() {
         let descriptor = FIRST_DESCRIPTOR + index;
         let added = if let Ok(Some(socket)) = passed.take_udp_socket(index) {
