@@ -4,6 +4,7 @@ mod index;
 mod names;
 mod options;
 mod setup;
+mod soa;
 
 use std::str::FromStr as _;
 use std::sync::Arc;
@@ -137,6 +138,8 @@ struct ResponseRewrites {
     changes: Vec<ResponseRewrite>,
     /// The rules for CNAME targets, in configuration order.
     aliases: Vec<CnameTargetRewrite>,
+    /// The name that the client asked for, if a rule has replaced it.
+    original_name: Option<Name>,
 }
 
 /// One change that a `rewrite` rule makes to a response.
@@ -227,6 +230,9 @@ impl QueryFilter for RewriteFilter {
                 "a rewrite rule produced the invalid name {name:?}"
             ));
         };
+        if qname.as_wire() != query.qname.as_wire() {
+            undo.original_name = Some(query.qname.to_name());
+        }
         let (t, c) = (qtype.0.to_be_bytes(), qclass.0.to_be_bytes());
         QueryFilterVerdict::Rewrite(RewrittenQuery {
             flags: request.query.flags,
@@ -325,9 +331,12 @@ impl ResponseRewriter for ResponseRewrites {
                 ResponseRewrite::Name(from, to) => {
                     names::change_all(reply, |name| (name == from).then(|| to.clone()));
                 }
-                ResponseRewrite::Suffix(from, to) => names::change_all(reply, |name| {
-                    Some([name.strip_suffix(&**from)?, &**to].concat())
-                }),
+                ResponseRewrite::Suffix(from, to) => {
+                    names::change_all(reply, |name| {
+                        Some([name.strip_suffix(&**from)?, &**to].concat())
+                    });
+                    soa::change_apex(reply, from, to);
+                }
                 ResponseRewrite::Owners(NameSubstitution { pattern, to }) => {
                     names::change_owners(reply, |name| expand_template(pattern, to, name));
                 }
@@ -343,6 +352,9 @@ impl ResponseRewriter for ResponseRewrites {
                     replace(&mut reply.rcode, *from, *to);
                 }
             }
+        }
+        if let Some(qname) = &self.original_name {
+            soa::remove_unrelated(reply, qname);
         }
     }
 

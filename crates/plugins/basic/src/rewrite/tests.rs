@@ -214,3 +214,68 @@ fn every_name_that_a_record_points_to_is_found() {
         assert_eq!(changed.records[0].rdata, expected, "{rtype}");
     }
 }
+
+#[test]
+fn the_soa_of_a_negative_answer_is_of_a_zone_that_contains_the_name() {
+    let suffix = || NameMatch::Suffix(".home.example.".into());
+    let exact = || NameMatch::Exact("nas.home.example.".into());
+    for (rule, alias, zone, expected) in [
+        (
+            rule(suffix(), ".lan.example.", true),
+            None,
+            "lan.example",
+            Some("home.example"),
+        ),
+        (
+            rule(suffix(), ".lan.example.", true),
+            None,
+            "example",
+            Some("example"),
+        ),
+        (
+            rule(suffix(), ".lan.example.", false),
+            None,
+            "lan.example",
+            None,
+        ),
+        (
+            rule(suffix(), ".a.lan.example.", true),
+            None,
+            "lan.example",
+            None,
+        ),
+        (
+            rule(exact(), "nas.lan.example.", true),
+            None,
+            "lan.example",
+            None,
+        ),
+        (
+            rule(exact(), "nas.lan.example.", true),
+            Some("x.cdn.test"),
+            "cdn.test",
+            Some("cdn.test"),
+        ),
+    ] {
+        let (qname, revert) = rewritten(vec![rule], "nas.home.example").unwrap();
+        let mut reply = reply(alias.map(|target| (&*qname, cname(target))).as_slice());
+        reply.records.push(ReplyRecord {
+            section: Section::Authority,
+            owner: name(zone),
+            rtype: Rtype::SOA,
+            class: Class::IN,
+            ttl: 300,
+            rdata: vec![0; 22],
+        });
+        revert.revert(&mut reply);
+        let soa = reply
+            .records
+            .pop()
+            .filter(|record| record.rtype == Rtype::SOA);
+        assert_eq!(
+            soa.map(|soa| soa.owner),
+            expected.map(name),
+            "{qname} in {zone}"
+        );
+    }
+}
