@@ -111,7 +111,8 @@ impl QueryStage for TemplateStage {
         let Some((zone, groups)) = zone.zip(settings.groups(&name)) else {
             return QueryStageResult::Failed("no pattern of this template matches".to_owned());
         };
-        let data = data(request, zone, name, groups, &self.view);
+        let rtype = settings.rtype.unwrap_or(query.qtype);
+        let data = data(request, zone, name, rtype, groups, &self.view);
         let data = data.ok_or_else(|| "the question is too large".to_owned());
         match data.and_then(|data| settings.render(&data, query.qclass)) {
             Ok(records) => {
@@ -154,7 +155,7 @@ impl Template {
     /// Returns whether the template answers or fails a query for a name within its zones.
     fn handles(&self, query: &Query<'_>) -> bool {
         if self.class.is_some_and(|class| class != query.qclass)
-            || self.rtype.is_some_and(|qtype| qtype != query.qtype)
+            || self.rtype.is_some_and(|qtype| qtype != query.qtype) && !self.answers_any(query)
         {
             return false;
         }
@@ -164,6 +165,13 @@ impl Template {
         }
         let name = query.qname.to_text();
         self.patterns.iter().any(|pattern| pattern.is_match(&name))
+    }
+
+    /// Returns whether `query` is of type ANY and the template has records for it. A template that
+    /// only denies its own type says nothing about the others.
+    fn answers_any(&self, query: &Query<'_>) -> bool {
+        let is_answer = |record: &RecordTemplate| record.section == Section::Answer;
+        query.qtype == Rtype::ANY && self.records.iter().any(is_answer)
     }
 
     /// Returns the capture groups of the first pattern that matches `name`, or `None` if none does.
@@ -214,6 +222,7 @@ fn data(
     request: &DnsRequest<'_>,
     zone: &Name,
     name: String,
+    rtype: Rtype,
     groups: CaptureGroups,
     view: &str,
 ) -> Option<TemplateValue> {
@@ -233,7 +242,7 @@ fn data(
         ("Zone", zone.to_string().into()),
         ("Name", name.into()),
         ("Class", query.qclass.to_string().into()),
-        ("Type", query.qtype.to_string().into()),
+        ("Type", rtype.to_string().into()),
         ("Match", TemplateValue::list(numbered)?),
         ("Group", TemplateValue::map(groups.collect())?),
         ("Question", TemplateValue::map(BTreeMap::from(question))?),

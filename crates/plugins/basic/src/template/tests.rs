@@ -181,3 +181,18 @@ fn a_ttl_may_have_units() {
         assert_eq!(found.ok().map(|(_, ttl, ..)| ttl), expected, "{word}");
     }
 }
+
+#[test]
+fn a_query_of_type_any_is_answered_by_a_template_that_has_records() {
+    let record = "{{ .Name }} 60 IN {{ .Type }} 192.0.2.1";
+    for (answers, expected) in [(&[record][..], Some(Rtype::A)), (&[], None)] {
+        let mut stage = template(&[], answers);
+        stage.templates[0].rtype = Some(Rtype::A);
+        let rtype = match answer(&stage, "a.test", Rtype::ANY, Class::IN) {
+            QueryStageResult::Reply(reply, _) => Some(reply.records[0].rtype),
+            QueryStageResult::Next => None,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(rtype, expected);
+    }
+}
