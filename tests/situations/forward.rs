@@ -61,3 +61,33 @@ fn allow_from_applies_to_a_forward_that_next_reaches() -> anyhow::Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn rebind_protection_applies_to_the_forward_that_answers() -> anyhow::Result<()> {
+    let negative = ScriptedUpstream::start(|query| {
+        ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send()
+    })?;
+    let private =
+        ScriptedUpstream::start(|query| ReplyBuilder::to(query).a([10, 0, 0, 7], 60).send())?;
+    for (first, second, is_exempt) in [("corp.example", ".", false), (".", "corp.example", true)] {
+        let server = TestServer::start(&format!(
+            ".:@dns {{\ncache\nblocklist {{\nrebind_protection\n}}\n\
+             forward {first} {} {{\nnext NXDOMAIN\n}}\nforward {second} {}\n}}\n",
+            negative.addr(),
+            private.addr()
+        ))?;
+        // The second client gets the cached answer.
+        for client in server.both() {
+            let response = client.query("wiki.corp.example", RecordType::A)?;
+            assert_eq!(rcode(&response), ResponseCode::NoError);
+            ensure!(
+                response.answers.is_empty() != is_exempt,
+                "{second}: {response}"
+            );
+        }
+    }
+    Ok(())
+}

@@ -30,6 +30,14 @@ fn an_incremental_transfer_has_no_records_of_the_other_block() -> anyhow::Result
             .file("inside", &zone(1, "10.0.0.1"))
             .file("outside", &zone(1, "192.0.2.1"));
         let server = TestServer::launch(command, &corefile)?;
+        // The journals begin with the first version that can be transferred.
+        for (ip, client) in [("127.0.0.1", "127.0.0.10"), (outside_ip, "127.0.0.20")] {
+            eventually(|| {
+                let text = query(&server, ip, client, &["example.org", "axfr"])?;
+                ensure!(text.contains("host1"), "{text}");
+                Ok(())
+            })?;
+        }
         // Each block's serial moves on before the other block changes.
         let mut text = String::new();
         for (file, serial, address, ip, client) in [

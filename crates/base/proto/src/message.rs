@@ -36,6 +36,7 @@ pub struct Message {
     ede: Option<ExtendedDnsError>,
     /// The idle timeout offered in the OPT record, in units of 100 ms.
     tcp_keepalive: Option<u16>,
+    is_from_zone_upstream: bool,
 }
 
 /// Section of a message that holds records.
@@ -140,6 +141,7 @@ impl Message {
             edns: walk.edns,
             ede: walk.ede,
             tcp_keepalive: walk.tcp_keepalive,
+            is_from_zone_upstream: false,
         };
         message.write_counts();
         Ok(message)
@@ -176,6 +178,16 @@ impl Message {
     /// 7828 §3.1). The value is meaningless over UDP.
     pub fn tcp_keepalive(&self) -> Option<u16> {
         self.tcp_keepalive
+    }
+
+    /// Returns whether the sender is configured as the upstream of one zone, and not of all names.
+    pub fn is_from_zone_upstream(&self) -> bool {
+        self.is_from_zone_upstream
+    }
+
+    /// Sets the result of [`Self::is_from_zone_upstream`], which is `false` after parsing.
+    pub fn set_from_zone_upstream(&mut self, is_from_zone_upstream: bool) {
+        self.is_from_zone_upstream = is_from_zone_upstream;
     }
 
     /// Returns the name, type and class of the question, or `None` if there is no question.

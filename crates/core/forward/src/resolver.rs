@@ -99,13 +99,6 @@ impl Resolver {
         self.fetcher.matching_stanza(qname).is_some()
     }
 
-    /// Returns whether the first `forward` directive that matches `qname` is for a zone other than
-    /// the root.
-    pub fn has_zone_forward(&self, qname: &Qname) -> bool {
-        let first = self.fetcher.matching_stanza(qname);
-        first.is_some_and(|(_, stanza)| !stanza.is_for_root())
-    }
-
     /// Returns whether `client` may have `qname` resolved. If not, the query must be refused
     /// (EDE 18) before the cache is consulted.
     pub fn allows(&self, qname: &Qname, client: IpAddr) -> bool {

@@ -3,7 +3,7 @@
 //! Upstreams cannot answer queries for such names, and would learn from them what happens in this
 //! network. Names that no server can have are always answered here (RFC 6761, RFC 7686, RFC 9462).
 //! Names that a private network may have are answered here unless an upstream may know them: one of
-//! a stanza or server block for a zone that contains them, or one at a private address, such as a
+//! a stanza or server block for their special-use zone, or one at a private address, such as a
 //! router (RFC 6303 §3, RFC 8375, RFC 6762 §22.1).
 //!
 //! Names from local sources are answered before a query gets here.
@@ -37,6 +37,13 @@ pub(crate) struct SpecialUseZone<'q> {
     /// The zone's apex, in wire form.
     apex: &'q [u8],
     pub(crate) kind: SpecialUseZoneKind,
+}
+
+impl SpecialUseZone<'_> {
+    /// Returns whether this zone contains `ancestor`, which is an ancestor of the query name.
+    pub(crate) fn encloses(&self, ancestor: &Name) -> bool {
+        ancestor.as_wire().len() >= self.apex.len()
+    }
 }
 
 /// Returns the special-use zone that contains `qname`, if any.

@@ -24,11 +24,11 @@ use arc_swap::ArcSwap;
 use portolan_proto::{Message, Name, Qname, Rcode, Section};
 use smallvec::SmallVec;
 use tokio::time::Instant;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::DropGuard;
 
 use crate::clients::AllowedClients;
 use crate::problems::UpstreamOutage;
-use crate::special_use::SpecialUseZoneKind;
+use crate::special_use::{self, SpecialUseZoneKind};
 use crate::stanza::hedge::HedgeBudget;
 use crate::stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
 use crate::stanza::origin::{ResolvedUpstreamAddresses, origins, targets};
@@ -77,8 +77,8 @@ pub struct ForwardStanza {
     /// Limits how many queries are hedged.
     hedging: Arc<HedgeBudget>,
     context: ForwardContext,
-    /// Cancels probes, maintenance and connections when the stanza is dropped.
-    _cancel_on_drop: [DropGuard; 2],
+    /// Cancels probes and maintenance when the stanza is dropped.
+    _cancel_on_drop: DropGuard,
 }
 
 /// The answer from one `forward` directive, and whether the query falls through to the next one.
@@ -170,7 +170,6 @@ impl ForwardStanza {
             token.clone(),
         ));
         let upstreams = upstreams(&targets, &[], &settings, context);
-        let tokens = [token, settings.connection_token.clone()];
         let forward = Arc::new(Self {
             clients: AllowedClients::new(config.allow_from.as_ref(), context.neighbors.clone()),
             config,
@@ -185,7 +184,7 @@ impl ForwardStanza {
             concurrent: AtomicUsize::new(0),
             hedging: Arc::new(HedgeBudget::new()),
             context: context.clone(),
-            _cancel_on_drop: tokens.map(CancellationToken::drop_guard),
+            _cancel_on_drop: token.drop_guard(),
         });
         Ok(UnstartedForwardStanza { forward, origins })
     }
@@ -193,10 +192,6 @@ impl ForwardStanza {
     /// Returns whether this `forward` directive handles queries for `qname`.
     pub fn claims(&self, qname: &Qname) -> bool {
         self.config.covers(&qname.to_name())
-    }
-
-    pub(crate) fn is_for_root(&self) -> bool {
-        self.config.from.is_root()
     }
 
     /// Returns whether `except` excludes a name within the stanza's zones.
@@ -215,12 +210,14 @@ impl ForwardStanza {
 
     /// Returns whether the configuration explicitly forwards `qname`, which this stanza matches,
     /// even if it is special-use: by `forward_special_names`, or because the stanza or its block
-    /// names a non-root zone that contains it.
+    /// names the special-use zone or a part of it.
     fn forwards_explicitly(&self, qname: &Qname) -> bool {
-        let has_it = |zone: &Name| !zone.is_root() && qname.is_within(zone);
-        self.config.forward_special_names
-            || !self.config.from.is_root()
-            || self.zones.iter().any(has_it)
+        let Some(special) = special_use::zone(qname) else {
+            return true;
+        };
+        let names_it = |zone: &Name| qname.is_within(zone) && special.encloses(zone);
+        let mut zones = self.config.zones().chain(self.zones.iter());
+        self.config.forward_special_names || zones.any(names_it)
     }
 
     /// Returns the upstreams that may be queried for `qname`.
@@ -540,7 +537,12 @@ fn upstreams(
         .take(MAX_UPSTREAMS)
         .map(|target| match known.iter().find(|u| u.target() == target) {
             Some(upstream) => Arc::clone(upstream),
-            None => Arc::new(Upstream::new(target.clone(), Arc::clone(settings), context)),
+            None => Arc::new(Upstream::new(
+                target.clone(),
+                Arc::clone(settings),
+                context,
+                &[],
+            )),
         })
         .collect()
 }
@@ -562,6 +564,7 @@ fn scope(from: &Name, block: &[Name]) -> Vec<Name> {
 #[cfg(test)]
 mod tests {
     use prometheus::Registry;
+    use tokio_util::sync::CancellationToken;
     use tokio_util::task::TaskTracker;
 
     use super::*;

@@ -63,11 +63,15 @@ pub(crate) struct Upstream {
 }
 
 impl Upstream {
+    /// Creates an upstream. It inherits the connections of its match among `previous`, which are the
+    /// upstreams before a reload.
     pub(crate) fn new(
         target: UpstreamTarget,
         settings: Arc<UpstreamSettings>,
         context: &ForwardContext,
+        previous: &[Arc<Self>],
     ) -> Self {
+        let previous = previous.iter().map(|upstream| &upstream.transports);
         Self {
             label: target.addr.to_string().into(),
             health: SharedUpstreamHealth::new(UpstreamHealthTracker::new(
@@ -79,7 +83,7 @@ impl Upstream {
             refusals: AtomicU64::new(0),
             evidence: SharedUpstreamFailures::default(),
             last_failure: LastUpstreamFailure::default(),
-            transports: UpstreamTransports::new(target, Arc::clone(&settings), context),
+            transports: UpstreamTransports::new(target, Arc::clone(&settings), context, previous),
             settings,
         }
     }

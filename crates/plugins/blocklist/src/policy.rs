@@ -70,10 +70,8 @@ impl ForwardPolicy for BlocklistPolicy {
         let filter = self
             .filter
             .for_client(&overrides, || self.clients.identify(request));
-        let qname = &request.query.qname;
-        let name = CheckedName::new(qname.as_wire(), request.query.qtype);
-        let has_zone_forward = || self.upstreams.resolver.has_zone_forward(qname);
-        let Some(finding) = filter.check_answer(&name, response, has_zone_forward) else {
+        let name = CheckedName::new(request.query.qname.as_wire(), request.query.qtype);
+        let Some(finding) = filter.check_answer(&name, response) else {
             return max_ttl(&filter).map_or(ResponseVerdict::Pass, ResponseVerdict::LimitTtl);
         };
         let unlisted =

@@ -299,6 +299,10 @@ fn suspicious_stanzas_cause_a_warning() {
         &["tls and tls_servername have no effect"],
     );
     assert_warned(
+        &in_root("forward . 192.0.2.1 { read_timeout 5s }"),
+        &["read_timeout (5s) is longer than the 2.9s"],
+    );
+    assert_warned(
         &in_root("forward . /missing/resolv.conf"),
         &["'/missing/resolv.conf' cannot be read now"],
     );

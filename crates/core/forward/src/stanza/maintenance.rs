@@ -16,8 +16,8 @@ use super::origin::{UpstreamAddressSource, targets};
 use super::resolv_conf::CHECK_INTERVAL;
 use super::upstreams::UpstreamSet;
 use super::{ForwardStanza, monitor, upstreams};
-use crate::special_use;
 use crate::upstream::Upstream;
+use crate::{MAX_UPSTREAMS, special_use};
 
 /// The time that startup waits for host names to resolve. Local names are not served meanwhile.
 const START_TIMEOUT: Duration = Duration::from_millis(500);
@@ -176,7 +176,8 @@ impl UpstreamRefreshTask {
     }
 }
 
-/// Inherits the resolved addresses and the refused clients from the stanzas before a reload.
+/// Inherits the resolved addresses, the connections and the refused clients from the stanzas before
+/// a reload.
 fn inherit(
     forward: &ForwardStanza,
     origins: &mut [UpstreamAddressSource],
@@ -191,6 +192,23 @@ fn inherit(
             *forward.refusals() = refusals;
         }
     }
+    let old_upstreams: Vec<_> = previous
+        .iter()
+        .flat_map(|old| old.upstreams.load().all().to_vec())
+        .collect();
+    let create = |target| {
+        let settings = Arc::clone(&forward.settings);
+        Arc::new(Upstream::new(
+            target,
+            settings,
+            &forward.context,
+            &old_upstreams,
+        ))
+    };
+    let upstreams = targets(origins).into_iter().take(MAX_UPSTREAMS).map(create);
+    forward
+        .upstreams
+        .store(Arc::new(UpstreamSet::new(upstreams.collect())));
 }
 
 /// Returns the upstreams that a client's query for `name` would reach, by stanza. Upstreams that

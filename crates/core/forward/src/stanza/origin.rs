@@ -282,6 +282,7 @@ pub(crate) async fn origins(
                         server_name: ServerName::try_from(name.clone())
                             .map_err(|_| StanzaBuildError::ServerName(name.clone()))?,
                         connector: connector.clone(),
+                        certificates_hash: connectors.certificates_hash,
                     })
                 };
                 let encryption = match transport {

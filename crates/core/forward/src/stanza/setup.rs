@@ -16,6 +16,7 @@ use portolan_proto::Name;
 pub use property::read_allow_from;
 
 use super::merge::merge_lines;
+use crate::TOTAL_BUDGET;
 use crate::config::{ForwardConfig, MAX_UPSTREAMS, UpstreamConfig};
 
 /// The syntax of `forward`.
@@ -136,6 +137,14 @@ fn check(
                 forward.expire
             ),
         );
+    }
+    if forward.read_timeout > TOTAL_BUDGET {
+        let message = format!(
+            "read_timeout ({:?}) is longer than the {TOTAL_BUDGET:?} after which a client gets \
+             SERVFAIL; shorten it, or remove it",
+            forward.read_timeout
+        );
+        scope.sink.warn(&directive.name.position, message);
     }
     let named = forward.upstreams.iter().any(|it| {
         matches!(

@@ -117,7 +117,7 @@ mod tests {
         ));
         let upstream = |address: &&str| {
             let target = UpstreamTarget::plain(address.parse().unwrap());
-            Arc::new(Upstream::new(target, Arc::clone(&settings), &context))
+            Arc::new(Upstream::new(target, Arc::clone(&settings), &context, &[]))
         };
         UpstreamSet::new(addresses.iter().map(upstream).collect())
     }

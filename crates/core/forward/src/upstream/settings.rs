@@ -16,6 +16,8 @@ use crate::{DohMethod, ForwardConfig, ForwardContext, Question};
 /// The settings and handles that all upstreams of one `forward` directive share.
 #[derive(Debug)]
 pub(crate) struct UpstreamSettings {
+    /// Whether the directive is for a zone other than the root.
+    pub(super) is_for_zone: bool,
     /// Whether to always use TCP.
     pub(super) force_tcp: bool,
     /// Whether to try UDP first even for clients that use TCP.
@@ -41,8 +43,8 @@ pub(crate) struct UpstreamSettings {
     pub(super) tracker: TaskTracker,
     /// Cancels the probe and maintenance tasks.
     pub(crate) token: CancellationToken,
-    /// Cancels the connection tasks.
-    pub(crate) connection_token: CancellationToken,
+    /// Cancels the connection tasks, which may outlive the directive.
+    pub(super) shutdown: CancellationToken,
 }
 
 impl UpstreamSettings {
@@ -60,6 +62,7 @@ impl UpstreamSettings {
             _ => probe.clone(),
         };
         Self {
+            is_for_zone: !config.from.is_root(),
             force_tcp: config.force_tcp,
             prefer_udp: config.prefer_udp,
             case_randomization: config.case_randomization,
@@ -79,7 +82,13 @@ impl UpstreamSettings {
             sockets: context.sockets.clone(),
             tracker: context.tracker.clone(),
             token,
-            connection_token: context.shutdown.child_token(),
+            shutdown: context.shutdown.clone(),
         }
+    }
+
+    /// Returns whether connections that were opened with `other` also suit these settings.
+    pub(super) fn connects_like(&self, other: &Self) -> bool {
+        (self.source, self.limits, self.doh_method)
+            == (other.source, other.limits, other.doh_method)
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use portolan_proto::Rcode;
 use tokio::time::Instant;
+use tokio_util::sync::DropGuard;
 
 use crate::Question;
 use crate::metrics::UpstreamMetrics;
@@ -23,9 +24,15 @@ use crate::upstream::stream::https::HttpsTransport;
 use crate::upstream::stream::tcp::TcpTransport;
 use crate::upstream::target::{TlsPeer, UpstreamEncryption, UpstreamTarget};
 
-/// The connection-based transport to one upstream: TCP, TLS or HTTPS.
+/// The connections to one upstream. They close when this is dropped.
 #[derive(Debug)]
-pub(super) enum StreamTransport {
+pub(super) struct StreamTransport {
+    protocol: StreamProtocol,
+    _close_on_drop: DropGuard,
+}
+
+#[derive(Debug)]
+enum StreamProtocol {
     /// TCP or TLS.
     Tcp(TcpTransport),
     Https(HttpsTransport),
@@ -41,7 +48,8 @@ impl StreamTransport {
             peer: target.addr,
             source: settings.source,
         };
-        let (tracker, token) = (settings.tracker.clone(), settings.connection_token.clone());
+        let (tracker, token) = (settings.tracker.clone(), settings.shutdown.child_token());
+        let close_on_drop = token.clone().drop_guard();
         let dialer = |proof: Option<&TlsPeer>| UpstreamDialer {
             link,
             handshake: proof.map(|proof| TlsHandshaker {
@@ -49,27 +57,25 @@ impl StreamTransport {
                 metrics: metrics.handshakes().clone(),
             }),
         };
-        let proof = match &target.encryption {
-            UpstreamEncryption::None => None,
-            UpstreamEncryption::Tls(proof) => Some(proof),
-            UpstreamEncryption::Https(proof) => {
-                return Self::Https(HttpsTransport::new(
-                    dialer(Some(proof)),
-                    &proof.server_name,
-                    settings.doh_method,
-                    settings.limits,
-                    tracker,
-                    token,
-                ));
+        let protocol = match &target.encryption {
+            UpstreamEncryption::Https(proof) => StreamProtocol::Https(HttpsTransport::new(
+                dialer(Some(proof)),
+                &proof.server_name,
+                settings.doh_method,
+                settings.limits,
+                tracker,
+                token,
+            )),
+            UpstreamEncryption::Tls(_) | UpstreamEncryption::None => {
+                let dialer = dialer(target.encryption.peer());
+                let connections = ConnectionPool::new(settings.limits);
+                StreamProtocol::Tcp(TcpTransport::new(dialer, connections, tracker, token))
             }
         };
-        let connections = ConnectionPool::new(settings.limits);
-        Self::Tcp(TcpTransport::new(
-            dialer(proof),
-            connections,
-            tracker,
-            token,
-        ))
+        Self {
+            protocol,
+            _close_on_drop: close_on_drop,
+        }
     }
 
     /// Sends a query and waits for its response until `deadline`. A query that is stuck behind
@@ -81,13 +87,13 @@ impl StreamTransport {
         stall_timeout: Duration,
         deadline: Instant,
     ) -> Result<ExchangeResponse, ExchangeError> {
-        match self {
-            Self::Tcp(stream) => {
+        match &self.protocol {
+            StreamProtocol::Tcp(stream) => {
                 stream
                     .exchange(question, edns, stall_timeout, deadline)
                     .await
             }
-            Self::Https(https) => https.exchange(question, edns, deadline).await,
+            StreamProtocol::Https(https) => https.exchange(question, edns, deadline).await,
         }
     }
 
@@ -97,9 +103,9 @@ impl StreamTransport {
         question: &Question,
         deadline: Instant,
     ) -> Result<Rcode, ExchangeError> {
-        match self {
-            Self::Tcp(stream) => stream.probe(question, deadline).await,
-            Self::Https(https) => https.probe(question, deadline).await,
+        match &self.protocol {
+            StreamProtocol::Tcp(stream) => stream.probe(question, deadline).await,
+            StreamProtocol::Https(https) => https.probe(question, deadline).await,
         }
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct TlsPeer {
     pub(crate) server_name: ServerName<'static>,
     /// The trusted CAs, our client certificate and the session cache.
     pub(crate) connector: TlsConnector,
+    /// A hash of the connector's certificates.
+    pub(crate) certificates_hash: u64,
 }
 
 impl UpstreamTarget {
@@ -63,6 +65,14 @@ impl UpstreamTarget {
 }
 
 impl UpstreamEncryption {
+    /// Returns the TLS peer, or `None` for plain text.
+    pub(crate) fn peer(&self) -> Option<&TlsPeer> {
+        match self {
+            Self::None => None,
+            Self::Tls(peer) | Self::Https(peer) => Some(peer),
+        }
+    }
+
     /// Returns the transport's name for status output: `udp`, `tls` or `https`.
     pub(crate) fn via(&self) -> &'static str {
         match self {
@@ -73,10 +83,10 @@ impl UpstreamEncryption {
     }
 }
 
-// The connector is ignored, because it is the same for the whole stanza.
+// Connectors cannot be compared, so the hash stands for them.
 impl PartialEq for TlsPeer {
     fn eq(&self, other: &Self) -> bool {
-        self.server_name == other.server_name
+        self.server_name == other.server_name && self.certificates_hash == other.certificates_hash
     }
 }
 

@@ -4,6 +4,7 @@
 //! certificate for its name from a trusted authority. Verification cannot be disabled, and there is
 //! no fallback to plain text.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use portolan_client::CertificateKeyPaths;
@@ -24,6 +25,9 @@ pub(crate) struct TlsConnectors {
     pub(crate) dns: TlsConnector,
     /// The connector for DNS over HTTPS, which offers only HTTP/2.
     pub(crate) https: TlsConnector,
+    /// A hash of the trusted CAs and our client certificate. A reload keeps connections only if it
+    /// stays the same.
+    pub(crate) certificates_hash: u64,
 }
 
 impl TlsConnectors {
@@ -44,7 +48,13 @@ impl TlsConnectors {
             .identity
             .as_ref()
             .map(|(certificate, key)| CertificateKeyPaths { certificate, key });
+        let mut hasher = DefaultHasher::new();
+        authorities.roots.hash(&mut hasher);
         let mut client = portolan_client::client_config(authorities, identity)?;
+        let all_schemes = client.crypto_provider().signature_verification_algorithms;
+        let resolver = &client.client_auth_cert_resolver;
+        let own = resolver.resolve(&[], &all_schemes.supported_schemes());
+        own.as_ref().map(|key| &key.cert).hash(&mut hasher);
         client.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
         let mut https = client.clone();
         // RFC 8484 §5.2: HTTP/2 is the minimum version.
@@ -53,6 +63,7 @@ impl TlsConnectors {
         Ok(Self {
             dns: TlsConnector::from(Arc::new(client)),
             https: TlsConnector::from(Arc::new(https)),
+            certificates_hash: hasher.finish(),
         })
     }
 }

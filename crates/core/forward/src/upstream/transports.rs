@@ -42,8 +42,8 @@ pub(crate) struct UpstreamTransports {
     round_trips: [RttEstimator; 2],
     /// The UDP sockets for queries that run as async tasks.
     pool: UdpSocketPool,
-    /// The TCP, TLS or HTTPS transport.
-    connections: StreamTransport,
+    /// The TCP, TLS or HTTPS transport, which the same upstream inherits after a reload.
+    connections: Arc<StreamTransport>,
     /// Whether the upstream supports EDNS.
     edns: EdnsSupport,
     /// Set while the upstream is known not to preserve the letter case of names.
@@ -62,10 +62,13 @@ pub(crate) struct UpstreamSendOptions {
 }
 
 impl UpstreamTransports {
-    pub(super) fn new(
+    /// Creates the transports. They share the connections of the first of `previous` that has the
+    /// same target and connection settings.
+    pub(super) fn new<'a>(
         target: UpstreamTarget,
         settings: Arc<UpstreamSettings>,
         context: &ForwardContext,
+        mut previous: impl Iterator<Item = &'a Self>,
     ) -> Self {
         let metrics = context.families.upstream(
             target.addr,
@@ -76,9 +79,15 @@ impl UpstreamTransports {
             peer: target.addr,
             source: settings.source,
         };
+        let same =
+            previous.find(|old| old.target == target && settings.connects_like(&old.settings));
+        let connections = match same {
+            Some(old) => Arc::clone(&old.connections),
+            None => Arc::new(StreamTransport::new(&target, &settings, &metrics)),
+        };
         Self {
             pool: UdpSocketPool::new(link, settings.sockets.clone()),
-            connections: StreamTransport::new(&target, &settings, &metrics),
+            connections,
             round_trips: Default::default(),
             edns: EdnsSupport::default(),
             changes_case: ExpiringFlag::default(),
@@ -216,10 +225,11 @@ impl UpstreamTransports {
         let _learned = tokio::join!(send(true), send(false));
     }
 
-    /// Records what a response shows about EDNS support. A TTL with the most significant bit set is
-    /// rewritten to 0 (RFC 2181 §8).
+    /// Records what a response shows about EDNS support, and marks it with the kind of its sender. A
+    /// TTL with the most significant bit set is rewritten to 0 (RFC 2181 §8).
     pub(super) fn receive(&self, message: &mut Message) {
         self.edns.on_response(message);
+        message.set_from_zone_upstream(self.settings.is_for_zone);
         message.map_ttls(identity);
     }
 

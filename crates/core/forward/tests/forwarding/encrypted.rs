@@ -47,6 +47,30 @@ async fn queries_share_one_handshake() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_reload_keeps_a_connection_unless_its_settings_or_certificates_change() {
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::answering().await.unwrap();
+    let front = trust.front(&backend).await;
+    let mut config = trust.config(&[front.addr()]);
+    let mut setup = trust.setup(&[front.addr()], |_| {}).await;
+    setup.query(&question("a.example")).await.unwrap();
+    let mut handshakes_after_reload = async |config: &ForwardConfig| {
+        setup.reload(config).await;
+        setup.query(&question("a.example")).await.unwrap();
+        front.seen().full
+    };
+    assert_eq!(handshakes_after_reload(&config).await, 1);
+    config.max_fails += 1;
+    assert_eq!(handshakes_after_reload(&config).await, 1);
+    config.expire *= 2;
+    assert_eq!(handshakes_after_reload(&config).await, 2);
+    let other = TestAuthority::new().unwrap();
+    let both = format!("{}{}", trust.authority.pem(), other.pem());
+    std::fs::write(trust.directory.path().join("ca.pem"), both).unwrap();
+    assert_eq!(handshakes_after_reload(&config).await, 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_next_connection_resumes_the_session() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();

@@ -59,6 +59,22 @@ async fn a_special_use_zone_listed_in_from_is_forwarded() {
     assert_eq!(upstream.count(), 1);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_stanza_forwards_a_special_use_zone_only_if_it_names_no_parent() {
+    let upstream = FakeUpstream::answering().await.unwrap();
+    for (from, is_forwarded) in [
+        ("arpa", false),
+        ("in-addr.arpa", false),
+        ("127.in-addr.arpa", true),
+        ("0.127.in-addr.arpa", true),
+    ] {
+        let setup =
+            ResolverFixture::new(&[&upstream], |config| config.from = from.parse().unwrap()).await;
+        let answer = setup.query(&question("1.0.0.127.in-addr.arpa")).await;
+        assert_eq!(answer.unwrap().upstream.is_some(), is_forwarded, "{from}");
+    }
+}
+
 // This test has no fixture that would advance a paused clock.
 #[tokio::test]
 async fn a_block_for_a_special_zone_forwards_it() {

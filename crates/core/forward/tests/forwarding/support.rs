@@ -11,7 +11,8 @@ use std::time::Duration;
 use portolan_forward::{
     CacheConfig, CacheMetricLabels, ForwardAnswer, ForwardConfig, ForwardContext, ForwardError,
     ForwardMetrics, ForwardStanza, InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder,
-    QueryOrigin, Question, Resolver, ResponseCache, SocketBudget, UpstreamConfig,
+    QueryOrigin, Question, Resolver, ResponseCache, SocketBudget, UnstartedForwardStanza,
+    UpstreamConfig,
 };
 use portolan_proto::{Class, Rtype};
 use portolan_testkit::upstream::FakeUpstream;
@@ -221,6 +222,14 @@ impl ResolverFixture {
             context,
             registry,
         }
+    }
+
+    /// Replaces all stanzas with one for `config`, as a reload does.
+    pub(crate) async fn reload(&mut self, config: &ForwardConfig) {
+        let stanza = ForwardStanza::prepare(Vec::new(), config.clone(), &self.context).await;
+        let previous = self.resolver.stanzas().iter().cloned().collect();
+        let stanzas = UnstartedForwardStanza::start(vec![stanza.unwrap()], &previous).await;
+        self.resolver = Resolver::new(self.cache.clone(), stanzas, &self.context);
     }
 
     /// Resolves a question as the server does: from the cache, then inline, then on the general

@@ -19,14 +19,12 @@ pub(crate) enum AnswerFinding<'a> {
 }
 
 impl<'a> ClientFilter<'a> {
-    /// Checks the response for `name`. `has_zone_forward` returns whether the name belongs to a
-    /// `forward` for a zone other than the root.
+    /// Checks the response for `name`.
     #[inline]
     pub(crate) fn check_answer(
         &self,
         name: &CheckedName<'_>,
         response: &Message,
-        has_zone_forward: impl FnOnce() -> bool,
     ) -> Option<AnswerFinding<'a>> {
         // Clients take the addresses of an SVCB target from the additional section (RFC 9460 §4.1).
         let last = match name.rtype {
@@ -53,7 +51,7 @@ impl<'a> ClientFilter<'a> {
             .filter(|_| self.pause().is_none() && self.check_name(name).allowing().is_none())
             .or_else(|| {
                 self.check_rebinding(name, private?)
-                    .filter(|_| !has_zone_forward())
+                    .filter(|_| !response.is_from_zone_upstream())
             })
     }
 

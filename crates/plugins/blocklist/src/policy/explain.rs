@@ -1,6 +1,6 @@
 //! Repeats the decision about a query, and finds the rules behind it.
 
-use portolan_proto::{Message, Qname};
+use portolan_proto::Message;
 
 use super::BlocklistPolicy;
 use crate::clock::now;
@@ -58,12 +58,8 @@ impl BlocklistPolicy {
         response: &Message,
         reads: &ListReadQueue,
     ) -> Option<BlockExplanation> {
-        let finding = {
-            let name = CheckedName::new(query.name.as_wire(), query.qtype);
-            let resolver = &self.upstreams.resolver;
-            let has_zone_forward = || resolver.has_zone_forward(&Qname::from(&query.name));
-            filter.check_answer(&name, response, has_zone_forward)?
-        };
+        let name = CheckedName::new(query.name.as_wire(), query.qtype);
+        let finding = filter.check_answer(&name, response)?;
         let (address, rule) = match finding {
             AnswerFinding::Alias(target, rule) => {
                 let rule = describe(rule, reads).await;

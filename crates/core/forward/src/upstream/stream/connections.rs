@@ -28,7 +28,7 @@ pub(crate) struct ConnectionPool {
 }
 
 /// The limits on the idle time, age and idle count of connections to an upstream.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ConnectionLimits {
     /// The idle timeout.
     pub(crate) expire: Duration,
