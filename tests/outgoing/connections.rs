@@ -2,10 +2,11 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread;
 
 use anyhow::ensure;
+use parking_lot::Mutex;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use portolan_testkit::wait::eventually;
@@ -60,10 +61,7 @@ fn providers_are_reached_through_a_proxy_that_resolves_their_names() -> anyhow::
         let _server = publisher(command, &unresolvable_provider(&mock))?;
 
         mock.await_values("gandi", "app", "A 198.51.100.1")?;
-        let requests = requests
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let requests = requests.lock().clone();
         ensure!(
             requests.contains("CONNECT provider.test:443 "),
             "{requests}"
@@ -147,9 +145,7 @@ fn start_proxy(target: SocketAddr) -> anyhow::Result<Arc<Mutex<String>>> {
             client.read_exact(&mut byte)?;
             head.push(byte[0].into());
         }
-        log.lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push_str(&head);
+        log.lock().push_str(&head);
         if !head.contains(CREDENTIALS) {
             return client.write_all(b"HTTP/1.1 407 Who are you\r\nContent-Length: 0\r\n\r\n");
         }

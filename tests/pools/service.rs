@@ -3,11 +3,12 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::os::fd::AsRawFd as _;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use nix::sys::socket::{Shutdown, shutdown};
+use parking_lot::Mutex;
 
 /// An HTTP server that sends the same response to every request. Dropping it closes its port.
 pub(crate) struct FakeHttpService {
@@ -35,10 +36,7 @@ impl FakeHttpService {
         thread::spawn(move || {
             for mut stream in listener.incoming().map_while(Result::ok) {
                 connections.fetch_add(1, Ordering::Relaxed);
-                let response = response
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .clone();
+                let response = response.lock().clone();
                 if !response.is_empty() {
                     thread::spawn(move || {
                         if BufReader::new(&stream)
@@ -61,15 +59,12 @@ impl FakeHttpService {
             "HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        *self.response.lock().unwrap_or_else(PoisonError::into_inner) = response;
+        *self.response.lock() = response;
     }
 
     /// Makes the service close new connections immediately.
     pub(super) fn hang_up(&self) {
-        self.response
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clear();
+        self.response.lock().clear();
     }
 
     pub(crate) fn url(&self) -> anyhow::Result<String> {

@@ -7,11 +7,11 @@ use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
 use portolan_testkit::http;
 use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::program::{self, require, require_root};
@@ -205,7 +205,7 @@ fn the_command_socket_is_opened_once_a_name_is_free() -> anyhow::Result<()> {
     let holders = Mutex::new(Vec::new());
     let site = TestServer::start_with(&corefile(""), |launch, ports| {
         let suffixes = std::iter::once(String::new()).chain((2..=16).map(|it| format!(".{it}")));
-        *holders.lock().unwrap() = suffixes
+        *holders.lock() = suffixes
             .map(|suffix| SocketAddr::from_abstract_name(format!("portolan/{}{suffix}", ports.dns)))
             .map(|name| UnixListener::bind_addr(&name.unwrap()).unwrap())
             .collect();

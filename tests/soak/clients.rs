@@ -5,12 +5,12 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
+use parking_lot::Mutex;
 use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
@@ -94,7 +94,7 @@ impl SoakClients {
         action: impl FnOnce() -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         for (name, answer) in answers {
-            if let Some(right) = self.expected().answers.get_mut(*name) {
+            if let Some(right) = self.expected.lock().answers.get_mut(*name) {
                 right.push((*answer).to_owned());
             }
         }
@@ -104,12 +104,13 @@ impl SoakClients {
 
     /// Waits until all members give `answers`, and then accepts only those.
     pub(super) fn settle(&self, answers: &[(&str, &str)]) -> anyhow::Result<()> {
-        let members = self.expected().members.clone();
+        let members = self.expected.lock().members.clone();
         for (name, answer) in answers {
             for number in &members {
                 await_answer(addr(*number), &self.numbered(name), answer)?;
             }
-            self.expected()
+            self.expected
+                .lock()
                 .answers
                 .insert((*name).to_owned(), vec![(*answer).to_owned()]);
         }
@@ -118,19 +119,19 @@ impl SoakClients {
 
     /// Stops querying `name`.
     pub(super) fn forget(&self, name: &str) {
-        self.expected().answers.remove(name);
+        self.expected.lock().answers.remove(name);
     }
 
     /// Sets the members to query.
     pub(super) fn set_members(&self, members: &[u16]) {
-        self.expected().members = members.to_vec();
+        self.expected.lock().members = members.to_vec();
     }
 
     /// Queries each member for each name in turn until the run is over.
     pub(super) fn run_queries(&self) {
         for turn in (0_usize..).take_while(|_| !self.is_over()) {
             pause(QUERY_INTERVAL);
-            let expected = self.expected();
+            let expected = self.expected.lock();
             let member = expected.members[turn % expected.members.len()];
             let position = turn / expected.members.len() % expected.answers.len();
             if let Some((name, right)) = expected.answers.iter().nth(position) {
@@ -193,10 +194,6 @@ impl SoakClients {
     /// Replaces `#` in `name` with a new number, so that the name is not cached.
     fn numbered(&self, name: &str) -> String {
         name.replace('#', &self.begin.elapsed().as_nanos().to_string())
-    }
-
-    fn expected(&self) -> MutexGuard<'_, ExpectedAnswers> {
-        self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,8 +4,9 @@
 //! The priority is lowered only after startup, because startup waits only briefly for names and the
 //! core may be busy with other work.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use rustix::thread::gettid;
 
@@ -60,7 +61,7 @@ impl LowPriorityThreads {
 
     /// Runs `action` with the state locked.
     fn with(&self, action: impl FnOnce(&mut ThreadPriorityState)) {
-        action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        action(&mut self.0.lock());
     }
 }
 

@@ -1,8 +1,9 @@
 //! The in-memory certificates of one source.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 
 use crate::files::{FileStamp, OpenCertificateFiles};
@@ -106,7 +107,7 @@ impl CertificateStore {
     /// Rereads the files if they have changed. Errors are returned once, and only after the files
     /// have stayed unchanged for one more poll, because a writer may be halfway through.
     pub(crate) fn refresh(&self) -> CertificateRefreshResult {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         let stamps = self.origin.stamps(&seen.open);
         let has_changed = stamps != seen.stamps;
         if !has_changed && !seen.has_pending_errors {

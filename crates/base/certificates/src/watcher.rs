@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
+use std::sync::{Arc, Once, Weak};
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use prometheus::{GaugeVec, Opts, Registry};
 use tokio::task::spawn_blocking;
@@ -95,7 +96,7 @@ impl CertificateWatcher {
         }
         store.report(errors.first());
         let store = Arc::new(store);
-        lock(&self.stores).push(Arc::downgrade(&store));
+        self.stores.lock().push(Arc::downgrade(&store));
         self.start.call_once(|| {
             let task = Arc::clone(self).run();
             self.tasks
@@ -110,7 +111,7 @@ impl CertificateWatcher {
     ///
     /// Fails if the file cannot be opened.
     pub fn key_file(&self, path: &Path) -> io::Result<Arc<KeyLogFile>> {
-        let mut files = lock(&self.key_files);
+        let mut files = self.key_files.lock();
         files.retain(|_, file| file.strong_count() > 0);
         let file = match files.get(path).and_then(Weak::upgrade) {
             Some(file) => file,
@@ -163,7 +164,7 @@ impl CertificateWatcher {
     /// Updates the expiry metric, and raises problems for invalid, expiring and untrusted
     /// certificates.
     fn report(&self, certificates: &BTreeMap<String, Arc<ServerCertificate>>, now: SystemTime) {
-        let mut measured = lock(&self.measured);
+        let mut measured = self.measured.lock();
         for gone in measured.extract_if(.., |name| !certificates.contains_key(name)) {
             drop(self.expiry.remove_label_values(&[gone]));
         }
@@ -204,7 +205,7 @@ impl CertificateWatcher {
 
     /// Returns the stores that are still in use, and forgets the others.
     fn stores(&self) -> Vec<Arc<CertificateStore>> {
-        let mut stores = lock(&self.stores);
+        let mut stores = self.stores.lock();
         stores.retain(|store| store.strong_count() > 0);
         stores.iter().filter_map(Weak::upgrade).collect()
     }
@@ -218,11 +219,6 @@ fn is_pipe(error: &CertificateLoadError) -> bool {
         return false;
     };
     path.metadata().is_ok_and(|it| it.file_type().is_fifo())
-}
-
-/// Locks a mutex, ignoring poisoning: a panic cannot leave the lists inconsistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The interval for polling the files. Certificates are renewed by symlink, by rename and in place,

@@ -1,6 +1,6 @@
 //! One gRPC connection to one member of the cluster.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper::http::uri::PathAndQuery;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use portolan_client::ServerEndpoint;
 use prost::Message;
 use tokio::time::timeout;
@@ -191,7 +192,7 @@ impl Connection {
             Err(EtcdError::Refused(message)) if message.contains("not enabled") => None,
             Err(error) => return Err(error),
         };
-        *self.token.lock().unwrap_or_else(PoisonError::into_inner) = token;
+        *self.token.lock() = token;
         Ok(())
     }
 
@@ -224,7 +225,7 @@ impl Connection {
         let metadata = request.metadata_mut();
         // A member that is cut off from the others then fails instead of serving old data.
         metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
-        let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        let token = self.token.lock();
         if let Some(token) = token.clone() {
             metadata.insert("token", token);
         }

@@ -1,8 +1,9 @@
 //! The state of a mirror, for other tasks.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::error::EtcdError;
@@ -51,6 +52,6 @@ impl MirrorHandle {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, MirrorStatus> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock()
     }
 }

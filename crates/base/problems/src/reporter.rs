@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::registry::{ClockReading, ProblemRegistry, ReporterId};
 use crate::{ActiveProblem, MAX_PER_KIND, Problem, ProblemKind, Severity};
@@ -109,7 +110,7 @@ impl Drop for ProblemReporter {
 }
 
 fn registry() -> MutexGuard<'static, ProblemRegistry> {
-    REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
+    REGISTRY.lock()
 }
 
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -135,12 +136,12 @@ impl MemberRequests {
         F: Future<Output = Result<Vec<u8>, String>> + Send + 'static,
     {
         let boxed = move |request| -> PendingMemberReply { Box::pin(handler(request)) };
-        self.lock().handlers.insert(topic, Arc::new(boxed));
+        self.0.lock().handlers.insert(topic, Arc::new(boxed));
     }
 
     /// Removes the handler of `topic`.
     pub fn unregister(&self, topic: &str) {
-        self.lock().handlers.remove(topic);
+        self.0.lock().handlers.remove(topic);
     }
 
     /// Sends a request to all other members, and waits for their replies for at most `timeout`.
@@ -168,7 +169,7 @@ impl MemberRequests {
 
     /// Sends requests through a cluster for as long as `transport` exists.
     pub fn connect(&self, transport: Weak<dyn MemberTransport>) {
-        let transports = &mut self.lock().transports;
+        let transports = &mut self.0.lock().transports;
         transports.retain(|it| it.strong_count() > 0);
         transports.push(transport);
     }
@@ -186,7 +187,7 @@ impl MemberRequests {
         if request.body.len() > MAX_REQUEST_BYTES {
             return Err(MemberFailureReason::TooLarge);
         }
-        let handler = self.lock().handlers.get(topic).map(Arc::clone);
+        let handler = self.0.lock().handlers.get(topic).map(Arc::clone);
         let handler = handler.ok_or(MemberFailureReason::NoHandler)?;
         match handler(request).await {
             Ok(body) if body.len() > MAX_REPLY_BYTES => Err(MemberFailureReason::TooLarge),
@@ -196,12 +197,8 @@ impl MemberRequests {
     }
 
     fn transports(&self) -> Vec<Arc<dyn MemberTransport>> {
-        let inner = self.lock();
+        let inner = self.0.lock();
         inner.transports.iter().filter_map(Weak::upgrade).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, MemberRequestsInner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

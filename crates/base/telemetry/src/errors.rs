@@ -11,9 +11,9 @@ mod reporter;
 mod tests;
 
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use regex::Regex;
 
 pub use self::reporter::QueryErrorLogger;
@@ -121,7 +121,7 @@ impl ErrorConsolidator {
                 text: failure.to_string(),
             }];
         };
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let closed = state.closed;
         let Some(window) = state.windows.get_mut(index).filter(|_| !closed) else {
             drop(state);
@@ -154,7 +154,8 @@ impl ErrorConsolidator {
     /// Returns the time at which [`ErrorConsolidator::handle_timeout`] should next be called, or
     /// `None` if no window is open.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.lock()
+        self.state
+            .lock()
             .windows
             .iter()
             .flatten()
@@ -164,12 +165,12 @@ impl ErrorConsolidator {
 
     /// Closes the windows that have ended and returns their summary lines.
     pub fn handle_timeout(&self, now: Instant) -> Vec<ErrorLogLine> {
-        self.close_windows(&mut self.lock(), |window| window.ends <= now)
+        self.close_windows(&mut self.state.lock(), |window| window.ends <= now)
     }
 
     /// Closes all windows and returns their summary lines. Later errors are logged immediately.
     pub fn flush(&self) -> Vec<ErrorLogLine> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.closed = true;
         self.close_windows(&mut state, |_| true)
     }
@@ -186,11 +187,6 @@ impl ErrorConsolidator {
             rule.summary(window)
         });
         ended.collect()
-    }
-
-    /// Locks the windows; a poisoned lock still holds valid ones.
-    fn lock(&self) -> MutexGuard<'_, ConsolidationState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

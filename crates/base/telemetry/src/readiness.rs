@@ -4,7 +4,9 @@
 //! done. The server is ready while no latch is held, until it shuts down.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// A handle to the readiness state of the process. Clones share the state.
 #[derive(Debug, Clone, Default)]
@@ -67,7 +69,7 @@ struct ReadinessLatchState {
 impl Readiness {
     /// Registers a component that is not ready yet, under the name that `/ready` lists.
     pub fn latch(&self, name: &str) -> ReadinessLatch {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let id = state.next_id;
         state.next_id += 1;
         let entry = ReadinessLatchState {
@@ -85,17 +87,17 @@ impl Readiness {
 
     /// Sets whether a component that loses readiness makes the server unready.
     pub fn set_monitor(&self, monitor: ReadinessMode) {
-        self.lock().monitor = monitor;
+        self.state.lock().monitor = monitor;
     }
 
     /// Marks the server as shutting down, which makes it permanently unready.
     pub fn shut_down(&self) {
-        self.lock().shutting_down = true;
+        self.state.lock().shutting_down = true;
     }
 
     /// Returns the current readiness, with the names of any unready components.
     pub fn status(&self) -> ReadinessStatus {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.shutting_down {
             return ReadinessStatus::ShuttingDown;
         }
@@ -109,11 +111,6 @@ impl Readiness {
         } else {
             ReadinessStatus::Unready(names.into_iter().map(str::to_owned).collect())
         }
-    }
-
-    /// Locks the state; a poisoned lock still holds a valid one.
-    fn lock(&self) -> MutexGuard<'_, ReadinessState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -130,7 +127,7 @@ impl ReadinessLatch {
     }
 
     fn set(&self, ready: bool) {
-        if let Some(entry) = self.readiness.lock().latches.get_mut(&self.id) {
+        if let Some(entry) = self.readiness.state.lock().latches.get_mut(&self.id) {
             entry.ready = ready;
             entry.was_ready |= ready;
         }
@@ -139,7 +136,7 @@ impl ReadinessLatch {
 
 impl Drop for ReadinessLatch {
     fn drop(&mut self) {
-        self.readiness.lock().latches.remove(&self.id);
+        self.readiness.state.lock().latches.remove(&self.id);
     }
 }
 

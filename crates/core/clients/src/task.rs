@@ -1,9 +1,10 @@
 //! The background task that keeps the snapshot up to date, and the state that it shares with workers.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
@@ -75,9 +76,9 @@ impl ClientDirectoryState {
         }
     }
 
-    /// Locks the tracker. Poisoning is ignored because a panic leaves the table usable.
+    /// Locks the tracker.
     pub(crate) fn tracker(&self) -> MutexGuard<'_, ClientTracker> {
-        self.tracker.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tracker.lock()
     }
 }
 

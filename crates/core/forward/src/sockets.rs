@@ -6,8 +6,10 @@
 
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 /// The registry of the open upstream UDP sockets of one `ForwardContext`. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -48,7 +50,7 @@ impl SocketRegistry {
 
     /// Registers a connected socket by its local address.
     pub(crate) fn register(&self, local: SocketAddr) -> SocketRegistration {
-        self.lock().insert(registry_key(local));
+        self.open.lock().insert(registry_key(local));
         self.budget.open.fetch_add(1, Ordering::Relaxed);
         SocketRegistration {
             sockets: self.clone(),
@@ -58,7 +60,7 @@ impl SocketRegistry {
 
     /// Returns whether `client` is the address of one of our own sockets.
     pub(crate) fn contains(&self, client: SocketAddr) -> bool {
-        self.lock().contains(&registry_key(client))
+        self.open.lock().contains(&registry_key(client))
     }
 
     /// Returns whether another idle socket may be kept.
@@ -70,10 +72,6 @@ impl SocketRegistry {
     pub(crate) fn are_scarce(&self) -> bool {
         let open = self.budget.open.load(Ordering::Relaxed);
         self.budget.scarce_from.is_some_and(|from| open >= from)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashSet<(IpAddr, u16)>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -110,7 +108,7 @@ impl SocketRegistration {
 
 impl Drop for SocketRegistration {
     fn drop(&mut self) {
-        self.sockets.lock().remove(&registry_key(self.local));
+        self.sockets.open.lock().remove(&registry_key(self.local));
         self.sockets.budget.open.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -16,11 +16,12 @@ pub(crate) mod table;
 mod upstreams;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use portolan_proto::{Message, Name, Qname, Rcode, Section};
 use smallvec::SmallVec;
 use tokio::time::Instant;
@@ -236,14 +237,10 @@ impl ForwardStanza {
     /// Records that a client was refused.
     pub fn refused(&self, client: IpAddr) {
         // Skip the update rather than block on another worker: the client will query again.
-        if let Ok(mut refusals) = self.refusals.try_lock() {
+        if let Some(mut refusals) = self.refusals.try_lock() {
             refusals.refused(client.to_canonical(), Instant::now());
             self.settings.monitor_wakeup.notify_one();
         }
-    }
-
-    fn refusals(&self) -> MutexGuard<'_, RefusedClients> {
-        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the `allow_from` line that would admit `client`.

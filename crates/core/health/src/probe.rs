@@ -1,8 +1,9 @@
 //! The shared handle to a recurring health check of one address.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_target::{HealthCheck, HealthCheckTiming};
 
 use crate::health::AddressHealth;
@@ -38,28 +39,24 @@ impl HealthProbe {
 
     /// Returns the current health state.
     pub fn health(&self) -> AddressHealth {
-        self.lock().0
+        self.results.lock().0
     }
 
     /// Returns the cause of the last failure, or `None` if the address has fully recovered or never
     /// failed.
     pub fn cause(&self) -> Option<String> {
-        self.lock().1.clone()
+        self.results.lock().1.clone()
     }
 
     /// Records a probe result, where `None` is a success. Returns whether the address changed
     /// between up and down, or recent results began or ceased to contradict that state.
     pub(crate) fn record_result(&self, failure: Option<String>) -> bool {
-        let (health, cause) = &mut *self.lock();
+        let (health, cause) = &mut *self.results.lock();
         let before = (health.is_up, health.is_transitioning());
         health.record_result(failure.is_none(), &self.key.timing);
         if failure.is_some() || !health.is_transitioning() {
             *cause = failure;
         }
         before != (health.is_up, health.is_transitioning())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, (AddressHealth, Option<String>)> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

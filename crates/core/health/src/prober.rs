@@ -1,11 +1,12 @@
 //! The task that sends all probes.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use portolan_target::{HealthCheck, HealthCheckTiming};
 use prometheus::Registry;
 use tokio::sync::{Notify, watch};
@@ -94,7 +95,7 @@ impl HealthProber {
             check: Arc::clone(check),
             timing,
         };
-        let probe = self.schedule().add(key, Instant::now());
+        let probe = self.0.schedule.lock().add(key, Instant::now());
         self.0.added.notify_one();
         probe
     }
@@ -112,7 +113,7 @@ impl HealthProber {
         let (mut next_round, mut next_batch) = (Instant::now(), Instant::now());
         let mut has_changes = false;
         loop {
-            let due = self.schedule().due().map(|due| due.max(next_round));
+            let due = self.0.schedule.lock().due().map(|due| due.max(next_round));
             tokio::select! {
                 biased;
                 () = self.0.stop.cancelled() => return,
@@ -122,7 +123,7 @@ impl HealthProber {
                 }
                 Some(is_changed) = busy.next() => has_changes |= is_changed,
                 () = sleep_until(due.unwrap_or(next_round)), if due.is_some() => {
-                    let (now, mut schedule) = (Instant::now(), self.schedule());
+                    let (now, mut schedule) = (Instant::now(), self.0.schedule.lock());
                     while let Some((probe, due)) = schedule.pop_due(now, busy.len(), self.0.sockets) {
                         families.late.inc_by((now > due + LATE_THRESHOLD).into());
                         busy.push(self.send(probe, &families));
@@ -152,16 +153,11 @@ impl HealthProber {
         let pause = probe
             .health()
             .next_delay(&probe.key.timing, took, rand::random());
-        self.schedule()
-            .enqueue(probe, began + took + pause, was_slow);
-        is_changed
-    }
-
-    fn schedule(&self) -> MutexGuard<'_, ProbeSchedule> {
         self.0
             .schedule
             .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+            .enqueue(probe, began + took + pause, was_slow);
+        is_changed
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fmt, thread};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_table::RecordTable;
@@ -138,7 +139,7 @@ impl Server {
         &self,
         routings: BTreeMap<ListenAddr, ListenerRouting>,
     ) -> Result<PreparedListeners, BindError> {
-        let current: BTreeSet<ListenAddr> = self.lock().keys().copied().collect();
+        let current: BTreeSet<ListenAddr> = self.listeners.lock().keys().copied().collect();
         let mut opened = BTreeMap::new();
         let is_new = |(addr, _): &(&ListenAddr, &ListenerRouting)| !current.contains(addr);
         let wanted: Vec<ListenAddr> = routings.keys().copied().collect();
@@ -168,8 +169,8 @@ impl Server {
             mut opened,
             routings,
         } = prepared;
-        let mut listeners = self.lock();
-        let mut stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listeners = self.listeners.lock();
+        let mut stopped = self.stopped.lock();
         stopped.retain(|(_, socket)| socket.strong_count() > 0);
         listeners.retain(|addr, listener| {
             let stays = routings.contains_key(addr);
@@ -210,7 +211,7 @@ impl Server {
     /// logs.
     pub fn trace(&self, request: &QueryTraceRequest, to: Option<ListenAddr>) -> Option<QueryTrace> {
         let (listener, routing) = {
-            let listeners = self.lock();
+            let listeners = self.listeners.lock();
             let mut listeners = listeners.iter();
             let found = listeners.find(|(addr, _)| to.is_none_or(|to| **addr == to))?;
             (*found.0, found.1.routing.load_full())
@@ -231,7 +232,7 @@ impl Server {
 
     /// Returns the addresses of the active listeners.
     pub fn listeners(&self) -> Vec<ListenAddr> {
-        self.lock().keys().copied().collect()
+        self.listeners.lock().keys().copied().collect()
     }
 
     /// Returns the addresses of the inherited sockets on `port`.
@@ -256,7 +257,7 @@ impl Server {
     /// Stops all listeners and waits at most `grace` for received queries to be answered. Returns
     /// whether all of them were.
     pub async fn shut_down(&self, grace: Duration) -> bool {
-        let listeners = std::mem::take(&mut *self.lock());
+        let listeners = std::mem::take(&mut *self.listeners.lock());
         let mut workers = Vec::new();
         for listener in listeners.into_values() {
             listener.shut_down();
@@ -382,17 +383,10 @@ impl Server {
 
     /// Returns whether a stopped listener still holds a socket on `port`.
     fn is_closing(&self, port: u16) -> bool {
-        let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        let stopped = self.stopped.lock();
         stopped
             .iter()
             .any(|(other, socket)| *other == port && socket.strong_count() > 0)
-    }
-
-    /// Locks the listeners. Poisoning is ignored because a panic leaves the map consistent.
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ListenAddr, ActiveListener>> {
-        self.listeners
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

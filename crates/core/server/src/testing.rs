@@ -1,8 +1,9 @@
 //! Helpers shared by the tests of this crate.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Class, DecodedReply, Message, Name, Query, Rcode, Rdata, Rtype, Section};
 use portolan_table::{
@@ -184,13 +185,13 @@ pub(crate) fn run_query(
 
 impl RecordingErrorLog {
     pub(crate) fn lines(&self) -> Vec<String> {
-        self.0.lock().unwrap().clone()
+        self.0.lock().clone()
     }
 }
 
 impl ErrorLog for RecordingErrorLog {
     fn report(&self, query: &Query<'_>, rcode: Rcode, reason: &str) {
-        self.0.lock().unwrap().push(format!(
+        self.0.lock().push(format!(
             "{} {}: {rcode}: {reason}",
             query.qname, query.qtype
         ));

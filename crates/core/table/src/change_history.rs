@@ -1,9 +1,10 @@
 //! A bounded log of the names that were recently added to or removed from the table.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use tokio::sync::watch;
 
@@ -41,7 +42,7 @@ impl NameChangeLog {
     /// Appends changes with the current time, dropping the oldest entries if the log is full.
     pub fn record(&self, changes: impl Iterator<Item = NameChange>) {
         let time = now();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         for change in changes {
             state.count += 1;
             let id = state.count;
@@ -61,7 +62,7 @@ impl NameChangeLog {
     /// Returns the entry for the removal of `name`, or `None` if it has been added again since or
     /// the log no longer contains it.
     pub fn last_removal(&self, name: &Name) -> Option<ChangeLogEntry> {
-        let state = self.lock();
+        let state = self.state.lock();
         let mut changes = state.changes.iter().rev();
         let last = changes.find(|entry| entry.change.name == *name)?;
         (!last.change.is_added).then(|| last.clone())
@@ -74,14 +75,15 @@ impl NameChangeLog {
 
     /// Returns the retained changes after the one with `id`, oldest first.
     pub fn since(&self, id: u64) -> Vec<ChangeLogEntry> {
-        let state = self.lock();
+        let state = self.state.lock();
         let changes = state.changes.iter().filter(|entry| entry.id > id);
         changes.cloned().collect()
     }
 
     /// Returns the last `count` changes, newest first.
     pub fn last(&self, count: usize) -> Vec<ChangeLogEntry> {
-        self.lock()
+        self.state
+            .lock()
             .changes
             .iter()
             .rev()
@@ -96,18 +98,13 @@ impl NameChangeLog {
         count: usize,
         is_wanted: impl Fn(&Name) -> bool,
     ) -> Vec<ChangeLogEntry> {
-        let state = self.lock();
+        let state = self.state.lock();
         let wanted = state
             .changes
             .iter()
             .rev()
             .filter(|it| is_wanted(&it.change.name));
         wanted.take(count).cloned().collect()
-    }
-
-    /// Locks the state. Poisoning is ignored, because a panic cannot leave it inconsistent.
-    fn lock(&self) -> MutexGuard<'_, ChangeLogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -15,8 +15,9 @@
 //! The crate has no clock and no tasks, and does not depend on its consumers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::{RecordRow, RecordSource, SourceRecordsUpdate};
@@ -67,7 +68,7 @@ impl RecordChangeFeed {
         if own.peek().is_none() {
             return;
         }
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         for change in own {
             state.change(change);
         }
@@ -79,7 +80,7 @@ impl RecordChangeFeed {
     /// Adds a subscription, which starts with all current sources marked as changed. `changed` is
     /// notified of each later change.
     pub fn subscribe(&self, changed: Arc<Notify>) -> RecordFeedSubscription {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let sources = state.rows.keys().map(|source| (source.clone(), false));
         let sources = sources.collect();
         let number = state.next;
@@ -92,17 +93,13 @@ impl RecordChangeFeed {
             number,
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, RecordFeedState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl RecordFeedSubscription {
     /// Returns the sources that changed since the last call, each with all its rows; empty rows
     /// mean that it was withdrawn. The first call returns all sources.
     pub fn take(&self) -> Vec<(RecordSource, Arc<[RecordRow]>)> {
-        let mut state = self.feed.lock();
+        let mut state = self.feed.0.lock();
         let RecordFeedState { rows, pending, .. } = &mut *state;
         let pending = pending.get_mut(&self.number);
         let sources = pending.map(|pending| std::mem::take(&mut pending.sources));
@@ -117,7 +114,7 @@ impl RecordFeedSubscription {
 
 impl Drop for RecordFeedSubscription {
     fn drop(&mut self) {
-        self.feed.lock().pending.remove(&self.number);
+        self.feed.0.lock().pending.remove(&self.number);
     }
 }
 

@@ -8,9 +8,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::UnixListener;
 use tokio::sync::{broadcast, watch};
@@ -165,7 +166,7 @@ impl FakeDocker {
     pub fn kill(&mut self) {
         self.server = None;
         self.shared.subscribers.send_replace(0);
-        self.shared.state().past.clear();
+        self.shared.state.lock().past.clear();
     }
 
     /// Starts the engine again, on a new socket.
@@ -206,7 +207,7 @@ impl FakeDocker {
 
     /// Returns the requests received so far.
     pub fn requests(&self) -> Vec<EngineRequest> {
-        self.shared.state().requests.clone()
+        self.shared.state.lock().requests.clone()
     }
 }
 
@@ -305,14 +306,15 @@ impl EngineControl {
     /// Adds a container, or replaces it, without an event.
     pub fn put(&self, container: FakeContainer) {
         self.shared
-            .state()
+            .state
+            .lock()
             .containers
             .insert(container.id.clone(), container);
     }
 
     /// Removes a container without an event.
     pub fn forget(&self, id: &str) {
-        self.shared.state().containers.remove(id);
+        self.shared.state.lock().containers.remove(id);
     }
 
     /// Adds a container and starts it.
@@ -375,7 +377,7 @@ impl EngineControl {
 
     /// Renames a container.
     pub fn rename(&self, id: &str, name: &str) {
-        if let Some(container) = self.shared.state().containers.get_mut(id) {
+        if let Some(container) = self.shared.state.lock().containers.get_mut(id) {
             name.clone_into(&mut container.name);
         }
         self.emit(id, "rename");
@@ -384,7 +386,7 @@ impl EngineControl {
     /// Moves a container to another network.
     pub fn move_to(&self, id: &str, network: &str, address: &str) {
         self.emit_network(id, "disconnect");
-        if let Some(container) = self.shared.state().containers.get_mut(id) {
+        if let Some(container) = self.shared.state.lock().containers.get_mut(id) {
             container.network = Some((network.to_owned(), address.to_owned()));
         }
         self.emit_network(id, "connect");
@@ -392,7 +394,7 @@ impl EngineControl {
 
     /// Sets a container's health status and emits the event.
     pub fn set_health(&self, id: &str, health: &str) {
-        if let Some(container) = self.shared.state().containers.get_mut(id) {
+        if let Some(container) = self.shared.state.lock().containers.get_mut(id) {
             container.health = Some(health.to_owned());
         }
         self.emit(id, &format!("health_status: {health}"));
@@ -400,7 +402,7 @@ impl EngineControl {
 
     /// Emits an event about a container, whatever its state.
     pub fn emit(&self, id: &str, action: &str) {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         let Some(container) = state.containers.get(id) else {
             return;
         };
@@ -412,7 +414,8 @@ impl EngineControl {
     /// Adds or replaces a service without an event, as happens when its tasks change.
     pub fn put_service(&self, service: FakeService) {
         self.shared
-            .state()
+            .state
+            .lock()
             .swarm
             .services
             .insert(service.name.clone(), service);
@@ -421,21 +424,21 @@ impl EngineControl {
     /// Creates or updates a service.
     pub fn deploy(&self, service: FakeService) {
         let name = service.name.clone();
-        let is_new = !self.shared.state().swarm.services.contains_key(&name);
+        let is_new = !self.shared.state.lock().swarm.services.contains_key(&name);
         self.put_service(service);
         self.emit_swarm("service", &name, if is_new { "create" } else { "update" });
     }
 
     /// Removes a service.
     pub fn remove_service(&self, name: &str) {
-        self.shared.state().swarm.services.remove(name);
+        self.shared.state.lock().swarm.services.remove(name);
         self.emit_swarm("service", name, "remove");
     }
 
     /// Makes swarm requests fail with this status and message, or succeed again if `refusal` is
     /// `None`.
     pub fn refuse_swarm(&self, refusal: Option<(u16, &'static str)>) {
-        self.shared.state().swarm.refusal = refusal;
+        self.shared.state.lock().swarm.refusal = refusal;
         self.emit_swarm("node", "1", "update");
     }
 
@@ -449,12 +452,12 @@ impl EngineControl {
             "scope": "swarm",
             "timeNano": u64::try_from(time).unwrap_or_default(),
         });
-        self.send(&mut self.shared.state(), time, format!("{event}\n"));
+        self.send(&mut self.shared.state.lock(), time, format!("{event}\n"));
     }
 
     /// Emits an event about the network that a container is in.
     fn emit_network(&self, id: &str, action: &str) {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         let network = state.containers.get(id).and_then(|it| it.network.as_ref());
         let Some((name, _)) = network else {
             return;
@@ -491,7 +494,8 @@ impl EngineControl {
     /// Makes the next `count` list requests fail with status 500.
     pub fn fail_lists(&self, count: usize) {
         self.shared
-            .state()
+            .state
+            .lock()
             .failures
             .insert("list", vec![500; count]);
     }
@@ -499,50 +503,45 @@ impl EngineControl {
     /// Makes the next `count` inspect requests fail with status 500.
     pub fn fail_inspections(&self, count: usize) {
         self.shared
-            .state()
+            .state
+            .lock()
             .failures
             .insert("inspect", vec![500; count]);
     }
 
     /// Delays list responses after the containers have been read, so that they can be out of date.
     pub fn delay_lists(&self, delay: Duration) {
-        self.shared.state().list_delay = delay;
+        self.shared.state.lock().list_delay = delay;
     }
 
     /// Delays the subscription of event streams after their headers are sent.
     pub fn delay_subscriptions(&self, delay: Duration) {
-        self.shared.state().subscribe_delay = delay;
+        self.shared.state.lock().subscribe_delay = delay;
     }
 
     /// Simulates a socket proxy that responds with 403 unless `paths` accepts the request path.
     pub fn restrict_paths(&self, paths: fn(&str) -> bool) {
-        self.shared.state().path_filter = Some(paths);
+        self.shared.state.lock().path_filter = Some(paths);
     }
 
     /// Omits container labels from events, as Podman does.
     pub fn omit_labels(&self) {
-        self.shared.state().omits_labels = true;
+        self.shared.state.lock().omits_labels = true;
     }
 
     /// Runs `hook` after the next container list is read and before it is sent.
     pub fn after_list(&self, hook: impl FnOnce(&Self) + Send + 'static) {
-        self.shared.state().after_list = Some(Box::new(hook));
+        self.shared.state.lock().after_list = Some(Box::new(hook));
     }
 
     /// Sets a container's state, and its health status if it has a health check.
     fn set_state(&self, id: &str, value: &str, health: &str) {
-        if let Some(container) = self.shared.state().containers.get_mut(id) {
+        if let Some(container) = self.shared.state.lock().containers.get_mut(id) {
             value.clone_into(&mut container.state);
             if let Some(status) = &mut container.health {
                 health.clone_into(status);
             }
         }
-    }
-}
-
-impl FakeDockerShared {
-    fn state(&self) -> MutexGuard<'_, FakeDockerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

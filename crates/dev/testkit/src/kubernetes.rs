@@ -6,9 +6,10 @@ pub mod objects;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 
+use parking_lot::{Condvar, Mutex};
 use serde_json::{Value, json};
 
 use self::discovery::KINDS;
@@ -94,7 +95,7 @@ impl FakeKubernetes {
             for stream in listener
                 .incoming()
                 .flatten()
-                .take_while(|_| !shared.lock().is_stopped)
+                .take_while(|_| !shared.state.lock().is_stopped)
             {
                 let shared = Arc::clone(&shared);
                 thread::spawn(move || connection::serve(&stream, &shared));
@@ -163,6 +164,7 @@ impl FakeKubernetes {
     /// `GET /api/v1/nodes?limit=500`.
     pub fn requests(&self, text: &str) -> Vec<String> {
         self.shared
+            .state
             .lock()
             .requests
             .iter()
@@ -173,14 +175,14 @@ impl FakeKubernetes {
 
     /// Returns the distinct header lines received so far that start with `prefix`, in sorted order.
     pub fn headers(&self, prefix: &str) -> Vec<String> {
-        let state = self.shared.lock();
+        let state = self.shared.state.lock();
         let lines = state.headers.iter().filter(|it| it.starts_with(prefix));
         lines.cloned().collect()
     }
 
     /// Modifies the state and wakes the open watches.
     fn change(&self, change: impl FnOnce(&mut FakeKubernetesState)) {
-        change(&mut self.shared.lock());
+        change(&mut self.shared.state.lock());
         self.shared.changed.notify_all();
     }
 }
@@ -190,12 +192,6 @@ impl Drop for FakeKubernetes {
         self.change(|state| state.is_stopped = true);
         // Wake the accept thread.
         drop(TcpStream::connect(self.addr));
-    }
-}
-
-impl FakeKubernetesShared {
-    fn lock(&self) -> MutexGuard<'_, FakeKubernetesState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

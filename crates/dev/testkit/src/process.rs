@@ -8,7 +8,7 @@ use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr as UnixAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fs, thread};
@@ -18,6 +18,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 pub use nix::sys::signal::Signal;
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::program;
@@ -157,10 +158,7 @@ impl ProcessBuilder {
             let lines = Arc::clone(&lines);
             readers.push(thread::spawn(move || {
                 for line in BufReader::new(stream).lines().map_while(Result::ok) {
-                    lines
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner)
-                        .push(line);
+                    lines.lock().push(line);
                 }
             }));
         }
@@ -186,10 +184,7 @@ impl TestProcess {
 
     /// Returns the lines written to stdout and stderr so far.
     pub fn lines(&self) -> Vec<String> {
-        self.lines
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.lines.lock().clone()
     }
 
     /// Waits for an output line that contains `text`.
@@ -320,10 +315,7 @@ fn reserve(port: u16) -> std::io::Result<()> {
     static RESERVED: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
     let name = UnixAddr::from_abstract_name(format!("portolan-test-port-{port}"))?;
     let socket = UnixDatagram::bind_addr(&name)?;
-    RESERVED
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .push(socket);
+    RESERVED.lock().push(socket);
     Ok(())
 }
 

@@ -2,8 +2,9 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
@@ -219,7 +220,7 @@ impl TlsFront {
         front.tracker.spawn(async move {
             let count = async {
                 while datagrams.recv(&mut [0; 1]).await.is_ok() {
-                    lock(&udp_stats).datagrams += 1;
+                    udp_stats.lock().datagrams += 1;
                 }
             };
             tokio::select! {
@@ -237,7 +238,7 @@ impl TlsFront {
 
     /// Returns statistics on the traffic so far.
     pub fn seen(&self) -> TlsFrontStats {
-        lock(&self.seen).clone()
+        self.seen.lock().clone()
     }
 
     /// Stops the proxy and waits until its port is closed.
@@ -256,11 +257,11 @@ async fn serve(
 ) -> anyhow::Result<()> {
     let mut first = [0];
     stream.peek(&mut first).await?;
-    lock(&seen).first_octets.extend(first);
+    seen.lock().first_octets.extend(first);
     let mut near = acceptor.accept(stream).await?;
     let resumed = near.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
     {
-        let mut seen = lock(&seen);
+        let mut seen = seen.lock();
         seen.resumed += usize::from(resumed);
         seen.full += usize::from(!resumed);
     }
@@ -306,8 +307,4 @@ fn params(names: &[&str], validity: CertificateValidity) -> anyhow::Result<Certi
 fn age() -> std::time::Duration {
     let start = std::time::SystemTime::from(date_time_ymd(1975, 1, 1));
     start.elapsed().unwrap_or_default()
-}
-
-fn lock(seen: &Mutex<TlsFrontStats>) -> MutexGuard<'_, TlsFrontStats> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,11 +7,12 @@ mod incomplete;
 mod reply;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 pub use incomplete::{INCOMPLETE_RESPONSES, LabeledScript};
+use parking_lot::Mutex;
 use portolan_proto::{Flags, OPTION_TCP_KEEPALIVE, Qname, Query, Rtype};
 pub use reply::ReplyBuilder;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -201,26 +202,27 @@ impl FakeUpstream {
 
     /// Returns the queries received so far.
     pub fn queries(&self) -> Vec<ReceivedQuery> {
-        self.log.queries().clone()
+        self.log.queries.lock().clone()
     }
 
     /// Returns the number of queries received.
     pub fn count(&self) -> usize {
-        self.log.queries().len()
+        self.log.queries.lock().len()
     }
 
     /// Returns the number of queries received, excluding `. NS` health probes.
     pub fn count_without_probes(&self) -> usize {
-        self.log.queries().iter().filter(|q| !q.is_probe()).count()
+        self.log
+            .queries
+            .lock()
+            .iter()
+            .filter(|q| !q.is_probe())
+            .count()
     }
 
     /// Returns the number of TCP connections accepted.
     pub fn connections(&self) -> usize {
-        *self
-            .log
-            .connections
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *self.log.connections.lock()
     }
 }
 
@@ -232,14 +234,10 @@ impl ReceivedQuery {
 }
 
 impl TrafficLog {
-    fn queries(&self) -> MutexGuard<'_, Vec<ReceivedQuery>> {
-        self.queries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Parses and records a query. Returns `None` if the message is not a valid query.
     fn add(&self, message: &[u8], source: SocketAddr, tcp: bool) -> Option<ReceivedQuery> {
         let query = Query::read(message).ok()?;
-        let mut queries = self.queries();
+        let mut queries = self.queries.lock();
         let received = ReceivedQuery {
             id: query.id,
             flags: query.flags,
@@ -328,11 +326,7 @@ impl FakeUpstreamTasks {
                 accepted = listener.accept() => accepted,
             };
             if let Ok((stream, source)) = accepted {
-                *self
-                    .log
-                    .connections
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner) += 1;
+                *self.log.connections.lock() += 1;
                 let server = self.clone();
                 self.tracker.spawn(async move {
                     tokio::select! {

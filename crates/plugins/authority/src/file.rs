@@ -4,9 +4,10 @@ pub mod auto;
 mod setup;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_files::zones::{
@@ -96,7 +97,7 @@ impl ZoneFileTasks {
         &self,
         directive: ZoneFileDirective,
     ) -> anyhow::Result<Arc<RunningZoneFiles>> {
-        let known = self.index().get(&directive);
+        let known = self.running.lock().get(&directive);
         if let Some(known) = known {
             return Ok(known);
         }
@@ -107,12 +108,8 @@ impl ZoneFileTasks {
             directive,
             _stop: stop.drop_guard(),
         });
-        self.index().insert(&running);
+        self.running.lock().insert(&running);
         Ok(running)
-    }
-
-    fn index(&self) -> MutexGuard<'_, ZoneFileIndex> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -10,8 +10,9 @@ mod zone_set;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
 use portolan_server::{NotifyHandler, ServerBlockId};
@@ -92,7 +93,7 @@ impl SecondaryTasks {
         let (mut directive_zones, mut zone_sets) = (Vec::new(), Vec::new());
         for directive in directives {
             let running = self.reuse_or_start(identity(directive, keys), block_id);
-            running.blocks().insert(block_id.clone());
+            running.blocks.lock().insert(block_id.clone());
             zone_sets.push(Arc::clone(&running.zone_set));
             directive_zones.push(DirectiveZones {
                 plugin: "secondary",
@@ -109,7 +110,7 @@ impl SecondaryTasks {
 
     /// Delays readiness until the zones of new directives have been transferred for the first time.
     pub(crate) fn gate_readiness(&self, readiness: &ReadinessGate) {
-        let all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.running.lock();
         for running in all.iter().filter_map(Weak::upgrade) {
             if !running.gates_readiness.swap(true, Ordering::Relaxed) {
                 let settled = running.zone_set.settled();
@@ -127,7 +128,7 @@ impl SecondaryTasks {
         identity: SecondaryDirectiveKey,
         block_id: &ServerBlockId,
     ) -> Arc<RunningSecondary> {
-        let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.running.lock();
         all.retain(|running| running.strong_count() > 0);
         let mut running = all.iter().filter_map(Weak::upgrade);
         if let Some(known) = running.find(|running| running.identity == identity) {
@@ -144,7 +145,7 @@ impl SecondaryTasks {
             newest_first.find_map(|it| {
                 let snapshot = it.zone_set.snapshot(apex)?;
                 let is_same_zone =
-                    it.blocks().contains(block_id) || snapshot.is_from(&identity.primaries);
+                    it.blocks.lock().contains(block_id) || snapshot.is_from(&identity.primaries);
                 is_same_zone.then_some(snapshot)
             })
         };
@@ -168,12 +169,6 @@ impl SecondaryTasks {
         });
         all.push(Arc::downgrade(&running));
         running
-    }
-}
-
-impl RunningSecondary {
-    fn blocks(&self) -> MutexGuard<'_, BTreeSet<ServerBlockId>> {
-        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -11,9 +11,10 @@ pub(crate) mod secondaries;
 mod setup;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
 use portolan_server::{ServedZones, ServerBlockId, TransferHandler, TransferLimiter};
@@ -135,7 +136,7 @@ impl TransferServices {
 
     /// Returns the block's journals from the previous configuration, or new ones.
     fn journals_of(&self, block_id: &ServerBlockId) -> Arc<ArcSwap<ZoneJournalSet>> {
-        let mut known = self.journals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.journals.lock();
         known.retain(|_, journals| journals.strong_count() > 0);
         if let Some(journals) = known.get(block_id).and_then(Weak::upgrade) {
             return journals;

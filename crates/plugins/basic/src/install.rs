@@ -2,8 +2,9 @@
 //! to which it adds its handlers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_server::{QueryFilter, QueryStage, ResponseFilter};
 use prometheus::{IntCounterVec, Opts, Registry};
 use tokio_util::sync::CancellationToken;
@@ -128,7 +129,7 @@ impl CounterRegistry {
         help: &str,
         labels: &[&str],
     ) -> prometheus::Result<IntCounterVec> {
-        let mut families = self.families.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut families = self.families.lock();
         if let Some(family) = families.get(name) {
             return Ok(family.clone());
         }

@@ -1,6 +1,8 @@
 //! The limits that all lists share.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::load::{ListLoadError, MAX_PATTERNS};
 use crate::rule_set::RuleSetSize;
@@ -31,17 +33,13 @@ impl ListBudget {
             used: RuleSetSize::default(),
         }
     }
-
-    fn free(&self) -> MutexGuard<'_, RuleSetSize> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl ListBudgetShare {
     /// Returns what a new version of the list may use. It replaces the patterns of the old version,
     /// but both are in memory for a while.
     pub(crate) fn allowance(&self) -> RuleSetSize {
-        let free = *self.budget.free();
+        let free = *self.budget.0.lock();
         RuleSetSize {
             bytes: free.bytes,
             patterns: free.patterns + self.used.patterns,
@@ -50,7 +48,7 @@ impl ListBudgetShare {
 
     /// Changes the share. This can fail within the allowance, if another list has grown meanwhile.
     pub(crate) fn resize(&mut self, size: RuleSetSize) -> Result<(), ListLoadError> {
-        let mut free = self.budget.free();
+        let mut free = self.budget.0.lock();
         let bytes = (free.bytes + self.used.bytes).checked_sub(size.bytes);
         let patterns = (free.patterns + self.used.patterns).checked_sub(size.patterns);
         *free = RuleSetSize {
@@ -64,7 +62,7 @@ impl ListBudgetShare {
 
 impl Drop for ListBudgetShare {
     fn drop(&mut self) {
-        let mut free = self.budget.free();
+        let mut free = self.budget.0.lock();
         free.bytes += self.used.bytes;
         free.patterns += self.used.patterns;
     }

@@ -1,11 +1,12 @@
 //! The state of one list, which its task updates and queries read.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -103,7 +104,7 @@ impl SharedList {
 
     /// Locks the details. Queries never call this.
     pub(crate) fn progress(&self) -> MutexGuard<'_, ListProgress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 
     pub(crate) fn status(&self, is_allowlist: bool) -> ListStatus {

@@ -7,10 +7,10 @@
 //!
 //! Other keys and values are ignored, because a member of a later release may have written them.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use portolan_clients::{ClientId, ClientIdentity, ClientPattern};
 use portolan_proto::{Name, SuffixMap};
 use portolan_state::{ActiveSetting, SharedSettings};
@@ -90,7 +90,7 @@ impl OverrideStore {
 
     /// Makes queries use the current settings.
     pub(crate) fn reload(&self) {
-        let _update = self.update.lock().unwrap_or_else(PoisonError::into_inner);
+        let _update = self.update.lock();
         let snapshot = self.settings.snapshot();
         let overrides = RuntimeOverrides::new(snapshot.active(now()));
         self.current.store(overrides.into());

@@ -1,8 +1,9 @@
 //! Attaches layers of the record table to the cluster, so that they hold the records of all
 //! members.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_table::{DesiredRecordStore, RecordChangeBatch, RecordChangeFeed, TableLayerId};
 use tokio::sync::{Notify, mpsc};
 
@@ -106,19 +107,15 @@ impl Drop for TableAttachment {
 
 impl TableAttachmentState {
     pub(crate) fn stage(&self) -> TableAttachmentStage {
-        *self.lock()
+        *self.stage.lock()
     }
 
     /// Advances to `stage` unless the current stage is later.
     fn advance(&self, stage: TableAttachmentStage) {
-        let mut current = self.lock();
+        let mut current = self.stage.lock();
         *current = stage.max(*current);
         drop(current);
         self.changed.notify_one();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, TableAttachmentStage> {
-        self.stage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,10 @@
 //! The handle through which the rest of the server uses its cluster member.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberStatus;
 use portolan_table::{PublisherElection, RecordChangeBatch};
@@ -195,11 +196,7 @@ impl ClusterHandle {
     /// the record table.
     pub async fn leave(&self) {
         self.stop.cancel();
-        let task = self
-            .task
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let task = self.task.lock().take();
         if let Some(task) = task {
             drop(tokio::time::timeout(LEAVE_TIMEOUT, task).await);
         }
@@ -211,7 +208,7 @@ impl Drop for ClusterHandle {
     /// detect the failure.
     fn drop(&mut self) {
         self.stop.cancel();
-        let ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let ended = self.ended.lock();
         // Either the task has ended or the timeout has expired.
         let _ = ended.recv_timeout(DROP_TIMEOUT);
     }
@@ -288,7 +285,7 @@ mod tests {
         let early = tokio::time::timeout(Duration::from_millis(300), cluster.ended()).await;
         assert!(early.is_err(), "it ended by itself");
         // This is equivalent to a panic: the task disappears without notice.
-        let task = cluster.task.lock().unwrap().take().unwrap();
+        let task = cluster.task.lock().take().unwrap();
         task.abort();
         assert!(task.await.unwrap_err().is_cancelled());
         cluster.ended().await;

@@ -15,7 +15,7 @@
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -26,6 +26,7 @@ use ipnet::IpNet;
 use memberlist::Memberlist;
 use memberlist_core::Options;
 use memberlist_proto::{MaybeResolvedAddress, SecretKey};
+use parking_lot::Mutex;
 use portolan_replication::{MemberId, ProtocolFeatures};
 use queue::BroadcastQueue;
 use renewal::RenewalTimer;

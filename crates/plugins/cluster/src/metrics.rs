@@ -1,8 +1,9 @@
 //! Metrics of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_replication::{MemberReplicationStatus, RecordWithdrawalReason};
 use prometheus::core::Collector;
 use prometheus::{
@@ -239,7 +240,7 @@ impl ClusterMetrics {
 
     /// Creates the gauge handle for another cluster.
     pub(crate) fn gauges(&self) -> ClusterGauges {
-        let mut gauge_state = self.gauge_state();
+        let mut gauge_state = self.gauge_state.lock();
         gauge_state.last += 1;
         let number = gauge_state.last;
         drop(gauge_state);
@@ -273,12 +274,6 @@ impl ClusterMetrics {
         set_all(&self.records, before_records, &records);
         set_all(&self.version, before_versions, &versions);
     }
-
-    fn gauge_state(&self) -> MutexGuard<'_, ClusterGaugeState> {
-        self.gauge_state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl ClusterGauges {
@@ -296,7 +291,7 @@ impl ClusterGauges {
             let version = stats.versions.entry(name.to_owned()).or_insert(0);
             *version = gauge_value(view.version).max(*version);
         }
-        let mut gauge_state = self.families.gauge_state();
+        let mut gauge_state = self.families.gauge_state.lock();
         let before = gauge_state.clusters.entry(self.number).or_default();
         stats.unshared = before.unshared;
         *before = stats;
@@ -306,7 +301,7 @@ impl ClusterGauges {
     /// Sets the number of our own records that are not replicated because they exceed the
     /// per-member limit.
     pub(crate) fn unshared(&self, records: usize) {
-        let mut gauge_state = self.families.gauge_state();
+        let mut gauge_state = self.families.gauge_state.lock();
         gauge_state
             .clusters
             .entry(self.number)
@@ -318,7 +313,7 @@ impl ClusterGauges {
 
 impl Drop for ClusterGauges {
     fn drop(&mut self) {
-        let mut gauge_state = self.families.gauge_state();
+        let mut gauge_state = self.families.gauge_state.lock();
         gauge_state.clusters.remove(&self.number);
         self.families.update(&mut gauge_state);
     }

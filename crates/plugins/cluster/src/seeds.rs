@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_client::{HostAddresses, look_up};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -57,16 +58,21 @@ impl SeedResolver {
     /// previous addresses. Waits at most `LOOKUP_TIMEOUT`.
     pub(crate) async fn resolve(&self, seeds: &[SeedAddress]) -> Vec<SocketAddr> {
         let seeds: BTreeSet<&SeedAddress> = seeds.iter().take(MAX_SEEDS).collect();
-        self.known().retain(|seed, _| seeds.contains(seed));
+        self.known.lock().retain(|seed, _| seeds.contains(seed));
         let mut lookups = JoinSet::new();
         for &seed in &seeds {
-            let fresh_until = self.known().entry(seed.clone()).or_default().fresh_until;
+            let fresh_until = self
+                .known
+                .lock()
+                .entry(seed.clone())
+                .or_default()
+                .fresh_until;
             if fresh_until.is_none_or(|until| until <= Instant::now()) {
                 lookups.spawn(self.clone().look_up(seed.clone()));
             }
         }
         while lookups.join_next().await.is_some() {}
-        let known = self.known();
+        let known = self.known.lock();
         let states = seeds.into_iter().filter_map(|seed| known.get(seed));
         let addresses: BTreeSet<_> = states.flat_map(|it| &it.addresses).copied().collect();
         addresses.into_iter().collect()
@@ -79,14 +85,14 @@ impl SeedResolver {
             addresses: known.addresses.clone(),
             failure: known.failure.clone(),
         };
-        self.known().iter().map(lookup).collect()
+        self.known.lock().iter().map(lookup).collect()
     }
 
     /// Resolves a seed and stores the result.
     async fn look_up(self, seed: SeedAddress) {
         let host = seed.host.trim_start_matches('[').trim_end_matches(']');
         let result = timeout(LOOKUP_TIMEOUT, look_up(host, seed.port)).await;
-        let mut known = self.known();
+        let mut known = self.known.lock();
         // The seed may have been removed in the meantime.
         let Some(known) = known.get_mut(&seed) else {
             return;
@@ -96,10 +102,6 @@ impl SeedResolver {
             Ok(Err(error)) => known.failure = Some(error.to_string()),
             Err(_) => known.failure = Some("timed out".to_owned()),
         }
-    }
-
-    fn known(&self) -> MutexGuard<'_, BTreeMap<SeedAddress, SeedResolutionState>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -156,15 +158,15 @@ mod tests {
         let seeds = SeedResolver::default();
         let gone = seed(UNRESOLVABLE, 7946);
         assert!(seeds.resolve(std::slice::from_ref(&gone)).await.is_empty());
-        let failure = seeds.known()[&gone].failure.clone();
+        let failure = seeds.known.lock()[&gone].failure.clone();
         assert!(failure.is_some());
 
         let address = "192.0.2.7:7946".parse().unwrap();
         store(&seeds, &gone, address, 0);
-        assert_eq!(seeds.known()[&gone].failure, None);
+        assert_eq!(seeds.known.lock()[&gone].failure, None);
         assert_eq!(seeds.resolve(std::slice::from_ref(&gone)).await, [address]);
         assert_eq!(seeds.resolve(&[]).await, []);
-        assert!(seeds.known().is_empty());
+        assert!(seeds.known.lock().is_empty());
     }
 
     #[tokio::test(start_paused = true)]
@@ -187,7 +189,7 @@ mod tests {
             addresses: vec![address],
             ttl: Some(Duration::from_secs(ttl)),
         };
-        let mut known = seeds.known();
+        let mut known = seeds.known.lock();
         let known = known.entry(seed.clone()).or_default();
         known.found(seed, found, Instant::now());
     }

@@ -1,8 +1,9 @@
 //! The state that the cluster task shares with its handle, and the report of a failed start.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberStatus;
 use portolan_table::PublisherElection;
@@ -39,7 +40,7 @@ pub(crate) struct SharedClusterState {
 
 impl SharedClusterState {
     pub(crate) fn layers(&self) -> MutexGuard<'_, Vec<Arc<TableAttachmentState>>> {
-        self.layers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.layers.lock()
     }
 }
 

@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_replication::{MemberId, ZoneVersion};
 use tokio::sync::{Notify, broadcast};
@@ -47,7 +48,7 @@ impl ZoneVersionExchange {
             serial,
             content,
         } = version;
-        let mut own = self.lock_own();
+        let mut own = self.0.own.lock();
         if own.versions.len() < MAX_ZONES || own.versions.contains_key(&zone) {
             own.unannounced.insert(zone.clone());
             own.versions.insert(zone, (serial, content));
@@ -58,7 +59,9 @@ impl ZoneVersionExchange {
     /// Returns the number of this member's series of SOA serials, which keeps its serials distinct
     /// from other members'.
     pub fn serial_series(&self) -> u64 {
-        self.lock_own()
+        self.0
+            .own
+            .lock()
             .series
             .as_ref()
             .map_or(0, |(_, number)| *number)
@@ -68,7 +71,7 @@ impl ZoneVersionExchange {
     /// series, the one with the higher ID moves to a free one and keeps it even when the other
     /// disappears, since that may only be a partition.
     pub(crate) fn choose_serial_series(&self, me: &MemberId, members: &[&MemberId]) {
-        let mut own = self.lock_own();
+        let mut own = self.0.own.lock();
         let chosen = own.series.take().filter(|(id, _)| id == me);
         let number = chosen.map_or_else(|| default_series(me), |(_, number)| number);
         let is_free = |number: &u64| {
@@ -100,7 +103,7 @@ impl ZoneVersionExchange {
 
     /// Removes and returns up to `VERSIONS_PER_MESSAGE` versions that have not been announced yet.
     pub(crate) fn take_unannounced(&self) -> Vec<ZoneVersion> {
-        let mut own = self.lock_own();
+        let mut own = self.0.own.lock();
         let zones = (0..VERSIONS_PER_MESSAGE).map_while(|_| own.unannounced.pop_first());
         let zones: Vec<Name> = zones.collect();
         own.versions_of(zones)
@@ -108,7 +111,7 @@ impl ZoneVersionExchange {
 
     /// Returns the next batch of zone versions for the periodic announcement to other members.
     pub(crate) fn next_page(&self) -> Vec<ZoneVersion> {
-        let mut own = self.lock_own();
+        let mut own = self.0.own.lock();
         let start = own.cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
         let rest = own.versions.range((start, Bound::Unbounded));
         let zones: Vec<Name> = rest
@@ -120,10 +123,6 @@ impl ZoneVersionExchange {
             own.cursor = zones.last().cloned();
         }
         own.versions_of(zones)
-    }
-
-    fn lock_own(&self) -> MutexGuard<'_, LocalZoneVersions> {
-        self.0.own.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

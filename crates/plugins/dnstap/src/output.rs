@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, mem};
 
+use parking_lot::Mutex;
 use portolan_client::{Backoff, ServerEndpoint};
 use portolan_problems::ProblemReporter;
 use prometheus::{IntCounter, Registry};
@@ -151,7 +152,7 @@ impl DnstapOutput {
     /// Queues the frames of one query and its response. They are dropped if the buffer would exceed
     /// `capacity` bytes.
     pub(crate) fn send(&self, frames: &[u8], capacity: usize) {
-        let mut batch = self.buffer.lock();
+        let mut batch = self.buffer.batch.lock();
         if batch.frames.len() + frames.len() > capacity {
             return self.buffer.dropped.inc();
         }
@@ -159,13 +160,6 @@ impl DnstapOutput {
         batch.exchanges += 1;
         drop(batch);
         self.buffer.filled.notify_one();
-    }
-}
-
-impl DnstapFrameQueue {
-    /// Locks the batch, ignoring poisoning: a panic cannot leave it inconsistent.
-    fn lock(&self) -> MutexGuard<'_, DnstapFrameBatch> {
-        self.batch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -237,7 +231,7 @@ impl DnstapWriter {
     async fn next(&self) -> Option<DnstapFrameBatch> {
         loop {
             let is_stopped = self.stop.is_cancelled();
-            let batch = mem::take(&mut *self.buffer.lock());
+            let batch = mem::take(&mut *self.buffer.batch.lock());
             if batch.exchanges > 0 {
                 return Some(batch);
             }

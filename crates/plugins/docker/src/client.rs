@@ -3,12 +3,13 @@
 //! `swarm` also `/services`, `/tasks` and `/nodes`. All paths except `/_ping` are prefixed with the
 //! API version.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, TryStreamExt as _, stream};
 use hyper::Response;
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use portolan_client::read_body;
 use serde::Deserialize;
 use tokio::sync::Notify;
@@ -297,11 +298,11 @@ impl EngineClient {
     }
 
     fn prefix(&self) -> ApiVersionPrefix {
-        *self.prefix.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.prefix.lock()
     }
 
     fn set_prefix(&self, prefix: ApiVersionPrefix) {
-        *self.prefix.lock().unwrap_or_else(PoisonError::into_inner) = prefix;
+        *self.prefix.lock() = prefix;
     }
 }
 

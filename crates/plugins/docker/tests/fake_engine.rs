@@ -3,9 +3,10 @@
 #![expect(clippy::unwrap_used, reason = "a test may fail in its helpers too")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_docker::{
     DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint, InitialSyncState,
     NamePatternConfig,
@@ -983,7 +984,7 @@ impl CapturedLogs {
     }
 
     fn lines(&self, level: &str) -> Vec<String> {
-        let text = String::from_utf8(self.text.lock().unwrap().clone()).unwrap();
+        let text = String::from_utf8(self.text.lock().clone()).unwrap();
         text.lines()
             .filter(|line| line.contains(level))
             .map(str::to_owned)
@@ -993,10 +994,7 @@ impl CapturedLogs {
 
 impl std::io::Write for LogWriter {
     fn write(&mut self, octets: &[u8]) -> std::io::Result<usize> {
-        let mut text = self
-            .0
-            .lock()
-            .map_err(|_| std::io::Error::other("poisoned"))?;
+        let mut text = self.0.lock();
         text.extend_from_slice(octets);
         Ok(octets.len())
     }

@@ -2,9 +2,9 @@
 
 use std::future::ready;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_proto::{Class, Name, Rcode, Rtype, UpdateMessage};
 use portolan_server::{UpdateHandler, UpdateRequest, UpdateResponse};
 use tokio::time::Instant;
@@ -91,7 +91,7 @@ impl DynamicZones {
 
     /// Counts an unsigned update, and returns whether it may be logged. Anyone can send these.
     fn may_log_unsigned(&self) -> bool {
-        let mut window = self.unsigned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut window = self.unsigned.lock();
         if window.0.elapsed() >= Duration::from_secs(1) {
             *window = (Instant::now(), 0);
         }

@@ -1,9 +1,10 @@
 //! Starts and stops the writers of dynamic zones, and keeps them running across reloads.
 
 use std::path::{self, PathBuf};
-use std::sync::{Arc, Mutex, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::{Mutex, RwLock};
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::Name;
 use portolan_server::{ZoneFeed, ZoneFeedKind};

@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use portolan_proto::Name;
 use portolan_server::ZoneFeed;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -46,20 +47,19 @@ pub enum StoreLocation {
 
 impl SharedZone {
     pub(crate) fn records(&self) -> RwLockReadGuard<'_, ZoneRecords> {
-        self.records.read().unwrap_or_else(PoisonError::into_inner)
+        self.records.read()
     }
 
     pub(crate) fn history(&self) -> MutexGuard<'_, ZoneHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 
     pub(crate) fn location(&self) -> StoreLocation {
-        let location = self.location.lock();
-        location.unwrap_or_else(PoisonError::into_inner).clone()
+        self.location.lock().clone()
     }
 
     pub(crate) fn set_location(&self, location: StoreLocation) {
-        *self.location.lock().unwrap_or_else(PoisonError::into_inner) = location;
+        *self.location.lock() = location;
     }
 
     pub(crate) async fn wait_until_loaded(&self) {

@@ -4,7 +4,7 @@
 //! of the disk. Queries see a change only after it is durable, and the client gets its reply only
 //! after that.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
@@ -269,7 +269,7 @@ impl ZoneWriter {
     /// Applies a stored change to the records in memory.
     fn apply(&mut self, change: &ZoneChange, is_from_elsewhere: bool) {
         let lock = &self.zone.records;
-        let mut records = lock.write().unwrap_or_else(PoisonError::into_inner);
+        let mut records = lock.write();
         let totals_before = records.totals;
         let previous = records.apply(change);
         let current = previous.iter().map(|(name, _)| {

@@ -1,8 +1,9 @@
 //! Starts `etcd` directives, and shares their copies between server blocks and across reloads.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
 use portolan_server::{LocalRecordLayer, QueryStage, ZoneFeed};
@@ -90,20 +91,20 @@ impl EtcdService {
     }
 
     fn sources(&self) -> Vec<Arc<EtcdSource>> {
-        self.lock().iter().filter_map(Weak::upgrade).collect()
+        self.sources
+            .lock()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .collect()
     }
 
     fn start_source(&self, directive: &EtcdDirective) -> Arc<EtcdSource> {
         let stop = self.stop.child_token();
         let source = Arc::new(EtcdSource::start(directive, &self.tasks, stop));
-        let mut sources = self.lock();
+        let mut sources = self.sources.lock();
         sources.retain(|source| source.strong_count() > 0);
         sources.push(Arc::downgrade(&source));
         source
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Weak<EtcdSource>>> {
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

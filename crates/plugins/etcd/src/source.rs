@@ -21,7 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
-use self::writer::{CopyWriter, lock};
+use self::writer::CopyWriter;
 use crate::copy::KeyCopy;
 use crate::directive::{EtcdDirective, PLUGIN};
 use crate::exact::{ExactZone, ExactZoneSettings};
@@ -151,7 +151,7 @@ impl CopyUpdater {
 /// Looks up the granted time of each new lease.
 async fn look_up_leases(client: EtcdClient, writer: Arc<CopyWriter>, changed: Arc<Notify>) {
     loop {
-        let batch = lock(&writer.leases).dequeue(MAX_LEASE_BATCH);
+        let batch = writer.leases.lock().dequeue(MAX_LEASE_BATCH);
         if batch.is_empty() {
             changed.notified().await;
             continue;
@@ -167,7 +167,7 @@ async fn look_up_leases(client: EtcdClient, writer: Arc<CopyWriter>, changed: Ar
                 // The keys of a lease that has ended or cannot be read keep the shortest TTL.
                 Ok(None) | Err(EtcdError::Refused(_)) => {}
                 Err(_) => {
-                    let mut leases = lock(&writer.leases);
+                    let mut leases = writer.leases.lock();
                     batch.iter().skip(index).for_each(|it| leases.enqueue(it));
                     pause = LEASE_RETRY_DELAY;
                     break;

@@ -11,11 +11,12 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 use std::{fs, io, thread};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use parking_lot::Mutex;
 use rustix::fs::inotify::{
     CreateFlags, Reader, WatchFlags, {self},
 };
@@ -67,7 +68,7 @@ impl InotifySubscription {
         wake: &Arc<Notify>,
     ) -> io::Result<(Self, Vec<io::Error>)> {
         let instance = InotifyInstance::get()?;
-        let id = instance.lock().begin_subscription();
+        let id = instance.table.lock().begin_subscription();
         let (mut keys, mut watches, mut errors) = (Vec::new(), BTreeMap::new(), Vec::new());
         // The lock is not held here, because resolving a path can hang on a network file system.
         for path in watch_paths.paths() {
@@ -87,7 +88,7 @@ impl InotifySubscription {
                 Err(error) => errors.push(error.into()),
             }
         }
-        let mut table = instance.lock();
+        let mut table = instance.table.lock();
         table.end_subscription(id, &keys, wake);
         instance.remove_unused(&mut table);
         drop(table);
@@ -107,7 +108,7 @@ impl InotifySubscription {
         let own = self.watches.get(&path).map(|watch| (*watch, None));
         let directory = path.parent().and_then(|it| self.watches.get(it));
         let entry = directory.map(|watch| (*watch, path.file_name().map(OsStr::to_owned)));
-        let mut table = self.instance.lock();
+        let mut table = self.instance.table.lock();
         // The thread may not have read the event of a write that the caller has already seen.
         self.instance.read_events(&mut table);
         let keys = own.into_iter().chain(entry);
@@ -117,7 +118,7 @@ impl InotifySubscription {
 
 impl Drop for InotifySubscription {
     fn drop(&mut self) {
-        let mut table = self.instance.lock();
+        let mut table = self.instance.table.lock();
         table.unsubscribe(self.id, &self.keys);
         self.instance.remove_unused(&mut table);
     }
@@ -125,7 +126,7 @@ impl Drop for InotifySubscription {
 
 impl InotifyInstance {
     fn get() -> io::Result<Arc<Self>> {
-        let mut shared = INSTANCE.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = INSTANCE.lock();
         if let Some(instance) = &*shared {
             return Ok(Arc::clone(instance));
         }
@@ -144,7 +145,7 @@ impl InotifyInstance {
         loop {
             let mut readable = [PollFd::new(self.descriptor.as_fd(), PollFlags::POLLIN)];
             match poll(&mut readable, PollTimeout::NONE) {
-                Ok(_) => self.read_events(&mut self.lock()),
+                Ok(_) => self.read_events(&mut self.table.lock()),
                 Err(nix::Error::EINTR | nix::Error::ENOMEM) => {}
                 // Polling still finds every change.
                 Err(_) => return,
@@ -172,9 +173,5 @@ impl InotifyInstance {
             // This fails if the kernel has removed the watch together with its file.
             let _ = inotify::remove_watch(&self.descriptor, watch);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, InotifySubscriberTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,7 +1,8 @@
 //! Shares watchers between directives, and thereby across reloads.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -67,7 +68,7 @@ impl KubernetesClients {
         stop: &CancellationToken,
     ) -> prometheus::Result<Arc<KubernetesClient>> {
         let keys = config.selected_keys();
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         clients.retain(|it| it.strong_count() > 0);
         let fits = |it: &Arc<KubernetesClient>| {
             let api = &it.shared.api;
@@ -76,7 +77,7 @@ impl KubernetesClients {
         if let Some(client) = clients.iter().filter_map(Weak::upgrade).find(fits) {
             return Ok(client);
         }
-        let families = match &mut *self.families.lock().unwrap_or_else(PoisonError::into_inner) {
+        let families = match &mut *self.families.lock() {
             Some(families) => Arc::clone(families),
             none => Arc::clone(none.insert(Arc::new(KubernetesMetrics::register(&self.registry)?))),
         };
@@ -104,7 +105,7 @@ impl KubernetesClient {
         namespace: &str,
         is_required: bool,
     ) -> Arc<WatchHandle> {
-        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watches = self.watches.lock();
         watches.retain(|it| it.strong_count() > 0);
         let running = watches
             .iter()

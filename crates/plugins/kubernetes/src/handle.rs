@@ -2,10 +2,11 @@
 //! are skipped.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use portolan_proto::{Name, Qname};
 use portolan_table::RecordSource;
 use tokio::sync::watch;
@@ -117,10 +118,7 @@ impl KubernetesHandle {
 
     /// Returns the errors that currently prevent watching the objects.
     pub fn errors(&self) -> Vec<KubernetesSourceError> {
-        self.errors
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.errors.lock().clone()
     }
 
     /// Returns the objects that mention `name` but provide no answer for it, each with the reason.
@@ -162,9 +160,7 @@ impl KubernetesHandle {
     }
 
     pub(crate) fn inventory(&self) -> MutexGuard<'_, ObjectInventory> {
-        self.inventory
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.inventory.lock()
     }
 }
 

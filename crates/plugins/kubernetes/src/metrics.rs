@@ -1,9 +1,9 @@
 //! Prometheus metrics of all Kubernetes sources. The values of sources for the same cluster are
 //! summed.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
 
+use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::inventory::KindStats;
@@ -102,7 +102,7 @@ impl KubernetesMetrics {
         mut all: i32,
         mut connected: i32,
     ) {
-        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watches = self.watches.lock();
         if let Some(index) = watches
             .iter()
             .position(|it| it.0 == cluster && it.1 == kind)
@@ -122,7 +122,7 @@ impl KubernetesMetrics {
 
     /// Returns whether any watch of a cluster is connected.
     pub(crate) fn is_watched(&self, cluster: &str) -> bool {
-        let watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        let watches = self.watches.lock();
         watches
             .iter()
             .any(|(own, .., connected)| own == cluster && *connected > 0)

@@ -3,8 +3,8 @@
 
 mod report;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
@@ -189,11 +189,7 @@ impl KubernetesTask {
                     _ => {}
                 }
             }
-            *self
-                .handle
-                .errors
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner) = errors;
+            *self.handle.errors.lock() = errors;
             self.handle
                 .inventory()
                 .update(objects, listed & !awaited, public, now);

@@ -1,7 +1,8 @@
 //! The pools of one server block.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use portolan_target::PoolDefinition;
 use tokio::sync::watch;
 
@@ -43,6 +44,6 @@ impl ServerBlockPools {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<ActivePool>> {
-        self.pools.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pools.lock()
     }
 }

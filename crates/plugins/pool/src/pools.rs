@@ -2,9 +2,10 @@
 //! date.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_health::HealthProber;
 use portolan_problems::ProblemReporter;
 use portolan_table::{

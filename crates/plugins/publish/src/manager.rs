@@ -5,8 +5,9 @@ mod status;
 mod takeover;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_table::{DesiredRecordStore, DesiredRecordsBySource, PublisherElection, TableLayerId};
 use portolan_wan::WanMonitor;
@@ -106,7 +107,7 @@ impl PublisherManager {
     /// Replaces the set of publishers. Unchanged ones keep running.
     pub fn replace(&self, mut planned: Vec<PlannedPublisher>) {
         self.replace_collectors(planned.iter_mut().filter_map(|it| it.collector.take()));
-        let mut running = self.lock();
+        let mut running = self.0.running.lock();
         let (mut kept, mut new) = (Vec::new(), Vec::new());
         for planned in planned {
             match running.iter().position(|running| running.matches(&planned)) {
@@ -144,11 +145,7 @@ impl PublisherManager {
 
     /// Stops the running tasks that merge the records to publish, and starts `collectors` instead.
     pub fn replace_collectors(&self, collectors: impl IntoIterator<Item = DesiredRecordCollector>) {
-        let mut stop = self
-            .0
-            .collectors_stop
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut stop = self.0.collectors_stop.lock();
         std::mem::replace(&mut *stop, self.0.stop.child_token()).cancel();
         for collector in collectors {
             collector.spawn(&self.0.tasks, stop.clone());
@@ -283,7 +280,7 @@ impl PublisherManager {
     /// Confirms the deletions that a publisher is holding back because they exceed `max_delete`.
     /// Returns whether the publisher exists.
     pub fn confirm(&self, publisher: &str) -> bool {
-        let running = self.lock();
+        let running = self.0.running.lock();
         let found = running.iter().find(|it| it.directive.name == publisher);
         found
             .map(|found| found.confirmed.send_modify(|count| *count += 1))
@@ -300,16 +297,7 @@ impl PublisherManager {
             own.clone().count() >= running.directive.zones.len().max(1)
                 && own.all(|(_, it)| it.success.is_some() || it.elsewhere.is_some())
         };
-        self.lock().iter().all(is_ready)
-    }
-
-    /// Locks the running publishers. Poisoning is ignored, because a panic cannot leave them
-    /// inconsistent.
-    fn lock(&self) -> MutexGuard<'_, Vec<RunningPublisher>> {
-        self.0
-            .running
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.0.running.lock().iter().all(is_ready)
     }
 }
 

@@ -4,9 +4,10 @@ pub(crate) mod problems;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 
@@ -82,7 +83,7 @@ impl NamePublishStatusList {
 impl PublishReports {
     /// Returns the latest report of every publisher on each of its zones.
     pub fn all(&self) -> BTreeMap<PublishReportKey, Arc<ZonePublishStatus>> {
-        self.lock().clone()
+        self.by_zone.lock().clone()
     }
 
     /// Stores a publisher's status report on one zone, replacing the previous one.
@@ -101,13 +102,8 @@ impl PublishReports {
     }
 
     fn change(&self, change: impl FnOnce(&mut BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>)) {
-        let mut all = self.lock();
+        let mut all = self.by_zone.lock();
         change(&mut all);
         problems::update(&self.reporter, &all);
-    }
-
-    /// Locks the reports. Poisoning is ignored, since a panic cannot leave them inconsistent.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>> {
-        self.by_zone.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,9 +1,10 @@
 //! The task that discovers the public address, and its shared state.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
 use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
 use portolan_target::{
@@ -79,7 +80,7 @@ impl WanMonitor {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) {
-        let mut state = self.lock();
+        let mut state = self.0.state.lock();
         if state.task.as_ref().map(|(settings, _)| settings) == settings {
             return;
         }
@@ -108,14 +109,14 @@ impl WanMonitor {
 
     /// Returns the discovery state of IPv4 and IPv6, in that order.
     pub fn families(&self) -> [PublicAddressState; 2] {
-        self.lock().families.clone()
+        self.0.state.lock().families.clone()
     }
 
     /// Replaces the tracked records of `holder` (this server or a publisher) that point to the
     /// public address.
     pub fn update_records(&self, holder: &str, records: &[PublicAddressRecord]) {
         if let Some(metrics) = self.0.metrics.get() {
-            let mut state = self.lock();
+            let mut state = self.0.state.lock();
             let now = Instant::now();
             state.records.replace(holder, records, metrics, now);
             state.records.compare(&self.0.public.borrow(), metrics, now);
@@ -124,13 +125,13 @@ impl WanMonitor {
 
     /// Sets the names, with final dots, that `first_record` prefers.
     pub fn prefer(&self, names: Vec<String>) {
-        self.lock().records.preferred = names;
+        self.0.state.lock().records.preferred = names;
     }
 
     /// Returns the primary A record that points to the public IPv4 address, and whether it is in
     /// sync on this server and at all publishers. Returns `None` if there is no such record.
     pub fn first_record(&self) -> Option<(PublicAddressRecord, bool)> {
-        self.lock().records.first()
+        self.0.state.lock().records.first()
     }
 
     /// Looks up the public addresses periodically until the task is cancelled.
@@ -170,7 +171,7 @@ impl WanMonitor {
         settings: &WanDiscoverySettings,
         began: Instant,
     ) {
-        let (mut state, metrics) = (self.lock(), self.metrics());
+        let (mut state, metrics) = (self.0.state.lock(), self.metrics());
         if state
             .task
             .as_ref()
@@ -245,10 +246,6 @@ impl WanMonitor {
         self.0.metrics.get_or_init(|| {
             WanMetrics::register(&self.0.registry).expect("a process has one public address")
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, WanDiscoveryState> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Query statistics for the last ten minutes.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_server::{QueryTotals, ServerMetrics};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -57,7 +58,7 @@ impl TrafficHistory {
             let (minute, _) = self.last_minute();
             failures::report(&reporter, &minute);
             let snapshot = (Instant::now(), self.totals());
-            let mut snapshots = self.lock();
+            let mut snapshots = self.snapshots.lock();
             snapshots.push_back(snapshot);
             if snapshots.len() > CHART_POINTS {
                 snapshots.pop_front();
@@ -67,7 +68,7 @@ impl TrafficHistory {
 
     /// Returns one chart sample per interval, oldest first.
     pub(crate) fn samples(&self) -> Vec<ChartSample> {
-        let snapshots = self.lock();
+        let snapshots = self.snapshots.lock();
         let intervals = snapshots.iter().zip(snapshots.iter().skip(1));
         intervals
             .map(|((then, before), (now, totals))| sample(&totals.since(before), *now - *then))
@@ -78,7 +79,7 @@ impl TrafficHistory {
     /// cover.
     pub(crate) fn last_minute(&self) -> (QueryTotals, Duration) {
         let totals = self.totals();
-        let snapshots = self.lock();
+        let snapshots = self.snapshots.lock();
         match snapshots.get(snapshots.len().saturating_sub(SAMPLES_PER_MINUTE)) {
             Some((then, before)) => (totals.since(before), then.elapsed()),
             None => Default::default(),
@@ -115,13 +116,6 @@ impl TrafficHistory {
     /// Returns the current totals of all blocks.
     fn totals(&self) -> QueryTotals {
         self.unexported.added_to(self.exported.totals())
-    }
-
-    /// Locks the snapshots. Poisoning is ignored, because a panic cannot leave them inconsistent.
-    fn lock(&self) -> MutexGuard<'_, VecDeque<(Instant, QueryTotals)>> {
-        self.snapshots
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

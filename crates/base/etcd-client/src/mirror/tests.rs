@@ -1,8 +1,9 @@
 //! Tests of the mirror and the client against a real etcd.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
@@ -28,13 +29,13 @@ struct Running {
 
 impl MirrorConsumer for Copied {
     async fn replace(&mut self, _: i64, entries: Vec<KeyValue>) {
-        let mut copy = self.0.lock().unwrap();
+        let mut copy = self.0.lock();
         copy.0 = entries.into_iter().map(|it| (it.key, it.value)).collect();
         copy.1 += 1;
     }
 
     async fn apply(&mut self, _: i64, changes: Vec<KeyChange>) {
-        let mut copy = self.0.lock().unwrap();
+        let mut copy = self.0.lock();
         for change in changes {
             match change {
                 KeyChange::Put(entry) => copy.0.insert(entry.key, entry.value),
@@ -66,7 +67,7 @@ impl Running {
 
     fn wait_for_keys(&self, keys: &[&str]) {
         let has_keys = || {
-            let copy = self.copy.0.lock().unwrap();
+            let copy = self.copy.0.lock();
             copy.1 > 0 && copy.0.keys().eq(keys.iter().map(|key| key.as_bytes()))
         };
         assert!(eventually(has_keys), "{keys:?}: {:?}", self.handle.status());
@@ -84,7 +85,7 @@ impl Running {
     }
 
     fn loads(&self) -> usize {
-        self.copy.0.lock().unwrap().1
+        self.copy.0.lock().1
     }
 }
 
@@ -155,7 +156,7 @@ fn beyond_a_limit_the_last_complete_copy_stays() {
     running.wait_for_keys(&["/p/b", "/p/c"]);
     etcd.put("/p/b", &"x".repeat(100)).unwrap();
     running.wait_for_error("larger than 100 bytes");
-    assert_eq!(running.copy.0.lock().unwrap().0[&b"/p/b"[..]], b"1");
+    assert_eq!(running.copy.0.lock().0[&b"/p/b"[..]], b"1");
 }
 
 #[test]

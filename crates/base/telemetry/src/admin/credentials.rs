@@ -6,11 +6,12 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use subtle::ConstantTimeEq as _;
 use thiserror::Error;
 use tokio::time::Instant;
@@ -75,7 +76,7 @@ impl AdminCredentials {
     /// Sets the token. If it differs from the current one, all logins end, and so do the event
     /// streams that were opened with a login or the old token.
     pub fn set_token(&self, token: Option<Arc<[u8]>>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if state.token != token {
             state.token = token;
             state.logins.clear();
@@ -85,7 +86,7 @@ impl AdminCredentials {
 
     /// Returns whether a token is configured.
     pub(super) fn has_token(&self) -> bool {
-        self.lock().token.is_some()
+        self.0.lock().token.is_some()
     }
 
     /// Compares `given` with the token, unless the client has failed too often.
@@ -95,7 +96,7 @@ impl AdminCredentials {
         client: AdminConnectionInfo,
         now: Instant,
     ) -> Result<AccessPeriod, TokenRejection> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let token = state.token.clone().ok_or(TokenRejection::NotConfigured)?;
         if let Some(wait) = state.attempts.wait(client.into(), now) {
             let seconds = wait.as_secs().max(1);
@@ -123,7 +124,7 @@ impl AdminCredentials {
     /// Starts a login that ends with `token_period` at the latest, and returns its ID.
     pub(super) fn start_login(&self, token_period: &AccessPeriod, now: Instant) -> String {
         let id = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if state.logins.len() >= MAX_LOGINS
             && let Some(oldest) = state.logins.pop_front()
         {
@@ -141,15 +142,11 @@ impl AdminCredentials {
 
     /// Returns the period of the login with this ID, if it is still valid.
     pub(super) fn find_login(&self, id: &str, now: Instant) -> Option<AccessPeriod> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.logins.retain(|login| login.period.is_valid(now));
         let mut logins = state.logins.iter();
         let login = logins.find(|login| login.id.as_bytes().ct_eq(id.as_bytes()).into())?;
         Some(login.period.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, CredentialState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -11,10 +11,12 @@
 use std::io::{
     ErrorKind, Write, {self},
 };
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use std::{fmt, mem, thread};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::LogFormat;
 use super::queries::{QueryLineFormatter, QueuedQueries};
@@ -115,7 +117,7 @@ impl LogQueue {
 
     /// Locks the state if the queue can take `size` more bytes. Otherwise counts a dropped line.
     fn lock_with_room(&self, size: usize) -> Option<MutexGuard<'_, LogQueueState>> {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.closed || state.pending.size().saturating_add(size) > QUEUE_BYTES {
             self.dropped.add(1);
             return None;
@@ -125,15 +127,16 @@ impl LogQueue {
 
     /// Rejects further lines, and lets the writer exit after the last queued one.
     pub(super) fn close(&self) {
-        self.lock().closed = true;
+        self.state.lock().closed = true;
         self.work.notify_one();
     }
 
     /// Waits up to `limit` for all queued lines to be written. Returns `false` on timeout.
     pub(super) fn flush(&self, limit: Duration) -> bool {
         let busy = |state: &mut LogQueueState| state.writing || !state.pending.is_empty();
-        let waited = self.written.wait_timeout_while(self.lock(), limit, busy);
-        let (_state, outcome) = waited.unwrap_or_else(PoisonError::into_inner);
+        let outcome = self
+            .written
+            .wait_while_for(&mut self.state.lock(), busy, limit);
         !outcome.timed_out()
     }
 
@@ -145,14 +148,12 @@ impl LogQueue {
     /// Returns `None` once the queue is closed and drained.
     fn take(&self, empty: LogBatch) -> Option<LogBatch> {
         let idle = |state: &mut LogQueueState| state.pending.is_empty() && !state.closed;
-        let waited = self.work.wait_while(self.lock(), idle);
-        let state = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
+        self.work.wait_while(&mut state, idle);
         let has_only_queries =
             |state: &mut LogQueueState| state.pending.lines.is_empty() && !state.closed;
-        let waited = self
-            .work
-            .wait_timeout_while(state, BATCH_DELAY, has_only_queries);
-        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        self.work
+            .wait_while_for(&mut state, has_only_queries, BATCH_DELAY);
         if state.pending.is_empty() {
             return None;
         }
@@ -162,13 +163,8 @@ impl LogQueue {
 
     /// Marks the current write as finished and wakes flushing threads.
     fn finish_write(&self) {
-        self.lock().writing = false;
+        self.state.lock().writing = false;
         self.written.notify_all();
-    }
-
-    /// Locks the state; a poisoned lock still holds whole lines.
-    fn lock(&self) -> MutexGuard<'_, LogQueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -334,7 +330,7 @@ mod tests {
 
         assert!(pushed < Duration::from_secs(5), "pushing took {pushed:?}");
         assert!(!flushed, "a stalled reader cannot be flushed to");
-        assert!(queue.lock().pending.size() <= QUEUE_BYTES);
+        assert!(queue.state.lock().pending.size() <= QUEUE_BYTES);
         let dropped = queue.dropped_lines().get();
         assert!(dropped > 0);
 

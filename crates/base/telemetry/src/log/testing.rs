@@ -3,7 +3,9 @@
 use std::io::{
     Write, {self},
 };
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::queue::LogQueue;
 use super::{LogConfig, LogGuard, subscriber};
@@ -14,17 +16,13 @@ pub(super) struct MemorySink(Arc<Mutex<Vec<u8>>>);
 
 impl MemorySink {
     pub(super) fn text(&self) -> String {
-        String::from_utf8(self.bytes().clone()).expect("lines are UTF-8")
-    }
-
-    fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.lock().expect("nobody panics while writing")
+        String::from_utf8(self.0.lock().clone()).expect("lines are UTF-8")
     }
 }
 
 impl Write for MemorySink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.bytes().write(bytes)
+        self.0.lock().write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

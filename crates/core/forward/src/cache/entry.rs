@@ -1,8 +1,8 @@
 //! A single entry of the response cache.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use portolan_proto::Message;
 
 use super::key::CacheKey;
@@ -112,7 +112,7 @@ impl CacheEntry {
         remaining: u32,
         now: Instant,
     ) -> bool {
-        let mut usage = self.usage();
+        let mut usage = self.usage.lock();
         let gap = usage
             .last_hit
             .map(|last| now.saturating_duration_since(last));
@@ -129,28 +129,28 @@ impl CacheEntry {
     /// stays eligible for prefetching.
     pub(crate) fn inherit(&self, before: &Self) {
         let (hits, last_hit) = {
-            let mut before = before.usage();
+            let mut before = before.usage.lock();
             before.replaced = true;
             (before.hits, before.last_hit)
         };
-        let mut usage = self.usage();
+        let mut usage = self.usage.lock();
         usage.hits = hits;
         usage.last_hit = last_hit;
     }
 
     /// Returns whether a newer entry has replaced this one.
     pub(super) fn is_replaced(&self) -> bool {
-        self.usage().replaced
+        self.usage.lock().replaced
     }
 
     pub(crate) fn may_refresh(&self, now: Instant) -> bool {
-        self.usage().may_refresh(now)
+        self.usage.lock().may_refresh(now)
     }
 
     /// Claims the refresh of the entry. Returns `false` if one is already running or has failed
     /// recently.
     pub(crate) fn begin_refresh(&self, now: Instant) -> bool {
-        let mut usage = self.usage();
+        let mut usage = self.usage.lock();
         let begins = !usage.refreshing && usage.may_refresh(now);
         usage.refreshing |= begins;
         begins
@@ -158,7 +158,7 @@ impl CacheEntry {
 
     /// Ends a refresh. After a failure, the next one has to wait for `recheck`.
     pub(crate) fn end_refresh(&self, success: bool, now: Instant, recheck: Duration) {
-        let mut usage = self.usage();
+        let mut usage = self.usage.lock();
         usage.refreshing = false;
         usage.has_failed = !success;
         usage.not_before = (!success).then(|| now + recheck);
@@ -166,13 +166,13 @@ impl CacheEntry {
 
     /// Blocks other refreshes for `recheck` while a slow one is running.
     pub(crate) fn postpone_refresh(&self, now: Instant, recheck: Duration) {
-        self.usage().not_before = Some(now + recheck);
+        self.usage.lock().not_before = Some(now + recheck);
     }
 
     /// Returns the TTL for a stale answer, in seconds. It is longer after a failed refresh, so that
     /// clients do not retry immediately.
     pub(super) fn stale_ttl(&self) -> u32 {
-        if self.usage().has_failed {
+        if self.usage.lock().has_failed {
             STALE_TTL
         } else {
             REFRESHING_TTL
@@ -181,10 +181,6 @@ impl CacheEntry {
 
     fn since_stored(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.stored)
-    }
-
-    fn usage(&self) -> MutexGuard<'_, CacheEntryUsage> {
-        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

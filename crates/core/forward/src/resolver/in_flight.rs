@@ -10,13 +10,14 @@
 
 use std::fmt;
 use std::hash::BuildHasher as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::quality::RandomState;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared, WeakShared};
 use hashbrown::HashTable;
+use parking_lot::Mutex;
 use slab::Slab;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
@@ -125,7 +126,7 @@ impl InFlightQueries {
         let mut has_followed = false;
         let future = loop {
             let receiver = {
-                let mut table = self.lock();
+                let mut table = self.table.lock();
                 let hash = table.hash(&key);
                 match table
                     .find(hash, &key)
@@ -154,7 +155,7 @@ impl InFlightQueries {
         now: Instant,
     ) -> Option<InFlightQueryGuard> {
         let key = key(question);
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         let (hash, number) = (table.hash(&key), table.next_number());
         let driver = InFlightQueryDriver::Inline {
             since: now,
@@ -192,16 +193,12 @@ impl InFlightQueries {
             number,
         })
     }
-
-    fn lock(&self) -> MutexGuard<'_, InFlightQueryTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl fmt::Debug for InFlightQueries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("InFlightQueries")
-            .field("entries", &self.lock().entries.len())
+            .field("entries", &self.table.lock().entries.len())
             .finish_non_exhaustive()
     }
 }
@@ -335,7 +332,7 @@ impl InFlightQueryGuard {
     {
         let in_flight = Arc::clone(&self.in_flight);
         let future = {
-            let mut table = in_flight.lock();
+            let mut table = in_flight.table.lock();
             match table.remove(self.hash, std::mem::take(&mut self.number)) {
                 Some(InFlightQueryEntry {
                     key,
@@ -367,7 +364,7 @@ impl InFlightQueryGuard {
 
     fn remove(&mut self) -> Option<InFlightQueryEntry> {
         let number = std::mem::take(&mut self.number);
-        self.in_flight.lock().remove(self.hash, number)
+        self.in_flight.table.lock().remove(self.hash, number)
     }
 }
 
@@ -417,7 +414,7 @@ mod tests {
         let (first, second, ()) = tokio::join!(first, second, answer);
         assert_eq!(first.unwrap_err().message, "heard");
         assert_eq!(second.unwrap_err().message, "heard");
-        assert_eq!(in_flight.lock().entries.len(), 0);
+        assert_eq!(in_flight.table.lock().entries.len(), 0);
     }
 
     #[tokio::test]
@@ -467,7 +464,7 @@ mod tests {
         let question = question("a.example");
         let first = in_flight.join(&question, unused, |_| std::future::pending());
         assert!(first.now_or_never().is_none());
-        assert_eq!(in_flight.lock().entries.len(), 0);
+        assert_eq!(in_flight.table.lock().entries.len(), 0);
         let second = in_flight
             .join(&question, unused, |_| async { failure("heard") })
             .await;

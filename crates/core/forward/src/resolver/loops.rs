@@ -20,12 +20,13 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use portolan_proto::{MAX_NAME, Name, Qname, Rtype};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -110,7 +111,9 @@ impl LoopDetector {
     fn new_marker(&self, qname: &Qname, nonce: u64) -> Option<LoopMarker> {
         let name = prepend_label(qname.as_wire(), &self.label(nonce))?;
         let returned = Arc::new(Notify::new());
-        self.lock()
+        self.inner
+            .sent
+            .lock()
             .insert(name.as_wire().into(), Arc::clone(&returned));
         Some(LoopMarker {
             loops: self.clone(),
@@ -163,7 +166,7 @@ impl LoopDetector {
         if !self.is_marker(&question.qname) {
             return self.is_held(question, now);
         }
-        if let Some(returned) = self.lock().get(question.qname.as_wire()) {
+        if let Some(returned) = self.inner.sent.lock().get(question.qname.as_wire()) {
             returned.notify_one();
         }
         true
@@ -208,23 +211,12 @@ impl LoopDetector {
     }
 
     fn with_held<R>(&self, change: impl FnOnce(&mut LoopedQueryBlocklist) -> R) -> R {
-        let mut held = self
-            .inner
-            .held
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.inner.held.lock();
         let result = change(&mut held);
         self.inner
             .is_holding
             .store(!held.is_empty(), Ordering::Release);
         result
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PendingLoopMarkers> {
-        self.inner
-            .sent
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -239,7 +231,7 @@ impl QueryOrigin {
 
 impl Drop for LoopMarker {
     fn drop(&mut self) {
-        self.loops.lock().remove(self.name.as_wire());
+        self.loops.inner.sent.lock().remove(self.name.as_wire());
     }
 }
 

@@ -188,8 +188,8 @@ fn inherit(
             origin.inherit(&old.origins.load());
         }
         if old.clients == forward.clients {
-            let refusals = old.refusals().clone();
-            *forward.refusals() = refusals;
+            let refusals = old.refusals.lock().clone();
+            *forward.refusals.lock() = refusals;
         }
     }
     let old_upstreams: Vec<_> = previous

@@ -180,7 +180,7 @@ impl UpstreamProblemMonitor {
     fn report_refusals(&mut self, stanza: &ForwardStanza, now: Instant) -> bool {
         let forwarded = stanza.turn.load(Ordering::Relaxed);
         let verdict = {
-            let mut refusals = stanza.refusals();
+            let mut refusals = stanza.refusals.lock();
             if std::mem::replace(&mut self.forwarded, forwarded) != forwarded {
                 refusals.forwarded(now);
             }

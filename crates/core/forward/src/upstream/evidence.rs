@@ -10,9 +10,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_proto::{Message, Name};
 use tokio::time::Instant;
 
@@ -281,7 +281,7 @@ impl SharedUpstreamFailures {
 
     /// Runs `change` on the upstream's failure history under the lock.
     pub(crate) fn with<R>(&self, change: impl FnOnce(&mut UpstreamFailureHistory) -> R) -> R {
-        let mut evidence = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut evidence = self.evidence.lock();
         let result = change(&mut evidence);
         self.is_clean.store(evidence.is_clean(), Ordering::Release);
         self.has_tcp_failed

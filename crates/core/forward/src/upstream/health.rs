@@ -17,8 +17,9 @@
 //! failed there, or had no other upstream, requests a probe as soon as the interval allows.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Minimum time between two probes.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
@@ -264,7 +265,7 @@ impl SharedUpstreamHealth {
 
     /// Runs `change` on the tracker under the lock, and updates the lock-free flag.
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut UpstreamHealthTracker) -> R) -> R {
-        let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut health = self.health.lock();
         let result = change(&mut health);
         self.is_healthy
             .store(health.is_healthy(), Ordering::Release);

@@ -1,8 +1,8 @@
 //! The status of an upstream, for the console and the API.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Upstream;
@@ -54,16 +54,13 @@ impl UpstreamStatus {
 impl LastUpstreamFailure {
     /// Records a failed exchange.
     pub(super) fn note(&self, error: &ExchangeError) {
-        let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = self.0.lock();
         *noted = (Some(error.cause.clone()), noted.1 + 1);
     }
 
     /// Returns the most recent cause and the number of failures.
     fn get(&self) -> (Option<ExchangeErrorKind>, u64) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.0.lock().clone()
     }
 }
 

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use portolan_forward::Resolver;
 use portolan_proto::Qname;
 
@@ -46,7 +46,7 @@ impl RefusedClientLog {
     /// client unless it was logged recently.
     pub(crate) fn log(&self, resolver: &Resolver, qname: &Qname, client: IpAddr, now: Instant) {
         // Never block a worker on the lock. The client will retry.
-        let Some(mut logged) = self.0.try_lock().ok().filter(|it| !it.is_silent) else {
+        let Some(mut logged) = self.0.try_lock().filter(|it| !it.is_silent) else {
             return;
         };
         let is_new = logged.add(client, now);

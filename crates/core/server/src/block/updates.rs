@@ -2,9 +2,10 @@
 //! updates that never reach a handler.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use portolan_proto::{Name, Opcode, Qname, Query, Rtype};
 use portolan_tsig::{RejectedTsigRequest, TsigKeyring};
 
@@ -128,10 +129,7 @@ impl ListenerUpdateState {
         key: Option<&Name>,
         reason: &str,
     ) {
-        let quota = self.log_quota.lock();
-        let taken = quota
-            .unwrap_or_else(PoisonError::into_inner)
-            .take(received.now);
+        let taken = self.log_quota.lock().take(received.now);
         let Some(suppressed) = taken else {
             return;
         };

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::{ClientLimits, ListenAddr, ServerMetrics};
@@ -95,7 +96,7 @@ impl ConnectionRegistry {
         close: CancellationToken,
         now: Instant,
     ) -> u64 {
-        let mut guard = self.lock();
+        let mut guard = self.open.lock();
         let (next, open) = &mut *guard;
         self.evict_if_full(open, self.limits.connections_per_client, |other| {
             other.client == client
@@ -119,7 +120,7 @@ impl ConnectionRegistry {
     /// Records the real client of a connection, which may come from a PROXY protocol header, and
     /// evicts the longest-idle connections to meet the limits in `quota` and those per client.
     pub(crate) fn admit(&self, id: u64, client: IpAddr, quota: ConnectionQuota) {
-        let mut guard = self.lock();
+        let mut guard = self.open.lock();
         let open = &mut guard.1;
         let Some(own) = open.remove(&id) else {
             return;
@@ -171,13 +172,13 @@ impl ConnectionRegistry {
 
     /// Records that a message was read on a connection, which resets its idle time.
     pub(crate) fn touch(&self, id: u64, now: Instant) {
-        if let Some(open) = self.lock().1.get_mut(&id) {
+        if let Some(open) = self.open.lock().1.get_mut(&id) {
             open.last_active = now;
         }
     }
 
     pub(crate) fn remove(&self, id: u64) {
-        let mut guard = self.lock();
+        let mut guard = self.open.lock();
         guard.1.remove(&id);
         self.update_gauge(&guard.1);
     }
@@ -185,7 +186,7 @@ impl ConnectionRegistry {
     /// Closes the connections with the most buffered bytes of `kind` until the rest are within the
     /// limit.
     fn enforce_buffer_limit(&self, kind: ConnectionBufferKind) {
-        let mut guard = self.lock();
+        let mut guard = self.open.lock();
         let open = &mut guard.1;
         let octets = |open: &ConnectionEntry| open.buffered.counter(kind).load(Ordering::Relaxed);
         // Ignore connections that are already closing: they release their buffers soon.
@@ -221,11 +222,6 @@ impl ConnectionRegistry {
         self.families
             .connections
             .set(i64::try_from(open.len()).unwrap_or(i64::MAX));
-    }
-
-    /// Locks the table. Poisoning is ignored because a panic leaves the table consistent.
-    fn lock(&self) -> MutexGuard<'_, ConnectionTable> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

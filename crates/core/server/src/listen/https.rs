@@ -10,13 +10,14 @@ pub mod setup;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::Builder;
+use parking_lot::Mutex;
 use tokio::time::{sleep, sleep_until};
 use tokio_util::io::InspectReader;
 
@@ -47,7 +48,9 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
         activity: Mutex::new(HttpActivity::new(now())),
     });
     let reading = Arc::clone(&session);
-    let stream = InspectReader::new(stream, move |octets| reading.activity().read(octets, now()));
+    let stream = InspectReader::new(stream, move |octets| {
+        reading.activity.lock().read(octets, now());
+    });
     let answering = Arc::clone(&session);
     let service = service_fn(move |request| {
         let open = HttpRequestGuard::begin(&answering);
@@ -60,7 +63,7 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
         // Poll the connection first, because its progress moves the deadline.
         biased;
         _ = &mut http => return,
-        () = session.expired() => if session.activity().has_partial_head() || connection.unsent() > 0 {
+        () = session.expired() => if session.activity.lock().has_partial_head() || connection.unsent() > 0 {
             return;
         },
         () = connection.close.cancelled() => {}
@@ -99,7 +102,7 @@ impl HttpSession {
     async fn drained(&self) {
         loop {
             sleep(LINGER).await;
-            if !self.activity().is_answering() && self.connection.unsent() == 0 {
+            if !self.activity.lock().is_answering() && self.connection.unsent() == 0 {
                 return;
             }
         }
@@ -108,26 +111,22 @@ impl HttpSession {
     /// Returns the time at which the connection is closed unless there is more activity.
     fn deadline(&self) -> Instant {
         let connection = &self.connection;
-        self.activity()
+        self.activity
+            .lock()
             .deadline(&connection.limits, connection.unsent() > 0, now())
-    }
-
-    /// Locks the activity state. Poisoning is ignored because a panic leaves the state consistent.
-    fn activity(&self) -> MutexGuard<'_, HttpActivity> {
-        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl HttpRequestGuard {
     fn begin(session: &Arc<HttpSession>) -> Self {
-        session.activity().begin();
+        session.activity.lock().begin();
         Self(Arc::clone(session))
     }
 }
 
 impl Drop for HttpRequestGuard {
     fn drop(&mut self) {
-        self.0.activity().end(now());
+        self.0.activity.lock().end(now());
     }
 }
 

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use portolan_proto::{Name, Query};
 
 /// A sampler that counts the most frequently queried names while a viewer keeps polling it.
@@ -36,7 +36,7 @@ impl TopNamesSampler {
     /// Returns up to `limit` of the most frequently sampled names, in descending order. Each call
     /// also starts sampling, or keeps it on for a few more seconds.
     pub(crate) fn watch(&self, now: Instant, limit: usize) -> Vec<(Name, u64)> {
-        let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.samples.lock();
         if samples.until.is_none_or(|until| until < now) {
             samples.counts.clear();
         }
@@ -60,7 +60,7 @@ impl TopNamesSampler {
     /// or the rate limit is reached.
     #[cold]
     pub(crate) fn sample(&self, message: &[u8], now: Instant) {
-        let Ok(mut samples) = self.samples.try_lock() else {
+        let Some(mut samples) = self.samples.try_lock() else {
             return;
         };
         if samples.until.is_none_or(|until| until < now) {

@@ -18,9 +18,10 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::ClientLimits;
@@ -122,7 +123,7 @@ impl QueryLimiter {
         let client = usize::try_from(hash % CLIENT_BUCKETS as u64).unwrap_or_default();
         let is_past_grace =
             |waiter: &WaitingQuery| now.saturating_duration_since(waiter.since) >= self.grace;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.client(client).total >= self.per_client {
             let is_theirs = |waiter: &WaitingQuery| waiter.client == client;
             state
@@ -149,10 +150,6 @@ impl QueryLimiter {
             id,
             eviction_rx,
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, QueryLimiterState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -223,7 +220,7 @@ impl QueryPermit {
 impl Drop for QueryPermit {
     fn drop(&mut self) {
         // The entry is already gone if the query was evicted.
-        let _: Option<()> = self.limiter.lock().remove(self.id);
+        let _: Option<()> = self.limiter.state.lock().remove(self.id);
     }
 }
 
@@ -281,7 +278,7 @@ mod tests {
             .collect();
         assert!(others.len() > 200, "{}", others.len());
         drop(others);
-        let state = limiter.lock();
+        let state = limiter.state.lock();
         let clients: usize = state.clients.iter().map(|client| client.total).sum();
         assert_eq!((clients, state.permits.total), (1, 1));
     }
@@ -333,7 +330,7 @@ mod tests {
         assert!(!protected.iter_mut().any(is_evicted));
         drop(protected);
         let _fifth = enter(GRACE * 3 / 2).unwrap();
-        assert_eq!(limiter.lock().permits.protected, 1);
+        assert_eq!(limiter.state.lock().permits.protected, 1);
     }
 
     #[test]

@@ -2,9 +2,10 @@
 //! have no side effects.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use foldhash::HashMap;
+use parking_lot::Mutex;
 use portolan_forward::Resolver;
 use portolan_proto::{Name, Query, Rcode, Rtype};
 
@@ -146,28 +147,23 @@ fn copy(block: &RuntimeServerBlock, recorder: &QueryTraceRecorder) -> RuntimeSer
 impl QueryTraceRecorder {
     /// Removes and returns the recorded steps.
     pub(super) fn take(&self) -> Vec<QueryTraceStep> {
-        std::mem::take(&mut *self.steps.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.steps.lock())
     }
 
     /// Returns the queried name and type after rewriting, or `None` if the server block has no
     /// query filters that can change them.
     pub(super) fn effective_question(&self) -> Option<(Name, Rtype)> {
-        self.question
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.question.lock().clone()
     }
 
     /// Returns the reason if the server made up a failure response instead of relaying one.
     pub(super) fn failure(&self) -> Option<String> {
-        let failure = self.failure.lock();
-        failure.unwrap_or_else(PoisonError::into_inner).clone()
+        self.failure.lock().clone()
     }
 
     /// Returns the reason if the answer of the cache or an upstream was blocked.
     pub(super) fn blocked(&self) -> Option<BlockReason> {
-        let blocked = self.blocked.lock();
-        blocked.unwrap_or_else(PoisonError::into_inner).clone()
+        self.blocked.lock().clone()
     }
 
     /// Wraps a query filter or stage so that its results are recorded here.
@@ -177,7 +173,7 @@ impl QueryTraceRecorder {
     }
 
     fn add(&self, plugin: &'static str, outcome: TraceStepOutcome) {
-        let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut steps = self.steps.lock();
         steps.push(QueryTraceStep { plugin, outcome });
     }
 }
@@ -190,7 +186,7 @@ impl QueryFilter for QueryTraceRecorder {
     }
 
     fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
-        let mut question = self.question.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut question = self.question.lock();
         // A different name is a CNAME target, which is ignored. A different type is a response
         // filter's follow-up.
         if let Some(name) = question_name(request.query.question)
@@ -204,13 +200,13 @@ impl QueryFilter for QueryTraceRecorder {
 
 impl QueryLog for QueryTraceRecorder {
     fn log(&self, event: &QueryEvent<'_>) {
-        *self.blocked.lock().unwrap_or_else(PoisonError::into_inner) = event.blocked.cloned();
+        *self.blocked.lock() = event.blocked.cloned();
     }
 }
 
 impl ErrorLog for QueryTraceRecorder {
     fn report(&self, _: &Query<'_>, _: Rcode, reason: &str) {
-        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason.to_owned());
+        *self.failure.lock() = Some(reason.to_owned());
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_zone::{OtherRrsets, RecordTree};
 
@@ -70,7 +71,7 @@ impl ZoneFeed {
     /// threads must not call this.
     pub fn publish(&self, content: ZoneFeedContent) {
         self.content.store(Some(Arc::new(content)));
-        let observers = self.lock().clone();
+        let observers = self.observers.lock().clone();
         for observer in observers.iter().filter_map(Weak::upgrade) {
             observer.on_feed_change();
         }
@@ -99,15 +100,9 @@ impl ZoneFeed {
 
     /// Calls `observer` for each new content, for as long as it exists.
     pub fn add_observer(&self, observer: Weak<dyn ZoneFeedObserver>) {
-        let mut observers = self.lock();
+        let mut observers = self.observers.lock();
         observers.retain(|it| it.strong_count() > 0);
         observers.push(observer);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Weak<dyn ZoneFeedObserver>>> {
-        self.observers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -53,7 +53,7 @@ fn sources_added_and_removed_between_reads_leave_no_state() {
         feed.apply(&[change(&name, 2)]);
         feed.apply(&[change(&name, 0)]);
     }
-    let kept = |feed: &RecordChangeFeed| feed.lock().pending[&slow.number].sources.len();
+    let kept = |feed: &RecordChangeFeed| feed.0.lock().pending[&slow.number].sources.len();
     assert_eq!(kept(&feed), 1);
     assert_eq!(take_changes(&slow), [("known".to_owned(), 0)]);
 }
@@ -80,7 +80,7 @@ fn nothing_is_kept_for_a_dropped_listener() {
     let (gone, other) = (listen(&feed), listen(&feed));
     drop(gone);
     feed.apply(&[change("a", 1)]);
-    assert_eq!(feed.lock().pending.len(), 1);
+    assert_eq!(feed.0.lock().pending.len(), 1);
     assert_eq!(take_changes(&other), [("a".to_owned(), 1)]);
 }
 

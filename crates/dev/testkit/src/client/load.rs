@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
+use parking_lot::{Condvar, Mutex};
 
 use super::{Query, connected_udp_socket, decode, now};
 
@@ -211,7 +212,7 @@ impl LoadGenerator {
 
     /// Returns the number of queries sent so far.
     pub fn sent(&self) -> usize {
-        self.shared.log().sent.len()
+        self.shared.log.lock().sent.len()
     }
 
     /// Stops sending, waits for outstanding responses until their timeout, and returns the report.
@@ -241,7 +242,7 @@ impl Drop for LoadGenerator {
     fn drop(&mut self) {
         // Do not block a failed test: the sender exits when its channel closes, and the receivers
         // within one poll interval.
-        self.shared.log().done = true;
+        self.shared.log.lock().done = true;
         self.shared.progress.notify_all();
     }
 }
@@ -275,11 +276,6 @@ impl LoadReport {
 }
 
 impl LoadState {
-    /// Locks the log, ignoring poisoning by a thread that panicked.
-    fn log(&self) -> MutexGuard<'_, LoadLog> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends `count` queries at `rate` per second, unless stopped earlier.
     fn send(
         &self,
@@ -313,7 +309,7 @@ impl LoadState {
                 *octets = id.to_be_bytes();
             }
             // Record the time first, because the response may arrive before `send` returns.
-            self.log().sent.push(now());
+            self.log.lock().sent.push(now());
             // Sending fails if the server is down, and the query then counts as lost.
             let _ = socket.send(&query);
         }
@@ -323,10 +319,9 @@ impl LoadState {
     /// takes longer than the timeout.
     fn wait_for_room(&self, port: usize, id: usize) -> bool {
         let is_full = |log: &mut LoadLog| !log.done && id >= log.read_up_to[port] + WINDOW;
-        let (_log, wait) = self
+        let wait = self
             .progress
-            .wait_timeout_while(self.log(), self.timeout, is_full)
-            .unwrap_or_else(PoisonError::into_inner);
+            .wait_while_for(&mut self.log.lock(), is_full, self.timeout);
         !wait.timed_out()
     }
 
@@ -334,7 +329,7 @@ impl LoadState {
     fn receive(&self, port: usize, socket: &UdpSocket) {
         let mut buffer = vec![0; 65_536];
         let (mut previous, mut last_stall) = (now(), None);
-        while !self.log().done {
+        while !self.log.lock().done {
             let received = socket.recv(&mut buffer);
             let at = now();
             if at - previous > MIN_STALL {
@@ -347,7 +342,9 @@ impl LoadState {
             };
             let octets = buffer.get(..length).unwrap_or_default();
             if let Err((name, reason)) = self.record_response(port, octets, at, last_stall) {
-                self.log().note_wrong(WrongResponse { name, at, reason });
+                self.log
+                    .lock()
+                    .note_wrong(WrongResponse { name, at, reason });
             }
             self.progress.notify_all();
         }
@@ -366,9 +363,9 @@ impl LoadState {
         let response = decode(octets).map_err(|error| unmatched(format!("{error:#}")))?;
         let id = usize::from(response.metadata.id);
         let index = id * SOURCE_PORT_COUNT + port;
-        let sent_at = self.log().sent.get(index).copied();
+        let sent_at = self.log.lock().sent.get(index).copied();
         let sent_at = sent_at.ok_or_else(|| unmatched(format!("nobody asked for {response:?}")))?;
-        self.log().note_read(port, id);
+        self.log.lock().note_read(port, id);
         let name = self.name(index).to_owned();
         let spelled = response.queries.first().map(|query| query.name.to_ascii());
         let matches_name =
@@ -386,7 +383,8 @@ impl LoadState {
         } else {
             (self.validator)(&name, &answer)
         };
-        if answer.latency <= self.timeout && self.log().answers.insert(index, answer).is_some() {
+        if answer.latency <= self.timeout && self.log.lock().answers.insert(index, answer).is_some()
+        {
             return Err((name, "answered twice".to_owned()));
         }
         verdict.map_err(|reason| (name, reason))
@@ -401,23 +399,19 @@ impl LoadState {
 
     /// Waits until every query is answered or has timed out, then stops the receivers.
     fn drain(&self) {
-        let mut log = self.log();
+        let mut log = self.log.lock();
         while let Some(&last) = log.sent.last() {
             let left = (last + self.timeout).saturating_duration_since(now());
             if left.is_zero() || log.answers.len() >= log.sent.len() {
                 break;
             }
-            log = self
-                .progress
-                .wait_timeout(log, left)
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
+            self.progress.wait_for(&mut log, left);
         }
         log.done = true;
     }
 
     fn report(&self) -> LoadReport {
-        let log = self.log();
+        let log = self.log.lock();
         let samples: Vec<QuerySample> = log
             .sent
             .iter()

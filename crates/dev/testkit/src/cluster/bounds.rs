@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hickory_proto::op::ResponseCode;
+use parking_lot::Mutex;
 
 use super::ExpectedRecords;
 use crate::client::LoadResponse;
@@ -28,7 +29,7 @@ impl AnswerBounds {
     /// Changes the bounds: answers must contain every address in `required` and only addresses in
     /// `permitted`.
     pub fn set(&self, required: ExpectedRecords, permitted: ExpectedRecords) {
-        *self.limits() = (required, permitted);
+        *self.limits.lock() = (required, permitted);
     }
 
     /// Checks a response against the bounds.
@@ -37,7 +38,7 @@ impl AnswerBounds {
     ///
     /// Describes the actual and the acceptable addresses.
     pub fn check(&self, name: &str, answer: &LoadResponse) -> Result<(), String> {
-        let limits = self.limits();
+        let limits = self.limits.lock();
         let (required, permitted) = (limits.0.addresses(name), limits.1.addresses(name));
         drop(limits);
         let given: BTreeSet<Ipv4Addr> = answer.addresses.iter().filter_map(ipv4).collect();
@@ -53,10 +54,6 @@ impl AnswerBounds {
             "{} {given:?}, not {required:?} to {permitted:?}",
             answer.rcode
         ))
-    }
-
-    fn limits(&self) -> MutexGuard<'_, (ExpectedRecords, ExpectedRecords)> {
-        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -41,9 +41,13 @@ async fn answer(mut stream: UnixStream, shared: Arc<FakeDockerShared>) -> io::Re
         return Ok(());
     };
     let target = request.target.clone();
-    shared.state().requests.push(request);
+    shared.state.lock().requests.push(request);
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-    let is_allowed = shared.state().path_filter.is_none_or(|paths| paths(path));
+    let is_allowed = shared
+        .state
+        .lock()
+        .path_filter
+        .is_none_or(|paths| paths(path));
     if !is_allowed {
         return write(&mut stream, 403, "text/plain", "Forbidden").await;
     }
@@ -56,7 +60,7 @@ async fn answer(mut stream: UnixStream, shared: Arc<FakeDockerShared>) -> io::Re
         }
         "/containers/json" => list(&mut stream, &shared, query).await,
         "/services" | "/tasks" | "/nodes" => {
-            let (status, body) = shared.state().swarm.answer(path);
+            let (status, body) = shared.state.lock().swarm.answer(path);
             write_json(&mut stream, status, &body).await
         }
         "/events" => events(&mut stream, &shared, query).await,
@@ -77,7 +81,7 @@ async fn list(
     query: &str,
 ) -> io::Result<()> {
     let (failure, list, delay, hook) = {
-        let mut state = shared.state();
+        let mut state = shared.state.lock();
         let failure = state.next_failure("list");
         let hook = if failure.is_none() {
             state.after_list.take()
@@ -106,7 +110,7 @@ async fn inspect(
     id: &str,
 ) -> io::Result<()> {
     let (failure, found) = {
-        let mut state = shared.state();
+        let mut state = shared.state.lock();
         (state.next_failure("inspect"), state.inspect(id))
     };
     match (failure, found) {
@@ -132,14 +136,14 @@ async fn events(
     stream.write_all(head.as_bytes()).await?;
     let filters = RequestFilters::parse(query);
     let is_requested = |line: &str| filters.accepts_event(line);
-    let delay = shared.state().subscribe_delay;
+    let delay = shared.state.lock().subscribe_delay;
     tokio::time::sleep(delay).await;
     let since = query
         .split('&')
         .find_map(|pair| pair.strip_prefix("since="))
         .and_then(nanos);
     let (past, mut present) = {
-        let state = shared.state();
+        let state = shared.state.lock();
         let is_wanted = |time: u128| since.is_some_and(|since| time >= since);
         let past: Vec<String> = state
             .past

@@ -9,7 +9,8 @@ impl EngineControl {
     pub fn begin_podman_check(&self, id: &str) {
         let health = self
             .shared
-            .state()
+            .state
+            .lock()
             .containers
             .get(id)
             .and_then(|it| it.health.clone());
@@ -20,7 +21,7 @@ impl EngineControl {
 
     /// Ends a health check with a result. Podman emits no event for this.
     pub fn end_podman_check(&self, id: &str, health: &str) {
-        if let Some(container) = self.shared.state().containers.get_mut(id) {
+        if let Some(container) = self.shared.state.lock().containers.get_mut(id) {
             container.health = Some(health.to_owned());
         }
     }
@@ -28,7 +29,7 @@ impl EngineControl {
     /// Moves a container to another network. The actor of the events is the container, and they
     /// do not name the network.
     pub fn podman_move_to(&self, id: &str, network: &str, address: &str) {
-        if let Some(container) = self.shared.state().containers.get_mut(id) {
+        if let Some(container) = self.shared.state.lock().containers.get_mut(id) {
             container.network = Some((network.to_owned(), address.to_owned()));
         }
         for action in ["connect", "disconnect"] {
@@ -37,7 +38,7 @@ impl EngineControl {
     }
 
     fn emit_podman(&self, id: &str, mut event: Value) {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         let Some(container) = state.containers.get(id) else {
             return;
         };

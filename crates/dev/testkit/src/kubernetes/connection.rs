@@ -4,7 +4,6 @@ use std::io::{
     BufRead as _, BufReader, Write as _, {self},
 };
 use std::net::TcpStream;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -31,7 +30,7 @@ pub(super) fn serve(mut stream: &TcpStream, shared: &FakeKubernetesShared) -> io
     };
     let target = line.trim_start_matches("GET ");
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let mut state = shared.lock();
+    let mut state = shared.state.lock();
     state.requests.push(line.to_owned());
     state.headers.extend(head.iter().skip(1).cloned());
     let request = KINDS.iter().find_map(|kind| {
@@ -172,10 +171,8 @@ impl ListOrWatchRequest<'_> {
             };
             let is_idle =
                 |state: &mut FakeKubernetesState| state.revision() == sent && !is_ending(state);
-            let waited = shared
-                .changed
-                .wait_timeout_while(shared.lock(), end - clock(), is_idle);
-            let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            let mut state = shared.state.lock();
+            shared.changed.wait_while_until(&mut state, is_idle, end);
             match state.fault(kind) {
                 Some(ApiFault::Disconnect) => return Ok(()),
                 Some(ApiFault::HalfOpen) => {

@@ -2,14 +2,15 @@
 
 use std::net::UdpSocket;
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use nix::sys::socket::sockopt::RcvBuf;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, setsockopt, socket};
+use parking_lot::Mutex;
 
 use super::NetworkNamespace;
 
@@ -68,7 +69,7 @@ impl PacketCapture {
                     continue;
                 };
                 let packet = CapturedPacket::read(buffer.get(..length).unwrap_or_default());
-                let mut packets = packets.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut packets = packets.lock();
                 if packets.len() < MAX_PACKETS {
                     packets.extend(packet);
                 }
@@ -83,7 +84,7 @@ impl PacketCapture {
     ///
     /// If the capture limit was reached, because the result would be incomplete.
     pub fn packets(&self) -> Vec<CapturedPacket> {
-        let packets = self.packets.lock().unwrap_or_else(PoisonError::into_inner);
+        let packets = self.packets.lock();
         assert!(packets.len() < MAX_PACKETS, "too many packets to keep");
         packets.clone()
     }

@@ -1,8 +1,9 @@
 //! The metrics of served zones.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_zone::Zone;
 use prometheus::{IntGaugeVec, Opts, Registry};
@@ -68,7 +69,7 @@ impl ZoneMetrics {
     pub(crate) fn zone(&self, apex: &Name) -> ZoneGauges {
         let [server, view] = self.block.clone();
         let labels = [server, apex.to_string(), view];
-        let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = self.holders.lock();
         *holders.entry(labels.clone()).or_default() += 1;
         let families = self.clone();
         ZoneGauges { families, labels }
@@ -89,7 +90,7 @@ impl ZoneGauges {
 impl Drop for ZoneGauges {
     fn drop(&mut self) {
         let holders = &self.families.holders;
-        let mut holders = holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = holders.lock();
         let Some(count) = holders.get_mut(&self.labels) else {
             return;
         };

@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
@@ -89,7 +90,7 @@ impl ZoneSerialAssigner {
             self.clear_problem(apex);
             return origin_serial;
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let clock = self.clock_serial(zone, now, versions.is_some());
         // A member's serial rises by up to 64 with each change. Following the clock at half speed
         // leaves room for that below the serial with which the next start begins.
@@ -150,7 +151,7 @@ impl ZoneSerialAssigner {
     /// Returns the serial that queries see until the next version of a zone is published.
     pub(super) fn provisional(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> u32 {
         let (apex, origin_serial) = (zone.base.apex(), zone.origin_serial());
-        match self.lock().assigned.get(apex) {
+        match self.state.lock().assigned.get(apex) {
             _ if zone.has_signed_serial() => origin_serial,
             Some(entry) => entry.serials.serial(),
             None => self
@@ -163,7 +164,7 @@ impl ZoneSerialAssigner {
     /// serial of the current second may already be in use. That includes the second in which this
     /// process started, since the previous process may have used it.
     pub(super) fn must_wait(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         let entry = state.assigned.get(zone.base.apex());
         let is_used = match entry {
             Some(entry) if entry.serials.content() == zone.content() => false,
@@ -176,27 +177,31 @@ impl ZoneSerialAssigner {
     /// Makes the next version of a zone advance its serial to the time-based value, if the zone has
     /// secondaries whose serials cannot be queried. Returns whether it will.
     pub(super) fn catch_up(&self, apex: &Name) -> bool {
-        self.lock().assigned.get_mut(apex).is_some_and(|entry| {
-            entry.catches_up =
-                entry.mode == ZoneSerialMode::Clock && self.secondaries.any_unlisted_for(apex);
-            entry.catches_up
-        })
+        self.state
+            .lock()
+            .assigned
+            .get_mut(apex)
+            .is_some_and(|entry| {
+                entry.catches_up =
+                    entry.mode == ZoneSerialMode::Clock && self.secondaries.any_unlisted_for(apex);
+                entry.catches_up
+            })
     }
 
     /// Returns whether this process has not assigned any serial for the server block yet.
     pub(super) fn is_unused(&self) -> bool {
-        self.lock().assigned.is_empty()
+        self.state.lock().assigned.is_empty()
     }
 
     /// Returns the time at which the server block was first served.
     pub(super) fn started(&self) -> Instant {
-        self.lock().started.instant
+        self.state.lock().started.instant
     }
 
     /// Returns whether the secondary `server` has answered a serial query for the zone `apex` since
     /// the start.
     pub(super) fn has_answered(&self, server: SocketAddr, apex: &Name) -> bool {
-        self.lock().answered.contains(&(server, apex.clone()))
+        self.state.lock().answered.contains(&(server, apex.clone()))
     }
 
     /// Records the serial that a secondary reported, and returns whether it is ahead of the zone's
@@ -207,7 +212,7 @@ impl ZoneSerialAssigner {
         apex: &Name,
         serial: Option<u32>,
     ) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.answered.insert((server, apex.clone()));
         let own = state.assigned.get(apex).map(|entry| entry.serials.serial());
         let Some(serial) = serial.filter(|it| own.is_none_or(|own| is_newer(*it, own))) else {
@@ -237,7 +242,7 @@ impl ZoneSerialAssigner {
         plugin: Option<&'static str>,
         now: Instant,
     ) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let Some(ZoneSerial {
             serials,
             divergent,
@@ -303,10 +308,6 @@ impl ZoneSerialAssigner {
             self.clear_problem(apex);
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, SerialAssignerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl ZoneSerialRegistry {
@@ -317,7 +318,7 @@ impl ZoneSerialRegistry {
         secondaries: AllowedSecondaries,
         now: ClockReading,
     ) -> ZoneSerialAssigner {
-        let mut blocks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut blocks = self.0.lock();
         let state = blocks.entry(block_id).or_insert_with(|| {
             Arc::new(Mutex::new(SerialAssignerState {
                 assigned: BTreeMap::new(),

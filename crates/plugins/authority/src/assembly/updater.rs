@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_cluster::ZoneVersion;
 use portolan_proto::Name;
 use portolan_server::{OtherZoneSources, ZoneFeedObserver};
@@ -136,7 +137,7 @@ impl ZoneUpdater {
             .spawn(self.stop.clone().run_until_cancelled_owned(async move {
                 // A later answer leads to another version.
                 drop(tokio::time::timeout(FIRST_QUERY_WAIT, first_round.wait()).await);
-                updater.lock().end_secondary_wait();
+                updater.assembler.lock().end_secondary_wait();
                 updater.on_table_change();
             }));
     }
@@ -149,12 +150,15 @@ impl ZoneUpdater {
         server: SocketAddr,
         first_round: TaskTrackerToken,
     ) {
-        let mut published = self.lock().published();
+        let mut published = self.assembler.lock().published();
         let (mut first_round, mut pause) = (Some(first_round), INITIAL_RETRY_DELAY);
         loop {
-            let zones = self.lock().unanswered(&within, server);
+            let zones = self.assembler.lock().unanswered(&within, server);
             let answered = |apex, serial| {
-                let matters = self.lock().secondary_answered(server, &apex, serial);
+                let matters = self
+                    .assembler
+                    .lock()
+                    .secondary_answered(server, &apex, serial);
                 if matters {
                     self.on_table_change();
                 }
@@ -174,33 +178,27 @@ impl ZoneUpdater {
     /// be queried may have a serial ahead of the clock, and would otherwise stay stale until the
     /// zone changes after the clock has passed that serial.
     async fn catch_up(self: Arc<Self>) {
-        let (started, configured) = (self.lock().started(), now());
+        let (started, configured) = (self.assembler.lock().started(), now());
         let times = (0..CATCH_UP_ROUNDS).map(|round| started + Duration::from_mins(1 << round));
         for time in times.filter(|time| *time > configured) {
             tokio::time::sleep_until(time).await;
-            self.lock().catch_up();
+            self.assembler.lock().catch_up();
             self.on_table_change();
         }
     }
 
     /// Handles a zone version announced by another cluster member.
     fn on_member_version(&self, member: &Arc<str>, version: &ZoneVersion) {
-        let mut assembler = self.lock();
+        let mut assembler = self.assembler.lock();
         assembler.on_member_version(member, version, now());
         drop(assembler);
         self.on_table_change();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ZoneAssembler> {
-        self.assembler
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl TableObserver for ZoneUpdater {
     fn on_table_change(&self) {
-        let mut assembler = self.lock();
+        let mut assembler = self.assembler.lock();
         let ZoneUpdateResult { due, replaced } = assembler.update(ClockReading::now());
         self.due.send_replace(due);
         drop(assembler);
@@ -224,7 +222,7 @@ impl ZoneFeedObserver for ZoneUpdater {
 
 impl OtherZoneSources for ZoneUpdater {
     fn rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets> {
-        self.lock().other_rrsets(apex, name)
+        self.assembler.lock().other_rrsets(apex, name)
     }
 }
 

@@ -5,10 +5,11 @@ mod signers;
 mod versions;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use portolan_corefile::position::Located;
 use portolan_problems::ProblemReporter;
 use portolan_server::{
@@ -179,16 +180,16 @@ impl SigningServices {
 
     /// Returns the keys currently loaded by any block.
     fn known_keys(&self) -> Vec<LoadedDnssecKey> {
-        let all = lock(&self.retained);
+        let all = self.retained.lock();
         all.values()
             .filter_map(Weak::upgrade)
-            .flat_map(|retained| lock(&retained.keys).clone())
+            .flat_map(|retained| retained.keys.lock().clone())
             .collect()
     }
 
     /// Returns a block's state from before the reload, or empty state if the block is new.
     fn retained_for(&self, block: &SigningContext<'_>) -> Arc<RetainedSigningState> {
-        let mut all = lock(&self.retained);
+        let mut all = self.retained.lock();
         all.retain(|_, retained| retained.strong_count() > 0);
         let known = all.entry(block.id.clone()).or_default();
         let retained = known.upgrade().unwrap_or_else(|| {
@@ -205,7 +206,7 @@ impl SigningServices {
 
     /// Returns the queue of the signing thread, starting the thread if necessary.
     fn queue(&self) -> anyhow::Result<SigningQueue> {
-        let mut known = lock(&self.queue);
+        let mut known = self.queue.lock();
         let queue = known.take().map_or_else(SigningQueue::start, Ok);
         Ok(known
             .insert(queue.context("cannot start the signing thread")?)
@@ -282,7 +283,7 @@ impl DnssecKeyReloader {
             .sum();
         let progress = (passed, now / RENEWAL_PERIOD, now < self.earliest);
         if self.last_sent.replace(progress) != Some(progress) {
-            lock(&self.retained.keys).clone_from(&self.keys);
+            self.retained.keys.lock().clone_from(&self.keys);
             self.keys_tx.send_replace(
                 self.keys
                     .iter()
@@ -299,11 +300,6 @@ fn resize_cache(cache: &SignatureCache, zones: &ZoneMap, capacity: u32) {
     let signed = zones.filter(|zone| zone.signer().is_some());
     let records: usize = signed.map(|zone| zone.record_count()).sum();
     cache.set_capacity(records.saturating_add(capacity as usize));
-}
-
-/// Locks a mutex, ignoring poisoning: a panic cannot leave these values inconsistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The interval at which the clock and the key files are checked.

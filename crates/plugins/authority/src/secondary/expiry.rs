@@ -1,8 +1,9 @@
 //! The metric `portolan_zone_expiry_timestamp_seconds`, which shows when secondary zones expire.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
@@ -52,13 +53,9 @@ impl ZoneExpiryMetrics {
     pub(crate) fn series(&self, apex: &Name, primaries: &[PrimaryServer]) -> ZoneExpiryGauge {
         let servers = primaries.iter().map(|primary| primary.server.to_string());
         let labels = [apex.to_string(), servers.collect::<Vec<_>>().join(" ")];
-        *self.lock().entry(labels.clone()).or_default() += 1;
+        *self.holders.lock().entry(labels.clone()).or_default() += 1;
         let all = self.clone();
         ZoneExpiryGauge { all, labels }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ZoneExpiryLabels, usize>> {
-        self.holders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -72,7 +69,7 @@ impl ZoneExpiryGauge {
 
 impl Drop for ZoneExpiryGauge {
     fn drop(&mut self) {
-        let mut holders = self.all.lock();
+        let mut holders = self.all.holders.lock();
         let Some(count) = holders.get_mut(&self.labels) else {
             return;
         };

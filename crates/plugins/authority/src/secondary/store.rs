@@ -5,9 +5,9 @@ use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_zone::{InputFile, LoadedZone, MAX_OCTETS, ParseError, Zone};
 
@@ -93,7 +93,7 @@ impl ZoneStore {
 fn with_temporary_file<T>(path: &Path, work: impl FnOnce(&Path) -> T) -> T {
     // During a reload, the old and the new configuration may save the same zone.
     static IN_USE: Mutex<()> = Mutex::new(());
-    let _guard = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+    let _guard = IN_USE.lock();
     let temporary = path.with_extension("tmp");
     drop(fs::remove_file(&temporary));
     let result = work(&temporary);

@@ -4,9 +4,10 @@ mod refresh;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_zone::{Zone, ZoneMap, ZoneUnavailable};
 use prometheus::IntCounterVec;
@@ -119,7 +120,7 @@ impl SecondaryZoneSet {
 
     /// Returns the current state of a zone, or `None` if it is not loaded or has expired.
     pub(crate) fn snapshot(&self, apex: &Name) -> Option<SecondaryZoneSnapshot> {
-        let snapshot = self.snapshots().get(apex).cloned();
+        let snapshot = self.snapshots.lock().get(apex).cloned();
         snapshot.filter(|it| now() < it.expires)
     }
 
@@ -147,12 +148,6 @@ impl SecondaryZoneSet {
             return;
         };
         refresh::run(&self, apex, wake).await;
-    }
-
-    fn snapshots(&self) -> MutexGuard<'_, BTreeMap<Name, SecondaryZoneSnapshot>> {
-        self.snapshots
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,8 +7,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -18,6 +18,7 @@ use memberlist_core::delegate::{
     NodeDelegate, PingDelegate,
 };
 use memberlist_proto::{Meta, NodeState};
+use parking_lot::Mutex;
 use portolan_replication::{MAX_MEMBERS, MemberId, ProtocolFeatures};
 use tokio::sync::mpsc;
 
@@ -115,12 +116,12 @@ impl GossipDelegate {
     pub(super) fn hand_over(&self, successor: &Self) {
         self.is_active.store(false, Ordering::Release);
         successor.is_active.store(true, Ordering::Release);
-        self.queue.set_members(successor.present().len());
+        self.queue.set_members(successor.present.lock().len());
     }
 
     /// Returns whether both delegates know the same live members.
     pub(super) fn has_members_of(&self, other: &Self) -> bool {
-        *self.present() == *other.present()
+        *self.present.lock() == *other.present.lock()
     }
 
     pub(super) fn is_active(&self) -> bool {
@@ -167,16 +168,11 @@ impl GossipDelegate {
         if unfit || !self.gate.allows(ip) {
             return Err(MemberRejection::Address);
         }
-        let present = self.present();
+        let present = self.present.lock();
         if present.len() >= MAX_MEMBERS && !present.contains_key(&id) {
             return Err(MemberRejection::TooMany);
         }
         Ok(())
-    }
-
-    /// Locks the map of live members. Nothing panics while the lock is held.
-    fn present(&self) -> MutexGuard<'_, BTreeMap<MemberId, SocketAddr>> {
-        self.present.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -207,7 +203,7 @@ impl EventDelegate for GossipDelegate {
             return;
         };
         let members = {
-            let mut present = self.present();
+            let mut present = self.present.lock();
             present.insert(id.clone(), *node.address());
             present.len()
         };
@@ -220,7 +216,7 @@ impl EventDelegate for GossipDelegate {
             return;
         };
         let members = {
-            let mut present = self.present();
+            let mut present = self.present.lock();
             present.remove(&id);
             present.len()
         };
@@ -366,7 +362,7 @@ mod tests {
         for n in 0..MAX_MEMBERS {
             let id = MemberId::new("m", n.try_into().unwrap());
             assert_eq!(delegate.validate_member(id.as_str(), address), Ok(()));
-            delegate.present().insert(id, address);
+            delegate.present.lock().insert(id, address);
         }
         let more = MemberId::new("more", 1);
         assert_eq!(

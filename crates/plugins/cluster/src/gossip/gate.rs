@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use ipnet::IpNet;
 use memberlist_proto::{EncryptionAlgorithm, SecretKey};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{DropCounts, PeerMismatch};
@@ -140,7 +141,7 @@ impl GossipAdmissionGate {
     pub(super) fn allows(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         #[cfg(test)]
-        if lock(&self.cut).contains(&ip) {
+        if self.cut.lock().contains(&ip) {
             return false;
         }
         self.networks.is_empty() || self.networks.iter().any(|network| network.contains(&ip))
@@ -149,7 +150,7 @@ impl GossipAdmissionGate {
     /// Admits a connection, or counts a rejection and returns `None`.
     pub(super) fn admit(self: &Arc<Self>, ip: IpAddr) -> Option<ConnectionPermit> {
         let key = host_key(ip);
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let all: usize = open.values().sum();
         let each = open.get(&key).copied().unwrap_or(0);
         if !self.allows(ip) || all >= MAX_CONNECTIONS || each >= MAX_CONNECTIONS_PER_HOST {
@@ -241,14 +242,14 @@ impl GossipAdmissionGate {
 
     /// Returns the peers whose connections were refused recently, and why.
     pub(super) fn mismatches(&self) -> Vec<(IpAddr, PeerMismatch)> {
-        let mut all = lock(&self.mismatches);
+        let mut all = self.mismatches.lock();
         all.retain(|_, (_, at)| at.elapsed() < MISMATCH_LIFETIME);
         all.iter().map(|(ip, (it, _))| (*ip, *it)).collect()
     }
 
     /// Forgets that connections from an address were refused.
     pub(super) fn forget_mismatch(&self, ip: IpAddr) {
-        lock(&self.mismatches).remove(&ip);
+        self.mismatches.lock().remove(&ip);
     }
 
     fn note_mismatch(&self, ip: IpAddr, opening: GossipPrefixMatch) {
@@ -257,7 +258,7 @@ impl GossipAdmissionGate {
             GossipPrefixMatch::Label => PeerMismatch::Label,
             GossipPrefixMatch::Plaintext | GossipPrefixMatch::Encrypted => PeerMismatch::Encryption,
         };
-        let mut all = lock(&self.mismatches);
+        let mut all = self.mismatches.lock();
         if all.len() < MAX_MISMATCHED_PEERS || all.contains_key(&ip) {
             all.insert(ip, (mismatch, Instant::now()));
         }
@@ -265,7 +266,7 @@ impl GossipAdmissionGate {
 
     /// Returns whether a log line about `ip` is due, and records it if so.
     fn should_log(&self, ip: IpAddr) -> bool {
-        let mut logged = lock(&self.logged);
+        let mut logged = self.logged.lock();
         let now = Instant::now();
         logged.retain(|_, at| now.saturating_duration_since(*at) < LOG_INTERVAL);
         let is_news = logged.len() < MAX_MISMATCHED_PEERS && !logged.contains_key(&ip);
@@ -277,11 +278,11 @@ impl GossipAdmissionGate {
 
     /// Returns the current keys, of which the first encrypts.
     pub(super) fn keys(&self) -> Vec<SecretKey> {
-        lock(&self.keys).clone()
+        self.keys.lock().clone()
     }
 
     pub(super) fn set_keys(&self, keys: &[SecretKey]) {
-        *lock(&self.keys) = keys.to_vec();
+        *self.keys.lock() = keys.to_vec();
     }
 
     /// Returns whether one of our keys decrypts `sealed` (nonce, ciphertext and tag). memberlist
@@ -291,7 +292,7 @@ impl GossipAdmissionGate {
         let Some((nonce, text)) = sealed.split_at_checked(algorithm.nonce_size()) else {
             return false;
         };
-        lock(&self.keys).iter().any(|key| {
+        self.keys.lock().iter().any(|key| {
             let mut text = BytesMut::from(text);
             algorithm
                 .decrypt(key, nonce, &self.label, &mut text)
@@ -318,7 +319,7 @@ impl GossipAdmissionGate {
     /// Blocks all traffic to and from these addresses.
     #[cfg(test)]
     pub(super) fn cut(&self, addresses: &[IpAddr]) {
-        *lock(&self.cut) = addresses.to_vec();
+        *self.cut.lock() = addresses.to_vec();
     }
 }
 
@@ -331,7 +332,7 @@ impl fmt::Debug for GossipAdmissionGate {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut open = lock(&self.gate.open);
+        let mut open = self.gate.open.lock();
         match open.get_mut(&self.key) {
             Some(count) if *count > 1 => *count -= 1,
             _ => {
@@ -354,11 +355,6 @@ fn host_key(ip: IpAddr) -> IpAddr {
         IpAddr::V4(v4) => IpAddr::V4(v4),
         IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() >> 64 << 64)),
     }
-}
-
-/// Locks a mutex, ignoring poisoning. Nothing panics while one is held.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -390,7 +386,7 @@ mod tests {
         assert_eq!(all.len(), MAX_CONNECTIONS - MAX_CONNECTIONS_PER_HOST);
         drop((one, all));
         assert!(gate.admit(ip(1)).is_some());
-        assert!(lock(&gate.open).is_empty());
+        assert!(gate.open.lock().is_empty());
     }
 
     #[tokio::test(start_paused = true)]

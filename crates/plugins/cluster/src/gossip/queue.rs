@@ -1,9 +1,9 @@
 //! The queue of messages to gossip.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 /// A queue that retransmits each gossip message often enough to reach a cluster of the current
 /// size. The least-sent message goes first, and among those the oldest, because deltas build on
@@ -42,7 +42,7 @@ const BATCH_OVERHEAD: usize = 6;
 impl BroadcastQueue {
     /// Queues a message, unless there are no other members.
     pub(super) fn push(&self, message: Bytes) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.members < 2 {
             return;
         }
@@ -62,7 +62,7 @@ impl BroadcastQueue {
     }
 
     pub(super) fn set_members(&self, members: usize) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.members = members;
         if members < 2 {
             state.messages.clear();
@@ -71,7 +71,7 @@ impl BroadcastQueue {
 
     /// Selects the messages for one datagram with `room` octets, and counts their transmission.
     pub(super) fn take(&self, room: usize) -> Vec<Bytes> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let limit = transmit_limit(state.members);
         let mut left = room.saturating_sub(BATCH_OVERHEAD);
         let mut keys = Vec::new();
@@ -100,11 +100,7 @@ impl BroadcastQueue {
 
     /// Returns the number of messages that were evicted by newer ones.
     pub(super) fn pruned(&self) -> u64 {
-        self.lock().pruned
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BroadcastQueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().pruned
     }
 }
 
@@ -164,7 +160,7 @@ mod tests {
         for n in 0..10_000_u32 {
             queue.push(Bytes::copy_from_slice(&n.to_be_bytes()));
         }
-        assert_eq!(queue.lock().messages.len(), MAX_MESSAGES);
+        assert_eq!(queue.state.lock().messages.len(), MAX_MESSAGES);
         assert_eq!(queue.pruned(), 10_000 - 4_096);
         let taken = queue.take(18);
         assert_eq!(

@@ -8,7 +8,7 @@
 //! Instead, a new instance with the same ID joins the old one through a pipe and takes over its
 //! sockets. A join copies only live members. Other members notice nothing.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use memberlist::Memberlist;
@@ -79,7 +79,7 @@ impl GossipNode {
         let list = self.list();
         let live = list.num_online_members().await;
         let dead = list.num_members().await.saturating_sub(live);
-        let timer = || self.renewal.lock().unwrap_or_else(PoisonError::into_inner);
+        let timer = || self.renewal.lock();
         let Some(urgency) = timer().observe(live, dead, now) else {
             return;
         };

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use memberlist::agnostic::tokio::TokioRuntime;
 use memberlist_core::transport::resolver::socket_addr::SocketAddrResolver;
@@ -15,6 +15,7 @@ use memberlist_core::transport::{
     packet_stream, promised_stream,
 };
 use memberlist_proto::Payload;
+use parking_lot::Mutex;
 use tokio::net::TcpSocket;
 use tokio::time::{Instant, timeout_at};
 
@@ -81,8 +82,7 @@ impl GossipTransport {
     }
 
     fn take_predecessor(&self) -> Option<GossipConnection> {
-        let predecessor = self.predecessor.lock();
-        predecessor.unwrap_or_else(PoisonError::into_inner).take()
+        self.predecessor.lock().take()
     }
 }
 

@@ -3,12 +3,13 @@
 //! A request and its reply each use their own TCP connection. The number of the request pairs them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use portolan_replication::MemberId;
 use portolan_state::{
     MAX_REQUEST_BYTES, MemberFailure, MemberFailureReason, MemberIdentity, MemberReplies,
@@ -117,20 +118,22 @@ impl MemberRequestRouter {
 
     /// Passes a reply to the request that waits for it, unless it is too late.
     pub(super) fn on_reply(&self, from: MemberId, number: u64, outcome: ReplyOutcome) {
-        if let Some(waiting) = lock(&self.awaited).remove(&(number, from)) {
+        if let Some(waiting) = self.awaited.lock().remove(&(number, from)) {
             drop(waiting.send(outcome.map_err(shortened)));
         }
     }
 
     /// Forgets the request numbers of the members that are gone.
     pub(super) fn forget_departed(&self, roster: &MemberRoster) {
-        lock(&self.seen).retain(|id, _| roster.live.contains_key(id) || roster.failed.contains(id));
+        self.seen
+            .lock()
+            .retain(|id, _| roster.live.contains_key(id) || roster.failed.contains(id));
     }
 
     /// Records a request's number, and returns whether it is new. Encryption does not keep a
     /// recorded message from being sent again.
     fn is_new(&self, from: &MemberId, number: u64) -> bool {
-        let mut seen = lock(&self.seen);
+        let mut seen = self.seen.lock();
         let numbers = seen.entry(from.clone()).or_default();
         numbers.insert(number)
             && (numbers.len() <= MAX_REMEMBERED_REQUESTS || numbers.pop_first() != Some(number))
@@ -193,7 +196,9 @@ impl OutgoingMemberRequest {
             return Err(MemberFailureReason::Timeout);
         }
         let (waiting, reply) = oneshot::channel();
-        lock(&self.awaited).insert((self.number, member.clone()), waiting);
+        self.awaited
+            .lock()
+            .insert((self.number, member.clone()), waiting);
         let content = DirectMessageContent::Request {
             number: self.number,
             topic: self.topic.clone(),
@@ -205,7 +210,7 @@ impl OutgoingMemberRequest {
             reply.await.unwrap_or(Err(MemberFailureReason::Unreachable))
         };
         let outcome = timeout_at(self.deadline, exchange).await;
-        lock(&self.awaited).remove(&(self.number, member));
+        self.awaited.lock().remove(&(self.number, member));
         outcome.unwrap_or(Err(MemberFailureReason::Timeout))
     }
 }
@@ -223,8 +228,4 @@ fn identity(id: &MemberId) -> MemberIdentity {
         name: id.name().to_owned(),
         id: id.to_string(),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

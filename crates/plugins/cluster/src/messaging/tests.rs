@@ -1,10 +1,10 @@
 //! Tests of direct messages over real sockets. Each test chooses the rosters of its members.
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_replication::wire;
 use portolan_state::{
     MAX_REPLY_BYTES, MAX_REQUEST_BYTES, MAX_SETTINGS, MemberFailureReason, SettingChange,
@@ -57,7 +57,7 @@ impl TestMember {
             while let Some(event) = received.recv().await {
                 if let GossipEvent::Message(octets) = event {
                     let fields = wire::direct_message_fields(&octets).unwrap();
-                    target.lock().unwrap().receive(&fields);
+                    target.lock().receive(&fields);
                 }
             }
         });
@@ -84,7 +84,7 @@ impl TestMember {
     }
 
     fn meet(&self, others: &[&Self]) {
-        self.messaging.lock().unwrap().update(self.roster(others));
+        self.messaging.lock().update(self.roster(others));
     }
 
     async fn set(&self, key: &str) {
@@ -119,11 +119,11 @@ impl TestMember {
     fn inject(&self, from: &Self, to: &MemberId, content: &serde_json::Value, body: &str) {
         let header = json!({"from": from.id.as_str(), "to": to.as_str(), "content": content});
         let fields = format!("{header}\n{body}").into();
-        self.messaging.lock().unwrap().receive(&fields);
+        self.messaging.lock().receive(&fields);
     }
 
     fn problem_subjects(&self) -> Vec<String> {
-        let problems = self.messaging.lock().unwrap().reporter.active();
+        let problems = self.messaging.lock().reporter.active();
         problems.into_iter().map(|it| it.problem.subject).collect()
     }
 }
@@ -270,7 +270,7 @@ async fn a_member_of_an_earlier_release_is_named_and_is_sent_nothing() {
     };
     roster.live.insert(MemberId::new("old", 1), old);
     roster.failed.push(MemberId::new("powered-off", 1));
-    a.messaging.lock().unwrap().update(roster);
+    a.messaging.lock().update(roster);
 
     a.set("rule").await;
     let failures = a.failures("any", b"", TEST_TIMEOUT).await;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_state::StateDirectory;
@@ -154,13 +155,13 @@ impl ZoneStore for EmbeddedStore {
 impl DatabaseFiles {
     /// Closes the files that no zone uses. This blocks.
     pub(crate) fn close_unused(&self) {
-        let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.0.lock();
         files.retain(|_, file| Arc::strong_count(file) > 1);
     }
 
     /// Opens or creates a file, unless it is open. This blocks.
     fn open(&self, path: PathBuf) -> Result<Arc<DatabaseFile>, StoreError> {
-        let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.0.lock();
         if let Some(file) = files.get(&path) {
             return Ok(Arc::clone(file));
         }
@@ -183,7 +184,7 @@ impl DatabaseFile {
         work: impl FnOnce(&RecordDatabase) -> Result<T, DatabaseError>,
     ) -> Result<T, StoreError> {
         let failed = |error: DatabaseError| store_error(verb, &self.path, &error);
-        let mut slot = self.database.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.database.lock();
         let database = match slot.take() {
             Some(database) => database,
             None => RecordDatabase::open(&self.path).map_err(failed)?,

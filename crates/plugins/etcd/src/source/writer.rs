@@ -1,9 +1,10 @@
 //! Applies changes to the copy and to the zones that are built from it.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
 use portolan_etcd_client::{KeyChange, KeyValue};
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
@@ -45,7 +46,7 @@ impl CopyWriter {
 
     /// Replaces the copy with all keys at one revision.
     pub(super) fn replace(&self, revision: i64, keys: Vec<KeyValue>) {
-        let zones = lock(&self.zones);
+        let zones = self.zones.lock();
         let old = self.current.load_full().unwrap_or_default();
         let (mut copy, mut logged) = (KeyCopy::default(), 0);
         for key in keys {
@@ -61,7 +62,7 @@ impl CopyWriter {
 
     /// Applies the changes up to `revision`. Queries see all of them or none.
     pub(super) fn apply(&self, revision: i64, changes: Vec<KeyChange>) {
-        let zones = lock(&self.zones);
+        let zones = self.zones.lock();
         let mut copy = Arc::unwrap_or_clone(self.current.load_full().unwrap_or_default());
         let (mut owners, mut logged) = (BTreeSet::new(), 0);
         for change in changes {
@@ -84,7 +85,7 @@ impl CopyWriter {
 
     /// Updates the TTLs in the zones after these leases have been looked up.
     pub(super) fn refresh_leases(&self, ids: &BTreeSet<i64>) {
-        let zones = lock(&self.zones);
+        let zones = self.zones.lock();
         let copy = self.current.load_full();
         let Some(copy) = copy.filter(|_| zones.iter().any(|zone| zone.strong_count() > 0)) else {
             return;
@@ -99,7 +100,7 @@ impl CopyWriter {
 
     /// Returns the zone with these settings, and builds it if there is none.
     pub(super) fn zone(&self, settings: ExactZoneSettings) -> Arc<ExactZone> {
-        let mut zones = lock(&self.zones);
+        let mut zones = self.zones.lock();
         zones.retain(|zone| zone.strong_count() > 0);
         let mut running = zones.iter().filter_map(Weak::upgrade);
         if let Some(zone) = running.find(|zone| zone.settings == settings) {
@@ -114,7 +115,7 @@ impl CopyWriter {
     }
 
     fn parse(&self, key: &KeyValue) -> Arc<Entry> {
-        let lease = lock(&self.leases).get(key.lease);
+        let lease = self.leases.lock().get(key.lease);
         let text = (&key.key[..], &key.value[..]);
         Arc::new(Entry::parse(&self.prefix, text, key.mod_revision, lease))
     }
@@ -143,8 +144,4 @@ fn log_if_skipped(entry: &Entry, old: &KeyCopy, logged: &mut usize) {
         let hint = problems::BAD_KEYS_REMEDY;
         warn!(plugin = PLUGIN, key, reason, problem, hint, "skipped a key");
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

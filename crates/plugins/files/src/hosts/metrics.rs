@@ -1,9 +1,10 @@
 //! Prometheus metrics for hosts files.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
+use parking_lot::Mutex;
 use prometheus::{Gauge, IntGauge, IntGaugeVec, Opts, Registry};
 
 /// The metrics of all `hosts` directives. Clones share the same metrics.
@@ -74,7 +75,7 @@ impl HostsMetrics {
 
     /// Returns a new contribution to the gauges of a file, initially zero.
     pub(crate) fn file(&self, path: Arc<str>) -> HostsFileGauges {
-        let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = self.holders.lock();
         *holders.entry(Arc::clone(&path)).or_default() += 1;
         HostsFileGauges {
             families: self.clone(),
@@ -104,7 +105,7 @@ impl Drop for HostsFileGauges {
     fn drop(&mut self) {
         self.set(0, 0);
         let holders = &self.families.holders;
-        let mut holders = holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = holders.lock();
         let Some(count) = holders.get_mut(&self.path) else {
             return;
         };

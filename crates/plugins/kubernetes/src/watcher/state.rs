@@ -1,7 +1,8 @@
 //! The connection states of watchers, and the logs and metrics that summarize them per client.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
@@ -80,10 +81,7 @@ impl WatcherContext {
             more(|it| *it != WatcherState::Absent),
             more(|it| *it == WatcherState::Watching),
         );
-        let (away, logged_reachable) = &mut *self
-            .reachability
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let (away, logged_reachable) = &mut *self.reachability.lock();
         *away += more(|it| matches!(it, WatcherState::Unreachable(..)));
         if *away == 0 {
             self.reporter.clear(problems::UNREACHABLE, cluster);

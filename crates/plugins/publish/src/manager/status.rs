@@ -61,7 +61,7 @@ impl PublisherManager {
     /// Returns a summary for each zone of each publisher.
     pub fn summaries(&self) -> Vec<PublisherZoneStatus> {
         let reports = self.0.reports.all();
-        let running = self.lock();
+        let running = self.0.running.lock();
         let summaries = reports.iter().map(|((publisher, zone), report)| {
             let count = |state| report.names.values().filter(|it| it.state == state).count();
             let mut directives = running.iter().map(|it| &it.directive);
@@ -98,7 +98,12 @@ impl PublisherManager {
             }
             Some(publication)
         };
-        self.lock().iter().filter_map(publication).collect()
+        self.0
+            .running
+            .lock()
+            .iter()
+            .filter_map(publication)
+            .collect()
     }
 
     fn takeover_remedy(&self, publisher: &str, name: &Name) -> Option<String> {

@@ -25,7 +25,14 @@ impl PublisherManager {
                 }
         };
         let handle = |it: &RunningPublisher| (it.directive.name.clone(), it.takeovers.clone());
-        let meant: Vec<_> = self.lock().iter().filter(is_meant).map(handle).collect();
+        let meant: Vec<_> = self
+            .0
+            .running
+            .lock()
+            .iter()
+            .filter(is_meant)
+            .map(handle)
+            .collect();
         let (deadline, mut publications) = (Instant::now() + TIMEOUT, Vec::new());
         for (publisher, takeovers) in meant {
             let request = timeout_at(deadline, takeovers.request(name.clone()));

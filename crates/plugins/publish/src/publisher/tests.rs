@@ -1,9 +1,9 @@
 //! Tests of a publisher's behavior across cycles.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_proto::{Rcode, Rtype};
 use portolan_table::{
     DesiredRecordStore, PublishJobLeader, PublishPrecedence, PublisherElection, RecordSource,
@@ -42,13 +42,9 @@ impl FakeProvider {
         }
     }
 
-    fn model(&self) -> MutexGuard<'_, ModelZone> {
-        self.model.lock().unwrap()
-    }
-
     /// Returns those of `names` that have an address.
     fn has<'n>(&self, names: &'n [Name]) -> Vec<&'n Name> {
-        let model = self.model();
+        let model = self.model.lock();
         let has = |name: &&Name| model.0.contains_key(&((*name).clone(), Rtype::A));
         names.iter().filter(has).collect()
     }
@@ -69,7 +65,7 @@ impl DnsProvider for FakeProvider {
         if self.is_down.load(Ordering::Relaxed) {
             return Err(PublishError::Server(Rcode::SERVFAIL));
         }
-        let mut found = self.model().clone();
+        let mut found = self.model.lock().clone();
         found.0.retain(|(owner, _), _| {
             let mut requested = lookups.all().into_iter();
             owner == zone
@@ -80,7 +76,7 @@ impl DnsProvider for FakeProvider {
     }
 
     async fn apply(&mut self, _: &Name, changes: &[NameChange], _: bool) -> ApplyChangesResult {
-        let mut model = self.model();
+        let mut model = self.model.lock();
         let outcomes = changes.iter().map(|change| {
             let made = model.update(&DynamicUpdate::from_change(change, "home"));
             made.map_or(RecordChangeOutcome::Outdated, |()| {
@@ -260,7 +256,7 @@ async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
     let (mut publisher, mut zone) = start(&server);
     zone.apex = "2.0.192.in-addr.arpa".parse().unwrap();
     let top = ModelZone::new().0.into_iter();
-    server.model().0 = top
+    server.model.lock().0 = top
         .map(|((_, rtype), set)| ((zone.apex.clone(), rtype), set))
         .collect();
     publisher.config.zones.push(zone.apex.clone());
@@ -272,7 +268,7 @@ async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
     for (desired, is_there) in [(known, true), (unknown, true), (Vec::new(), false)] {
         publisher.wanted = watch::channel(wanted("here", desired)).1;
         publisher.cycle(&mut zone, false).await;
-        assert_eq!(server.model().0.contains_key(&pointer), is_there);
+        assert_eq!(server.model.lock().0.contains_key(&pointer), is_there);
     }
 }
 
@@ -288,7 +284,7 @@ async fn a_label_at_another_member_wins_if_it_is_for_this_publisher() {
         publisher.wanted = watch::channel(wanted("here", here)).1;
         publisher.others.wanted = vec![Arc::new(wanted("there", there))];
         publisher.cycle(&mut zone, true).await;
-        let found = server.model().0[&(name.clone(), Rtype::A)].1.clone();
+        let found = server.model.lock().0[&(name.clone(), Rtype::A)].1.clone();
         assert_eq!(found, BTreeSet::from([vec![192, 0, 2, host]]));
     }
 }

@@ -1,9 +1,10 @@
 //! The buffers through which workers pass records to the collector without waiting.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::Thread;
 
+use parking_lot::Mutex;
 use prometheus::IntCounter;
 
 use super::record::MAX_RECORD_LEN;
@@ -59,7 +60,7 @@ impl RecordBuffers {
     pub(crate) fn resize(&self, size: usize) {
         let capacity = (size / self.buffers.len()).max(MIN_CAPACITY);
         for buffer in &self.buffers {
-            let mut bytes = buffer.lock();
+            let mut bytes = buffer.0.lock();
             let room = capacity.saturating_sub(bytes.len());
             bytes.reserve_exact(room);
             bytes.shrink_to(capacity);
@@ -72,7 +73,7 @@ impl RecordBuffers {
         // The number of buffers is a power of two.
         let own = THREAD_NUMBER.with(|number| number & (self.buffers.len() - 1));
         let (before, after) = self.buffers.split_at(own);
-        let mut unlocked = after.iter().chain(before).flat_map(|it| it.0.try_lock());
+        let mut unlocked = after.iter().chain(before).filter_map(|it| it.0.try_lock());
         let Some(mut bytes) = unlocked.find(|it| it.capacity() - it.len() >= MAX_RECORD_LEN) else {
             return self.dropped.inc();
         };
@@ -92,7 +93,7 @@ impl RecordBuffers {
     /// Moves all records to the end of `out`.
     pub(super) fn drain(&self, out: &mut Vec<u8>) {
         for buffer in &self.buffers {
-            let mut bytes = buffer.lock();
+            let mut bytes = buffer.0.lock();
             out.reserve_exact(bytes.len());
             out.append(&mut bytes);
         }
@@ -105,12 +106,6 @@ impl RecordBuffers {
     }
 }
 
-impl RecordBuffer {
-    fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,13 +114,13 @@ mod tests {
     fn a_writer_neither_waits_nor_allocates_and_counts_what_it_drops() {
         let buffers = RecordBuffers::new(4, IntCounter::new("dropped", "help").unwrap());
         buffers.resize(4 * MIN_CAPACITY);
-        let locked = buffers.buffers[2].lock();
+        let locked = buffers.buffers[2].0.lock();
         for _ in 0..100 {
             buffers.append(|out| out.extend_from_slice(&[0; 1_000]));
         }
         drop(locked);
         for buffer in &buffers.buffers {
-            assert_eq!(buffer.lock().capacity(), MIN_CAPACITY);
+            assert_eq!(buffer.0.lock().capacity(), MIN_CAPACITY);
         }
         let mut drained = Vec::new();
         buffers.drain(&mut drained);

@@ -1,7 +1,8 @@
 //! The `except_clients` lists of the server blocks.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_clients::{ClientId, ClientIdentity, ClientPattern};
 
 /// The clients that one server block does not record.
@@ -34,7 +35,7 @@ impl ClientExclusions {
 impl ExclusionRegistry {
     /// Returns the number of `exclusions`, after adding them if they are new.
     pub(crate) fn register(&self, exclusions: &ClientExclusions) -> u32 {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let number = all.iter().position(|it| it == exclusions);
         let number = number.unwrap_or_else(|| {
             all.push(exclusions.clone());
@@ -44,13 +45,10 @@ impl ExclusionRegistry {
     }
 
     pub(super) fn get(&self, number: u32) -> ClientExclusions {
-        self.lock()
+        self.0
+            .lock()
             .get(number as usize)
             .cloned()
             .unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<ClientExclusions>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

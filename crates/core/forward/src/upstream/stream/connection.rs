@@ -15,9 +15,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{
     AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite,
     AsyncWriteExt as _, BufReader,
@@ -216,12 +217,12 @@ impl PipelinedConnection {
     /// no keepalive option, which cancels an earlier timeout (RFC 7828 §3.2.2).
     pub(crate) fn keep_alive(&self, theirs: Option<u16>) {
         let theirs = theirs.map(|units| Duration::from_millis(100) * u32::from(units));
-        lock(&self.state).expire.theirs = theirs;
+        self.state.lock().expire.theirs = theirs;
         self.changed.notify_one();
     }
 
     pub(crate) fn status(&self, now: Instant) -> ConnectionStatus {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let speaks = state
             .silent_since
             .is_none_or(|since| now.saturating_duration_since(since) < SILENCE_TIMEOUT);
@@ -240,12 +241,12 @@ impl PipelinedConnection {
     /// Returns whether the upstream has responded out of order on this connection, which shows that
     /// queries do not block each other.
     pub(crate) fn has_overtaken(&self) -> bool {
-        lock(&self.state).has_overtaken
+        self.state.lock().has_overtaken
     }
 
     /// Returns the local address while the connection is open.
     pub(crate) fn local(&self) -> Option<SocketAddr> {
-        match lock(&self.state).phase {
+        match self.state.lock().phase {
             ConnectionPhase::Open(local) => local,
             ConnectionPhase::Dialing | ConnectionPhase::Closed(_) => None,
         }
@@ -253,13 +254,13 @@ impl PipelinedConnection {
 
     /// Returns whether the connection was closed after exactly one response.
     pub(crate) fn closed_after_one_response(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         matches!(state.phase, ConnectionPhase::Closed(_)) && state.answered == 1
     }
 
     /// Registers a pending query under an unused random id.
     fn register_query(&self) -> Result<PipelinedQuery, ExchangeStepError> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if let ConnectionPhase::Closed(error) = &state.phase {
             return Err(error.clone());
         }
@@ -320,7 +321,7 @@ impl PipelinedQuery {
     /// Returns whether the query has been pending for at least `stall_timeout` behind an earlier
     /// one that the upstream may have to answer first.
     pub(crate) fn is_held_up(&self, stall_timeout: Duration, now: Instant) -> bool {
-        let state = lock(&self.guard.state);
+        let state = self.guard.state.lock();
         let own = state.waiting.get(&self.guard.id);
         matches!(state.phase, ConnectionPhase::Open(_))
             && own.is_some_and(|own| {
@@ -388,12 +389,8 @@ impl IdleTimeouts {
 
 impl Drop for ResponseWaiterGuard {
     fn drop(&mut self) {
-        lock(&self.state).waiting.remove(&self.id);
+        self.state.lock().waiting.remove(&self.id);
     }
-}
-
-fn lock(state: &Mutex<ConnectionState>) -> MutexGuard<'_, ConnectionState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Establishes the connection and transfers messages until it is closed.
@@ -405,22 +402,22 @@ async fn drive(
 ) {
     let dialed = match timeout(DIAL_TIMEOUT, dial).await {
         Ok(Ok(dialed)) => dialed,
-        Ok(Err(error)) => return lock(&state).close(&error),
+        Ok(Err(error)) => return state.lock().close(&error),
         Err(_) => {
-            return lock(&state).close(&ExchangeStepError::new(
+            return state.lock().close(&ExchangeStepError::new(
                 UpstreamExchangeStep::Dial,
                 ExchangeErrorKind::Timeout,
             ));
         }
     };
-    lock(&state).open(dialed.local, Instant::now());
+    state.lock().open(dialed.local, Instant::now());
     let (reader, writer) = tokio::io::split(dialed.stream);
     let error = tokio::select! {
         error = read(reader, &state) => error,
         error = write(writer, frames) => error,
         () = idle(&state, &changed) => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed),
     };
-    lock(&state).close(&error);
+    state.lock().close(&error);
 }
 
 /// Reads messages until the connection ends.
@@ -428,7 +425,7 @@ async fn read(reader: impl AsyncRead + Unpin, state: &Mutex<ConnectionState>) ->
     let mut reader = BufReader::new(reader);
     loop {
         match read_message(&mut reader, &LARGE_RESPONSES).await {
-            Ok(message) => lock(state).dispatch(message, Instant::now()),
+            Ok(message) => state.lock().dispatch(message, Instant::now()),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 return ExchangeStepError::new(
                     UpstreamExchangeStep::Read,
@@ -491,7 +488,7 @@ async fn write(
 async fn idle(state: &Mutex<ConnectionState>, changed: &Notify) {
     loop {
         let due = {
-            let state = lock(state);
+            let state = state.lock();
             let expire = state.expire.duration();
             if state.waiting.is_empty() && state.used.elapsed() >= expire {
                 return;

@@ -1,9 +1,9 @@
 //! The connection pool of one upstream: choosing a connection for a query, and opening new ones.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::upstream::stream::connection::{ConnectionStatus, PipelinedConnection};
@@ -61,7 +61,7 @@ impl ConnectionPool {
         now: Instant,
         open: impl FnOnce() -> PipelinedConnection,
     ) -> ChosenConnection {
-        let mut connections = self.lock();
+        let mut connections = self.connections.lock();
         connections.retain(|connection| self.limits.allow(connection.status(now), now));
         let (depth, limit) = if self.is_serial.load(Ordering::Relaxed) {
             (1, MAX_SERIAL_CONNECTIONS)
@@ -88,7 +88,7 @@ impl ConnectionPool {
         now: Instant,
         open: impl FnOnce() -> PipelinedConnection,
     ) -> Option<ChosenConnection> {
-        let mut connections = self.lock();
+        let mut connections = self.connections.lock();
         if connections.iter().any(PipelinedConnection::has_overtaken) {
             return None;
         }
@@ -107,7 +107,7 @@ impl ConnectionPool {
 
     /// Adds a connection that was opened outside the pool, such as for a health probe.
     pub(crate) fn add(&self, connection: PipelinedConnection) {
-        self.lock().push(connection);
+        self.connections.lock().push(connection);
     }
 
     /// Drops idle connections, oldest first, until at most `max_idle` are left.
@@ -115,7 +115,7 @@ impl ConnectionPool {
         if self.limits.max_idle == 0 {
             return;
         }
-        let mut connections = self.lock();
+        let mut connections = self.connections.lock();
         let is_idle = |connection: &PipelinedConnection| connection.status(now).waiting == 0;
         let mut surplus = connections
             .iter()
@@ -145,12 +145,6 @@ impl ConnectionPool {
     /// Returns the idle timeout of connections.
     pub(crate) fn expire(&self) -> Duration {
         self.limits.expire
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<PipelinedConnection>> {
-        self.connections
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -197,7 +191,7 @@ mod tests {
         for _ in 0..2 * PIPELINE_DEPTH {
             wait_on(&connections).await;
         }
-        assert_eq!(connections.lock().len(), 2);
+        assert_eq!(connections.connections.lock().len(), 2);
     }
 
     #[tokio::test]
@@ -207,10 +201,10 @@ mod tests {
         for _ in 0..3 {
             wait_on(&connections).await;
         }
-        assert_eq!(connections.lock().len(), 3);
+        assert_eq!(connections.connections.lock().len(), 3);
         connections.carried_several();
         wait_on(&connections).await;
-        assert_eq!(connections.lock().len(), 3);
+        assert_eq!(connections.connections.lock().len(), 3);
     }
 
     #[tokio::test]
@@ -221,7 +215,7 @@ mod tests {
         let idle = connections.choose_idle(now, || panic!("one is idle"));
         hold(idle.unwrap().connection).await;
         for count in 1..MAX_CONNECTIONS {
-            assert_eq!(connections.lock().len(), count);
+            assert_eq!(connections.connections.lock().len(), count);
             let connection = connections.choose_idle(now, open).unwrap().connection;
             hold(connection).await;
         }
@@ -254,7 +248,7 @@ mod tests {
             connections.add(open());
         }
         connections.drop_surplus(Instant::now());
-        assert_eq!(connections.lock().len(), 1);
+        assert_eq!(connections.connections.lock().len(), 1);
     }
 
     /// Creates a pool whose connections expire after 10 s.

@@ -8,7 +8,7 @@
 mod message;
 
 use std::error::Error;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use hyper::client::conn::http2;
 use hyper::rt::Executor;
 use hyper::{Method, Request, header};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use portolan_proto::Rcode;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -206,7 +207,7 @@ impl HttpsTransport {
         let error = match timeout_at(deadline, pending).await {
             Ok(Ok(response)) => match response_rcode(&response.octets, ID) {
                 Some(rcode) => {
-                    *self.current() = Some(connection);
+                    *self.current.lock() = Some(connection);
                     return Ok(rcode);
                 }
                 None => {
@@ -221,7 +222,7 @@ impl HttpsTransport {
 
     /// Returns the connection for the next query, and whether it is already established.
     fn choose(&self, now: Instant) -> (HttpConnection, bool) {
-        let mut current = self.current();
+        let mut current = self.current.lock();
         if let Some(connection) = current.as_ref()
             && connection.is_usable(&self.limits, now)
         {
@@ -236,7 +237,7 @@ impl HttpsTransport {
     /// Stops using `connection` for new queries.
     fn retire(&self, connection: &HttpConnection) {
         let is_it = |current: &mut HttpConnection| Arc::ptr_eq(&current.usage, &connection.usage);
-        self.current().take_if(is_it);
+        self.current.lock().take_if(is_it);
     }
 
     /// Starts establishing a new connection.
@@ -312,10 +313,6 @@ impl HttpsTransport {
             cause: error.cause,
         }
     }
-
-    fn current(&self) -> MutexGuard<'_, Option<HttpConnection>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl HttpConnection {
@@ -329,7 +326,7 @@ impl HttpConnection {
             HttpConnectionPhase::Open(sender) => sender.is_closed(),
             HttpConnectionPhase::Closed(_) => true,
         };
-        let usage = lock(&self.usage);
+        let usage = self.usage.lock();
         let speaks = usage
             .silent_since
             .is_none_or(|since| now.saturating_duration_since(since) < SILENCE_TIMEOUT);
@@ -371,7 +368,7 @@ impl HttpConnection {
 impl PendingRequestGuard {
     /// Counts a query as pending until the guard is dropped.
     fn begin(usage: &Arc<Mutex<HttpConnectionActivity>>) -> Self {
-        let mut held = lock(usage);
+        let mut held = usage.lock();
         let now = Instant::now();
         held.waiting += 1;
         held.used = now;
@@ -381,7 +378,7 @@ impl PendingRequestGuard {
 
     /// Records that the upstream responded.
     fn on_response(&self) {
-        let mut usage = lock(&self.0);
+        let mut usage = self.0.lock();
         let now = Instant::now();
         usage.used = now;
         usage.silent_since = (usage.waiting > 1).then_some(now);
@@ -390,7 +387,7 @@ impl PendingRequestGuard {
 
 impl Drop for PendingRequestGuard {
     fn drop(&mut self) {
-        lock(&self.0).waiting -= 1;
+        self.0.lock().waiting -= 1;
     }
 }
 
@@ -464,7 +461,7 @@ async fn drive(
 async fn idle(usage: &Mutex<HttpConnectionActivity>, expire: Duration) {
     loop {
         let due = {
-            let usage = lock(usage);
+            let usage = usage.lock();
             match usage.waiting {
                 0 if usage.used.elapsed() >= expire => return,
                 0 => usage.used + expire,
@@ -473,10 +470,6 @@ async fn idle(usage: &Mutex<HttpConnectionActivity>, expire: Duration) {
         };
         tokio::time::sleep_until(due).await;
     }
-}
-
-fn lock(usage: &Mutex<HttpConnectionActivity>) -> MutexGuard<'_, HttpConnectionActivity> {
-    usage.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Classifies the error of a request that got no response.

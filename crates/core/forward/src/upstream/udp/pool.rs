@@ -4,8 +4,8 @@
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::{Instant, timeout_at};
@@ -95,7 +95,7 @@ impl UdpSocketPool {
 
     /// Sends a query from an idle socket. Returns `None` if no usable one is available.
     pub(crate) fn reuse(&self, query: &[u8]) -> Option<AsyncUpstreamSocket> {
-        let chosen = self.lock().choose(Instant::now());
+        let chosen = self.idle.lock().choose(Instant::now());
         let mut socket = chosen?.ok()?;
         (socket.is_untouched() && socket.send(query).is_ok()).then_some(socket)
     }
@@ -103,6 +103,7 @@ impl UdpSocketPool {
     /// Returns a socket to the pool after it has received its answer.
     pub(crate) fn put_back(&self, socket: AsyncUpstreamSocket) {
         let closed = self
+            .idle
             .lock()
             .put_back(socket, Instant::now(), self.sockets.has_room());
         // Close the socket after the lock is released.
@@ -120,7 +121,7 @@ impl UdpSocketPool {
     /// worker threads own.
     pub(crate) fn invalidate(&self) {
         self.invalidations.fetch_add(1, Ordering::Relaxed);
-        self.lock().invalidate(Instant::now());
+        self.idle.lock().invalidate(Instant::now());
     }
 
     /// Returns the number of calls to [`Self::invalidate`]. UDP worker threads watch it to learn
@@ -132,17 +133,13 @@ impl UdpSocketPool {
     /// Closes the idle sockets that must not be reused.
     pub(crate) async fn sweep_idle(&self) {
         let close = || {
-            let invalid = self.lock().pop_invalid(Instant::now());
+            let invalid = self.idle.lock().pop_invalid(Instant::now());
             invalid.is_some()
         };
         while close() {
             // There may be many sockets, so yield to avoid delaying queries.
             tokio::task::yield_now().await;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, IdleSockets<AsyncUpstreamSocket>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -267,7 +264,7 @@ mod tests {
         for _ in 0..2 * TEST_MIN_IDLE {
             upstream.round_trip(&pool).await;
         }
-        assert!(pool.lock().is_empty());
+        assert!(pool.idle.lock().is_empty());
     }
 
     #[tokio::test]
@@ -290,7 +287,7 @@ mod tests {
         let pool = upstream.pool(1 << 20);
         upstream.fill(&pool).await;
         drop(upstream);
-        for socket in pool.lock().iter_mut() {
+        for socket in pool.idle.lock().iter_mut() {
             socket.send(b"nobody is there").unwrap();
         }
         assert!(pool.reuse(b"query").is_none());
@@ -307,7 +304,7 @@ mod tests {
         pool.fail(failed);
         assert!(pool.reuse(b"query").is_none());
         pool.sweep_idle().await;
-        assert!(pool.lock().is_empty());
+        assert!(pool.idle.lock().is_empty());
         // Sockets opened after the failure are reused normally.
         upstream.fill(&pool).await;
         assert!(pool.reuse(b"query").is_some());
@@ -331,7 +328,7 @@ mod tests {
         tokio::time::advance(MAX_AGE).await;
         assert!(pool.reuse(b"query").is_none());
         pool.sweep_idle().await;
-        assert!(pool.lock().is_empty());
+        assert!(pool.idle.lock().is_empty());
     }
 
     #[tokio::test]

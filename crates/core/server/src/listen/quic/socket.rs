@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::io::IoSliceMut;
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::{fmt, io, mem};
 
 use nix::sys::socket::{setsockopt, sockopt};
+use parking_lot::Mutex;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime as _, TokioRuntime, UdpPoller};
 
@@ -41,7 +42,8 @@ impl ProxyAwareSocket {
 
     /// Returns the client address from the last PROXY header of `sender`, if any.
     pub(super) fn client_of(&self, sender: SocketAddr) -> Option<SocketAddr> {
-        self.lock_clients()
+        self.clients
+            .lock()
             .iter()
             .find_map(|generation| generation.get(&sender).copied())
     }
@@ -53,7 +55,7 @@ impl ProxyAwareSocket {
         let ProxyHeaderVerdict::Accepted { length, client } = checked else {
             return 0;
         };
-        let [current, previous] = &mut *self.lock_clients();
+        let [current, previous] = &mut *self.clients.lock();
         if let Some(client) = client {
             if current.len() >= MAX_SENDERS {
                 *previous = mem::take(current);
@@ -65,11 +67,6 @@ impl ProxyAwareSocket {
         }
         datagram.copy_within(length.., 0);
         datagram.len() - length
-    }
-
-    /// Locks the client addresses. Poisoning is ignored because a panic leaves them consistent.
-    fn lock_clients(&self) -> MutexGuard<'_, [BTreeMap<SocketAddr, SocketAddr>; 2]> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,9 +2,9 @@ mod forwarding;
 mod updates;
 mod zones;
 
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Class, Flags, Message, Name, Rdata, Rtype, Section};
@@ -26,7 +26,7 @@ struct RecordingQueryLog(Mutex<Vec<(String, Option<Rcode>, usize)>>);
 impl QueryLog for RecordingQueryLog {
     fn log(&self, event: &QueryEvent<'_>) {
         let entry = (event.plugin.to_owned(), event.rcode, event.response.len());
-        self.0.lock().unwrap().push(entry);
+        self.0.lock().push(entry);
     }
 }
 
@@ -440,7 +440,7 @@ fn an_unknown_name_is_treated_as_configured() {
         });
         assert_eq!(found, expected, "{action:?} {qname}");
     }
-    let log = log.0.lock().unwrap();
+    let log = log.0.lock();
     assert_eq!(log.len(), 6);
     assert_eq!(log[0], ("hosts".to_owned(), None, 0));
 }

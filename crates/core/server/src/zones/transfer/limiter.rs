@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A process-wide limit on concurrent outgoing zone transfers, in total and per client. Transfers
@@ -53,7 +54,7 @@ impl TransferLimiter {
 
     /// Returns the semaphore of `client`, creating it if necessary.
     fn client_semaphore(&self, client: IpAddr) -> Arc<Semaphore> {
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         if let Some(known) = clients.get(&client).and_then(Weak::upgrade) {
             return known;
         }
@@ -119,6 +120,6 @@ mod tests {
         assert!(enter(9).await.is_ok());
         held.clear();
         assert!(enter(0).await.is_ok());
-        assert!(limiter.clients.lock().unwrap().len() <= 2);
+        assert!(limiter.clients.lock().len() <= 2);
     }
 }

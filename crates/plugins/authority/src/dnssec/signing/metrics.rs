@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
-
-use super::lock;
 
 /// The metric families of signing.
 pub(super) struct SigningMetrics {
@@ -117,7 +116,7 @@ impl Drop for SignatureCacheGauge {
 impl SignatureExpiryGauges {
     /// Sets a zone's expiry time. The series is exported for as long as a returned guard is alive.
     pub(super) fn set(&self, apex: &Name, time: u32) -> Arc<SignatureExpiryGaugeGuard> {
-        let (mut series, labels) = (lock(&self.series), [apex.to_string()]);
+        let (mut series, labels) = (self.series.lock(), [apex.to_string()]);
         self.family.with_label_values(&labels).set(time.into());
         series.get(apex).and_then(Weak::upgrade).unwrap_or_else(|| {
             let expiry = Arc::new(SignatureExpiryGaugeGuard {

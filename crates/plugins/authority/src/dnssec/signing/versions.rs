@@ -1,8 +1,9 @@
 //! Builds fully signed zone versions for secondaries. Queries and name changes never wait for this.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_server::ServedZones;
 use portolan_zone::dnssec::SignedZone;
@@ -11,7 +12,6 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-use super::lock;
 use super::metrics::{SignatureExpiryGaugeGuard, SignatureExpiryGauges};
 use crate::dnssec::clock::now;
 
@@ -58,7 +58,7 @@ impl SignedZoneVersions {
     /// Returns the zones with all their signatures. A zone that cannot be signed is withheld, so
     /// that secondaries keep their current version.
     fn sign(&self, zones: &ZoneMap, within: &[Name], stop: &CancellationToken) -> ZoneMap {
-        let (mut last, mut all) = (lock(&self.last), withheld(zones));
+        let (mut last, mut all) = (self.last.lock(), withheld(zones));
         last.retain(|apex, _| all.unavailable_reason(apex).is_some());
         for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
             let apex = zone.apex();

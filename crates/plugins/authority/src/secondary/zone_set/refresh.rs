@@ -67,7 +67,7 @@ pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
         error: None,
         reporter: ProblemReporter::new(),
     };
-    let inherited = set.snapshots().get(apex).cloned();
+    let inherited = set.snapshots.lock().get(apex).cloned();
     match inherited {
         Some(snapshot) => task.inherit(snapshot),
         None => task.load_stored().await,
@@ -238,7 +238,10 @@ impl<'c> ZoneRefreshTask<'c> {
                 expires,
                 primaries: self.set.primaries.clone(),
             };
-            self.set.snapshots().insert(self.apex.clone(), snapshot);
+            self.set
+                .snapshots
+                .lock()
+                .insert(self.apex.clone(), snapshot);
         }
     }
 

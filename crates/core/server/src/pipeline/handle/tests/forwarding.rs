@@ -164,7 +164,7 @@ async fn non_local_names_are_forwarded_and_cached() {
         assert!(!response.flags().has(Flags::AUTHORITATIVE));
     }
     assert_eq!(upstream.count(), 1);
-    let log = log.0.lock().unwrap();
+    let log = log.0.lock();
     let plugins: Vec<&str> = log.iter().map(|entry| entry.0.as_str()).collect();
     assert_eq!(plugins, ["forward", "cache", "cache"]);
 }

@@ -39,7 +39,7 @@ impl UpdateHandler for RecordingHandler {
         request: UpdateRequest,
     ) -> Pin<Box<dyn Future<Output = UpdateResponse> + Send>> {
         let is_signed = request.key.is_some();
-        self.0.lock().unwrap().push(request);
+        self.0.lock().push(request);
         Box::pin(async move {
             let mut rcode = Rcode::REFUSED;
             if is_signed {
@@ -131,7 +131,7 @@ impl UpdateListener {
     }
 
     fn requests(&self) -> Vec<UpdateRequest> {
-        self.handler.0.lock().unwrap().clone()
+        self.handler.0.lock().clone()
     }
 }
 
@@ -170,7 +170,7 @@ async fn a_signed_update_reaches_the_handler_and_gets_a_signed_response() {
         (request.key, request.client.port()),
         (Some(name("dhcp")), 4000)
     );
-    let [(plugin, rcode, _)] = listener.log.0.lock().unwrap().clone().try_into().unwrap();
+    let [(plugin, rcode, _)] = listener.log.0.lock().clone().try_into().unwrap();
     assert_eq!(
         (plugin.as_str(), rcode),
         ("dynupdate", Some(Rcode::NOERROR))
