@@ -11,10 +11,7 @@ const GROUPS: [&str; 5] = ["base", "core", "plugins", "app", "dev"];
 /// The plugins that build on other plugins. All others are independent of each other.
 const BETWEEN_PLUGINS: &[(&str, &str)] = &[
     ("authority", "cluster"),
-    ("authority", "files"),
     ("authority", "kubernetes"),
-    ("basic", "files"),
-    ("blocklist", "files"),
     ("publish", "wan"),
 ];
 

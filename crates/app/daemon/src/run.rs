@@ -72,7 +72,7 @@ struct Supervisor {
     reload: Option<portolan_config::ReloadSettings>,
     /// Detects whether a program is writing the configuration file. Set once `reload` polls the
     /// file.
-    writers: Option<portolan_files::FileWriteWatch>,
+    writers: Option<portolan_file_watch::FileWriteWatch>,
     /// Watches the host's addresses for the `bind` directives of the active configuration.
     bindings: BindAddressWatcher,
     admin: AdminServer,

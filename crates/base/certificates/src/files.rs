@@ -1,11 +1,13 @@
 //! Files that stay readable after the process has dropped root privileges.
 
 use std::collections::BTreeMap;
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io::Seek as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+
+use portolan_file_watch::FileStamp;
 
 use crate::CertificateLoadError;
 
@@ -13,15 +15,6 @@ use crate::CertificateLoadError;
 /// descriptor, as long as it is rewritten in place.
 #[derive(Debug, Default)]
 pub(crate) struct OpenCertificateFiles(BTreeMap<PathBuf, File>);
-
-/// File metadata that changes when a file is written, replaced or changes owner.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileStamp {
-    inode: u64,
-    size: u64,
-    /// The ctime, as seconds and nanoseconds.
-    changed: (i64, i64),
-}
 
 impl OpenCertificateFiles {
     /// Reads a file, falling back to its stored descriptor if it cannot be opened.
@@ -46,7 +39,7 @@ impl OpenCertificateFiles {
     pub(crate) fn stamp(&self, path: &Path) -> Option<FileStamp> {
         let metadata = fs::metadata(path).ok();
         let metadata = metadata.or_else(|| self.retained(path)?.metadata().ok())?;
-        Some(FileStamp::from_metadata(&metadata))
+        Some(metadata.into())
     }
 
     /// Returns the descriptor kept open from an earlier read of `path`, unless the path is known to
@@ -59,16 +52,6 @@ impl OpenCertificateFiles {
             Err(error) => error.kind() == io::ErrorKind::PermissionDenied && own.nlink() > 0,
         };
         is_same.then_some(file)
-    }
-}
-
-impl FileStamp {
-    fn from_metadata(metadata: &Metadata) -> Self {
-        Self {
-            inode: metadata.ino(),
-            size: metadata.len(),
-            changed: (metadata.ctime(), metadata.ctime_nsec()),
-        }
     }
 }
 

@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use portolan_client::CertificateKeyPaths;
+use portolan_file_watch::FileStamp;
 
 use crate::certificate::CertificateEntry;
-use crate::files::{FileStamp, OpenCertificateFiles};
+use crate::files::OpenCertificateFiles;
 use crate::{CertificateLoadError, ServerCertificate, caddy, traefik};
 
 /// The location from which server certificates are loaded.

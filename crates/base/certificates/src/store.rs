@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use portolan_file_watch::FileStamp;
 use portolan_problems::ProblemReporter;
 
-use crate::files::{FileStamp, OpenCertificateFiles};
+use crate::files::OpenCertificateFiles;
 use crate::{CertificateLoadError, CertificateSource, ServerCertificate, problems};
 
 /// The in-memory certificates of one source. A certificate that fails to load never replaces a

@@ -1,6 +1,7 @@
 //! The `file` and `auto` directives: loading and watching their zone files.
 
 pub mod auto;
+mod loader;
 mod setup;
 
 use std::collections::BTreeMap;
@@ -10,9 +11,6 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::{Located, SourcePosition};
-use portolan_files::zones::{
-    ZoneFileConfig, ZoneFileDiagnostic, ZoneFileMapping, ZoneFileTask, examine,
-};
 use portolan_proto::Name;
 use portolan_zone::ZoneMap;
 use tokio::sync::watch;
@@ -20,6 +18,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use self::auto::ZoneDirectory;
+pub use self::loader::ZoneFileDiagnostic;
+use self::loader::{ZoneFileConfig, ZoneFileMapping, ZoneFileTask, examine};
 pub use self::setup::{FORM, ZoneFile, setup};
 use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 

@@ -1,17 +1,13 @@
 //! Detects that a Unix socket has been recreated.
 //!
-//! A restarted engine binds a new socket. A watch on the directory detects that immediately.
+//! A restarted engine binds a new socket. A watch on the directory detects that quickly.
 //! Polling every 250 ms covers file systems that cannot be watched, such as network and overlay
 //! file systems.
 
-use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use notify::{RecommendedWatcher, RecursiveMode, Watcher as _};
-use tokio::sync::Notify;
+use portolan_file_watch::{FileStamp, FileWriteWatch};
 
 /// The interval at which the file is checked, regardless of the directory watch.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -21,36 +17,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct SocketWatch {
     path: PathBuf,
     /// The socket file that the last connection attempt found.
-    seen: Option<FileIdentity>,
-    /// Notified when the directory changes.
-    changed: Arc<Notify>,
-    /// Keeps the directory watch alive. `None` if the directory cannot be watched.
-    _watcher: Option<RecommendedWatcher>,
-}
-
-/// The metadata that distinguishes a socket file from a later one at the same path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct FileIdentity {
-    device: u64,
-    /// The inode number, which a file system may reuse immediately.
-    inode: u64,
-    /// Change time in seconds and nanoseconds.
-    changed: (i64, i64),
+    seen: Option<FileStamp>,
+    watch: FileWriteWatch,
 }
 
 impl SocketWatch {
     /// Starts watching `path`. A socket that already exists counts as seen.
-    pub(crate) fn new(path: &Path) -> Self {
-        let changed = Arc::new(Notify::new());
-        let watcher = watch_directory(path, &changed);
-        let mut watch = Self {
+    pub(crate) async fn new(path: &Path) -> Self {
+        Self {
             path: path.to_owned(),
-            seen: None,
-            changed,
-            _watcher: watcher,
-        };
-        watch.mark_seen();
-        watch
+            seen: identity(path),
+            watch: FileWriteWatch::new(path).await,
+        }
     }
 
     /// Marks the current socket file as seen. Call this before each connection attempt.
@@ -75,39 +53,16 @@ impl SocketWatch {
                 self.seen = None;
             }
             tokio::select! {
-                () = self.changed.notified() => {}
+                () = self.watch.changed() => {}
                 () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
         }
     }
 }
 
-/// Notifies `changed` on every event in the directory of `path`.
-fn watch_directory(path: &Path, changed: &Arc<Notify>) -> Option<RecommendedWatcher> {
-    let signal = Arc::clone(changed);
-    let on_event = move |_: notify::Result<notify::Event>| signal.notify_one();
-    let mut watcher = notify::recommended_watcher(on_event).ok()?;
-    watcher
-        .watch(path.parent()?, RecursiveMode::NonRecursive)
-        .ok()?;
-    Some(watcher)
-}
-
-/// Returns the identity of the file at `path`, if it exists.
-fn identity(path: &Path) -> Option<FileIdentity> {
-    std::fs::metadata(path)
-        .ok()
-        .map(|metadata| FileIdentity::new(&metadata))
-}
-
-impl FileIdentity {
-    fn new(metadata: &Metadata) -> Self {
-        Self {
-            device: metadata.dev(),
-            inode: metadata.ino(),
-            changed: (metadata.ctime(), metadata.ctime_nsec()),
-        }
-    }
+/// Returns what distinguishes the file at `path` from a later one, if it exists.
+fn identity(path: &Path) -> Option<FileStamp> {
+    std::fs::metadata(path).ok().map(FileStamp::from)
 }
 
 #[cfg(test)]
@@ -123,7 +78,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("docker.sock");
         let first = UnixListener::bind(&path).unwrap();
-        let mut watch = SocketWatch::new(&path);
+        let mut watch = SocketWatch::new(&path).await;
         assert!(watch.exists());
         assert!(
             timeout(Duration::from_millis(400), watch.appeared())
@@ -142,7 +97,7 @@ mod tests {
     async fn a_socket_in_a_directory_that_is_not_there_yet_is_noticed() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("later/docker.sock");
-        let mut watch = SocketWatch::new(&path);
+        let mut watch = SocketWatch::new(&path).await;
         assert!(!watch.exists());
         std::fs::create_dir(directory.path().join("later")).unwrap();
         let _socket = UnixListener::bind(&path).unwrap();

@@ -136,8 +136,8 @@ impl EngineWatcher {
                 Ok(never) => match never {},
             };
             self.on_connection_lost(&error);
-            if watch.is_none() {
-                watch = self.config.endpoint.socket_path().map(SocketWatch::new);
+            if let (None, Some(path)) = (&watch, self.config.endpoint.socket_path()) {
+                watch = Some(SocketWatch::new(path).await);
             }
             if self.wait_to_retry(watch.as_mut()).await.is_err() {
                 return;

@@ -12,8 +12,6 @@ pub use lines::{HostsLineMatch, lines_with};
 pub use metrics::HostsMetrics;
 pub use parse::{MAX_NAMES_PER_LINE, MAX_NAMES_PER_POINTER};
 pub use task::HostsTask;
-#[cfg(test)]
-pub(crate) use task::target;
 
 /// The maximum size of a hosts file, in bytes.
 pub const MAX_FILE_SIZE: u64 = 64 << 20;

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use portolan_file_watch::FileTaskError;
 use portolan_table::{RecordChangeBatch, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
-
-use crate::stopped::FileTaskError;
 
 /// The readiness and health signals of a running file task.
 #[derive(Clone, Debug)]

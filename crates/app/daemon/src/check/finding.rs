@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use portolan_authority::file::ZoneFileDiagnostic;
 use portolan_config::{ConfigError, ConfigWarning, SourcePosition};
-use portolan_files::zones;
 
 use crate::load::ConfigLoadError;
 
@@ -42,11 +42,11 @@ impl ConfigCheckFinding {
     /// Converts a finding in a zone file. One that has no line of its own is reported at
     /// `directive_position`, where the configuration names the file.
     pub(super) fn from_zone_finding(
-        finding: &zones::ZoneFileDiagnostic,
+        finding: &ZoneFileDiagnostic,
         directive_position: &SourcePosition,
     ) -> Self {
         let (position, message) = match finding {
-            zones::ZoneFileDiagnostic::Error(error) => {
+            ZoneFileDiagnostic::Error(error) => {
                 let (line, column) = error.position.unwrap_or((1, 1));
                 let position = SourcePosition {
                     file: Arc::clone(&error.file),
@@ -55,7 +55,7 @@ impl ConfigCheckFinding {
                 };
                 (position, error.kind.to_string())
             }
-            zones::ZoneFileDiagnostic::Warning(warning) => {
+            ZoneFileDiagnostic::Warning(warning) => {
                 let message = warning.kind.to_string();
                 let Some((file, line)) = warning.position.clone() else {
                     let position = directive_position.clone();
@@ -68,14 +68,14 @@ impl ConfigCheckFinding {
                 };
                 (position, message)
             }
-            zones::ZoneFileDiagnostic::Unreadable(message) => {
+            ZoneFileDiagnostic::Unreadable(message) => {
                 return Self::from(&ConfigWarning {
                     position: directive_position.clone(),
                     message: message.clone(),
                 });
             }
         };
-        let is_error = matches!(finding, zones::ZoneFileDiagnostic::Error(_));
+        let is_error = matches!(finding, ZoneFileDiagnostic::Error(_));
         Self {
             is_error,
             line: if is_error {

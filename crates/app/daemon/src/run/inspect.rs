@@ -4,7 +4,8 @@ use std::fs;
 use std::time::Duration;
 
 use nix::unistd::Uid;
-use portolan_files::{STALE_MOUNT, is_stale_mount, stale_mount};
+use portolan_file_watch::is_stale_mount;
+use portolan_file_watch::problems::{STALE_MOUNT, stale_mount};
 use tokio::time::Instant;
 
 use super::{Supervisor, problems};

@@ -32,7 +32,7 @@ impl Supervisor {
     /// directive will poll that file.
     pub(super) async fn watch_writers(&mut self, config: &portolan_config::ValidatedConfig) {
         if let (None, Some(_), Some(path)) = (&self.writers, &config.reload, self.origin.path()) {
-            self.writers = Some(portolan_files::FileWriteWatch::new(path).await);
+            self.writers = Some(portolan_file_watch::FileWriteWatch::new(path).await);
         }
     }
 

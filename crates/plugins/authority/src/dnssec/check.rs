@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
-use portolan_files::zones::ZoneFileDiagnostic;
 use portolan_zone::dnssec::entry_keys;
 use portolan_zone::{Zone, disk};
 
@@ -11,7 +10,7 @@ use super::clock::now;
 use super::keys::{DnssecKeyError, LoadedDnssecKey, error_at};
 use super::presigned::PRESIGNED;
 use super::setup::DnssecSettings;
-use crate::file::ZoneFile;
+use crate::file::{ZoneFile, ZoneFileDiagnostic};
 
 /// Reads a block's keys and the zone files that they sign, and returns the errors and warnings
 /// found.

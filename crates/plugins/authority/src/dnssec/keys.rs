@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
+use portolan_file_watch::FileStamp;
 use portolan_proto::Name;
 use portolan_zone::dnssec::ZoneKey;
 use portolan_zone::{ParseError, ParseErrorKind, disk};
@@ -28,9 +29,6 @@ pub struct LoadedDnssecKey {
     /// inaccessible file.
     stamps: [Option<FileStamp>; 2],
 }
-
-/// The metadata used to detect a changed file: inode, size, and ctime in seconds and nanoseconds.
-type FileStamp = (u64, u64, i64, i64);
 
 /// An error from loading a DNSSEC key.
 #[derive(Debug, thiserror::Error)]
@@ -169,10 +167,7 @@ fn paths(key: &DnssecKey) -> [PathBuf; 2] {
 /// Returns the current metadata of the public and the private key file, with `None` for one that
 /// cannot be accessed.
 fn stamps(key: &DnssecKey) -> [Option<FileStamp>; 2] {
-    paths(key).map(|path| {
-        let file = fs::metadata(path).ok()?;
-        Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
-    })
+    paths(key).map(|path| fs::metadata(path).ok().map(FileStamp::from))
 }
 
 const READ_BY_OTHERS: u32 = 0o004;

@@ -13,10 +13,10 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
-use portolan_files::zones::ZoneFileMapping;
 use portolan_proto::Name;
 use regex::Regex;
 
+use super::loader::ZoneFileMapping;
 use super::setup::{DEFAULT_RELOAD, read_reload};
 
 /// The syntax of the `auto` directive.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
-use portolan_files::FileWriteWatch;
+use portolan_file_watch::FileWriteWatch;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 

@@ -1,10 +1,10 @@
 //! Follows a list in a local file.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use portolan_files::{FileWriteWatch, STALE_MOUNT, is_stale_mount, stale_mount};
+use portolan_file_watch::problems::{STALE_MOUNT, stale_mount};
+use portolan_file_watch::{FileStamp, FileWriteWatch, is_stale_mount};
 use portolan_server::BlockedResponse;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -14,14 +14,8 @@ use crate::clock::wall_time;
 use crate::load::{ListLoadError, ParsedList, parse_list};
 use crate::store::ListText;
 
-/// The metadata that changes when a file is written or replaced, or its permissions change.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct ListFileVersion {
-    inode: u64,
-    length: u64,
-    changed_seconds: i64,
-    changed_nanoseconds: i64,
-}
+/// The version of a file, or `None` if it is missing.
+type ListFileVersion = Option<FileStamp>;
 
 /// The interval at which the file is checked, because not every file system reports changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -77,16 +71,8 @@ fn install(
     Ok(())
 }
 
-/// Returns the current version, or the default if the file is missing.
 async fn version(path: &Path) -> ListFileVersion {
-    let metadata = tokio::fs::metadata(path).await;
-    let version = metadata.map(|metadata| ListFileVersion {
-        inode: metadata.ino(),
-        length: metadata.len(),
-        changed_seconds: metadata.ctime(),
-        changed_nanoseconds: metadata.ctime_nsec(),
-    });
-    version.unwrap_or_default()
+    tokio::fs::metadata(path).await.ok().map(FileStamp::from)
 }
 
 async fn report_stale_mount(updater: &ListUpdater, path: &Path) {

@@ -1,13 +1,13 @@
 //! Finds the lines of hosts files that define a name, including invalid ones, for diagnostics. The
 //! files are read again for each search.
 
+use portolan_file_watch::paths;
+use portolan_file_watch::paths::PathListing;
 use portolan_proto::Name;
 
 use super::parse::{HostsParseOptions, parse_lines};
 use super::task::target;
 use super::{HostsFileConfig, MAX_FILE_SIZE};
-use crate::paths;
-use crate::paths::PathListing;
 
 /// A line of a hosts file that defines the name being searched for, or would if the line were
 /// valid.

@@ -1,11 +1,12 @@
 //! Reports the lines of hosts files that are ignored or suspicious.
 
+use portolan_file_watch::FileMonitorConfig;
+use portolan_file_watch::problems::{DOUBTFUL_FILE, with_restart};
 use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
 use super::parse::ParsedHosts;
-use crate::problems::{BAD_HOSTS_LINES, DOUBTFUL_FILE, with_restart};
-use crate::target::FileMonitorConfig;
+use crate::problems::BAD_HOSTS_LINES;
 
 /// Raises or clears the problems about the lines of one hosts file. `position` converts a line
 /// number to `FILE:LINE`.

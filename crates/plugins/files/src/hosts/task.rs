@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules, NULL_DEVICE};
+use portolan_file_watch::{
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems, spawn,
+};
 use portolan_problems::ProblemReporter;
 use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::mpsc;
@@ -10,15 +14,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info};
 
-use crate::follow::{FileMonitor, FileScanResult, spawn};
 use crate::hosts::metrics::HostsFileGauges;
 use crate::hosts::parse::{HostsParseOptions, ParsedHosts, parse_file, parse_lines};
 use crate::hosts::{HostsFileConfig, HostsMetrics, MAX_FILE_SIZE, MAX_FILES, report};
-use crate::paths::{DirectoryScanMode, FileSelectionRules, NULL_DEVICE};
-use crate::problems;
+use crate::problems::BAD_HOSTS_LINES;
 use crate::sink::{FileRecordSink, FileTaskHandle};
-use crate::stopped::FileTaskError;
-use crate::target::{FileMonitorConfig, path_texts};
 
 /// A task that keeps the rows of one `hosts` directive in sync with its files.
 #[derive(Debug)]
@@ -113,7 +113,7 @@ impl HostsTask {
         for path in scan.withdrawn {
             info!(plugin = PLUGIN, hostsfile = %path, "hosts file is gone, entries withdrawn");
             self.gauges.remove(&path);
-            self.reporter.clear(problems::BAD_HOSTS_LINES, &path);
+            self.reporter.clear(BAD_HOSTS_LINES, &path);
             self.reporter.clear(problems::DOUBTFUL_FILE, &path);
             changes.push(self.change(RecordSource::HostsFile(path), ParsedHosts::default()));
         }

@@ -4,16 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_file_watch::{FileMonitor, FileMonitorConfig, FileTaskError};
 use portolan_problems::{Problem, ProblemReporter};
 use tracing::{info, warn};
 
 use super::env_file::EnvFile;
 use super::inputs::EnvVariables;
 use super::{PLUGIN, env_file};
-use crate::follow::FileMonitor;
 use crate::problems::BAD_ENV_LINES;
-use crate::stopped::FileTaskError;
-use crate::target::FileMonitorConfig;
 
 /// The variables for Traefik templates, kept in sync with the env files.
 #[derive(Debug)]

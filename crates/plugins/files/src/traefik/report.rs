@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portolan_file_watch::problems::{DOUBTFUL_FILE, FILE_TOO_LARGE};
 use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
 use super::routers::{ParsedTraefikRouters, TraefikFileError, TraefikRouterError};
 use super::{MAX_NAMES, PLUGIN};
-use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
+use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS};
 
 /// The reporter of problems in the content of Traefik files.
 #[derive(Debug, Default)]

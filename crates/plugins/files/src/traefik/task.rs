@@ -7,6 +7,10 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules};
+use portolan_file_watch::{
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems, spawn,
+};
 use portolan_proto::Name;
 use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
@@ -23,12 +27,7 @@ use super::{
     EXCLUDED, EXTENSIONS, MAX_FILE_SIZE, MAX_FILES, PLUGIN, TraefikExternals, TraefikMetrics,
     TraefikTaskInputs, routers,
 };
-use crate::follow::{FileMonitor, FileScanResult, spawn};
-use crate::paths::{DirectoryScanMode, FileSelectionRules};
-use crate::problems;
 use crate::sink::{FileRecordSink, FileTaskHandle};
-use crate::stopped::FileTaskError;
-use crate::target::{FileMonitorConfig, path_texts};
 
 /// A task that keeps the rows of one `traefik-externals` directive in sync with its files.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::paths::FileStamp;
+use crate::FileStamp;
 
 /// A request to read one file, with the state needed to detect unchanged or half-written content.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,9 +36,9 @@ pub(crate) enum FileReadResult {
 
 /// The metadata and content digest of a file at the time that it was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileVersion {
+pub struct FileVersion {
     /// The file's `stat` fields at the time that it was opened.
-    pub(crate) stamp: FileStamp,
+    pub stamp: FileStamp,
     pub(crate) digest: u64,
     /// Whether the file is non-empty.
     pub(crate) has_content: bool,
@@ -66,7 +66,7 @@ pub(crate) fn read(
     accepts_partial: bool,
 ) -> Result<FileReadResult, FileReadError> {
     let file = portolan_text::file::open(&*request.path)?;
-    let stamp = FileStamp::from_metadata(&file.metadata()?)?;
+    let stamp = FileStamp::of_regular_file(file.metadata()?)?;
     if stamp.size > max_size {
         return Err(FileReadError::TooLarge(max_size));
     }
@@ -78,7 +78,7 @@ pub(crate) fn read(
     };
     // A writer may have changed the file during the read.
     let is_short =
-        (text.len() as u64) < stamp.size || FileStamp::from_metadata(&file.metadata()?)? != stamp;
+        (text.len() as u64) < stamp.size || FileStamp::of_regular_file(file.metadata()?)? != stamp;
     let text = portolan_text::decode(text);
     if is_half_written(&text, is_short || !accepts_partial, request) {
         return Ok(FileReadResult::Unsettled);

@@ -31,7 +31,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::paths::{FileStamp, PathListing};
+use crate::FileStamp;
+use crate::paths::PathListing;
 use crate::read::{FileReadRequest, FileVersion};
 
 /// The tracked state of all files of one directive.
@@ -54,16 +55,18 @@ pub(crate) struct FileReloadPlan {
 
 /// An error of a configured path, or of a file or directory below one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PathError {
-    pub(crate) path: Arc<str>,
-    pub(crate) kind: PathErrorKind,
+pub struct PathError {
+    /// The path that has the error.
+    pub path: Arc<str>,
+    /// What is wrong with the path.
+    pub kind: PathErrorKind,
     /// Whether content that was read from the path earlier is still served.
-    pub(crate) has_old_content: bool,
+    pub has_old_content: bool,
 }
 
 /// The reason why a path cannot be loaded completely.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum PathErrorKind {
+pub enum PathErrorKind {
     /// A configured path does not exist.
     Missing,
     /// A directory or a pattern has no files, which may be intended.

@@ -29,7 +29,7 @@ use crate::{paths, problems};
 
 /// A monitor that detects and reads the changed files of one directive.
 #[derive(Debug)]
-pub(crate) struct FileMonitor {
+pub struct FileMonitor {
     target: Arc<FileMonitorConfig>,
     files: FileTracker,
     watcher: PathWatcher,
@@ -46,27 +46,29 @@ pub(crate) struct FileMonitor {
 
 /// The result of one scan of a directive's files. `P` is the parsed content of a file.
 #[derive(Debug)]
-pub(crate) struct FileScanResult<P> {
+pub struct FileScanResult<P> {
     /// The files that were read, sorted by path.
-    pub(crate) loads: Vec<LoadedFile<P>>,
+    pub loads: Vec<LoadedFile<P>>,
     /// The files that were removed and whose records should be withdrawn.
-    pub(crate) withdrawn: Vec<Arc<str>>,
+    pub withdrawn: Vec<Arc<str>>,
     /// The number of files that have become unreadable in this scan.
-    pub(crate) failures: u64,
+    pub failures: u64,
 }
 
 /// A file that was read during a scan, with its parsed content if that has changed.
 #[derive(Debug)]
-pub(crate) struct LoadedFile<P> {
-    pub(crate) path: Arc<str>,
+pub struct LoadedFile<P> {
+    /// The path as configured, or joined to the configured directory.
+    pub path: Arc<str>,
     /// The metadata and content digest of the version that was read.
-    pub(crate) seen: FileVersion,
+    pub seen: FileVersion,
     /// The parsed content, or `None` if the content is unchanged.
-    pub(crate) parsed: Option<P>,
+    pub parsed: Option<P>,
 }
 
 impl FileMonitor {
-    pub(crate) fn new(target: FileMonitorConfig) -> Self {
+    /// Creates a monitor that has not scanned anything yet.
+    pub fn new(target: FileMonitorConfig) -> Self {
         Self {
             files: FileTracker::new(&target.paths),
             watcher: PathWatcher::new(target.notify && target.reload.is_some()),
@@ -80,7 +82,7 @@ impl FileMonitor {
     }
 
     /// Scans the paths, and reads and parses the files that have changed.
-    pub(crate) async fn scan<P: Send + 'static>(
+    pub async fn scan<P: Send + 'static>(
         &mut self,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
     ) -> Result<FileScanResult<P>, FileTaskError> {
@@ -102,22 +104,22 @@ impl FileMonitor {
     }
 
     /// Returns the errors that the last scan found.
-    pub(crate) fn errors(&self) -> Vec<PathError> {
+    pub fn errors(&self) -> Vec<PathError> {
         self.files.errors()
     }
 
     /// Returns whether the last scan skipped a file because a program is writing it.
-    pub(crate) fn is_being_written(&self, path: &str) -> bool {
+    pub fn is_being_written(&self, path: &str) -> bool {
         self.files.is_being_written(path)
     }
 
     /// Returns whether the last scan found a subdirectory at this path.
-    pub(crate) fn is_directory(&self, path: &str) -> bool {
+    pub fn is_directory(&self, path: &str) -> bool {
         self.directories.contains(Path::new(path))
     }
 
     /// Raises a problem for each error that `is_relevant` accepts, and clears all others.
-    pub(crate) fn report(&self, is_relevant: impl Fn(&PathError) -> bool) {
+    pub fn report(&self, is_relevant: impl Fn(&PathError) -> bool) {
         let mut errors = self.errors();
         errors.retain(is_relevant);
         problems::report_paths(
@@ -132,7 +134,7 @@ impl FileMonitor {
     }
 
     /// Updates the inotify watches to the paths that the last scan depended on.
-    pub(crate) async fn watch(&mut self) {
+    pub async fn watch(&mut self) {
         let watch_paths = std::mem::take(&mut self.watch_paths);
         if let Err(error) = self.watcher.set_paths(watch_paths).await {
             problems::raise_watch_fails(&self.reporter, &self.target, &error);
@@ -144,7 +146,7 @@ impl FileMonitor {
     /// Waits for a change notification, the polling interval or a pending deadline.
     ///
     /// Cancel safe as long as the caller scans after dropping the future.
-    pub(crate) async fn wait_for_change(&self) {
+    pub async fn wait_for_change(&self) {
         let Some(reload) = self.target.reload else {
             return std::future::pending().await;
         };
@@ -161,7 +163,7 @@ impl FileMonitor {
     }
 
     /// Adds a path to monitor, or raises a problem if there are already too many.
-    pub(crate) fn add(&mut self, path: &str) {
+    pub fn add(&mut self, path: &str) {
         if self.target.paths.iter().any(|known| known == path) {
             return;
         }
@@ -173,27 +175,28 @@ impl FileMonitor {
         self.files.add(path);
     }
 
-    pub(crate) fn target(&self) -> Arc<FileMonitorConfig> {
+    /// Returns the settings, including the paths that were added.
+    pub fn target(&self) -> Arc<FileMonitorConfig> {
         Arc::clone(&self.target)
     }
 
     /// Makes the next scan read every file again, even if it is unchanged.
-    pub(crate) fn forget(&mut self) {
+    pub fn forget(&mut self) {
         self.files.forget();
     }
 
     /// Returns the loaded files, in the order of the configured paths.
-    pub(crate) fn in_order(&self) -> Vec<Arc<str>> {
+    pub fn in_order(&self) -> Vec<Arc<str>> {
         self.files.in_order()
     }
 
     /// Returns the number of loaded files.
-    pub(crate) fn loaded_count(&self) -> usize {
+    pub fn loaded_count(&self) -> usize {
         self.files.loaded_count()
     }
 
     /// Returns whether every path exists and every file has been read.
-    pub(crate) fn has_read_all(&self) -> bool {
+    pub fn has_read_all(&self) -> bool {
         !self.files.is_incomplete()
     }
 
@@ -288,7 +291,7 @@ fn stale_mounts(listings: &[PathListing]) -> Vec<Arc<str>> {
 }
 
 /// Spawns a task that is dropped when `cancel` fires.
-pub(crate) fn spawn(
+pub fn spawn(
     task: impl Future<Output = ()> + Send + 'static,
     tracker: &TaskTracker,
     cancel: CancellationToken,

@@ -11,9 +11,10 @@ mod report;
 mod task;
 mod version;
 
-pub use config::{ZoneFileConfig, ZoneFileMapping, ZoneForFileName};
-pub use examine::{ZoneFileDiagnostic, examine};
-pub use task::ZoneFileTask;
+pub(super) use self::config::{ZoneFileConfig, ZoneFileMapping};
+pub use self::examine::ZoneFileDiagnostic;
+pub(super) use self::examine::examine;
+pub(super) use self::task::ZoneFileTask;
 
 /// The maximum number of zone files read from one directory. The first ones by name are used.
-pub const MAX_FILES: usize = 10_000;
+const MAX_FILES: usize = 10_000;

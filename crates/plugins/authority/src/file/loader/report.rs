@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use portolan_problems::{MAX_PER_KIND, Problem, ProblemReporter};
+use portolan_file_watch::problems::{self, DOUBTFUL_FILE, FILE_MISSING};
+use portolan_file_watch::{FileMonitorConfig, PathError};
+use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 use portolan_zone::{ParseError, ZoneWarning, ZoneWarningKind};
 use tracing::warn;
 
-use crate::problems::{
-    BAD_ZONE_FILE, BAD_ZONE_RECORDS, DOUBTFUL_FILE, DUPLICATE_ZONE_FILE, FILE_MISSING,
-    ZONE_MISSING, {self},
-};
-use crate::state::PathError;
-use crate::target::FileMonitorConfig;
+const ZONE_MISSING: ProblemKind = ProblemKind::critical("zone_missing");
+const BAD_ZONE_FILE: ProblemKind = ProblemKind::warning("bad_zone_file");
+const BAD_ZONE_RECORDS: ProblemKind = ProblemKind::notice("bad_zone_records");
+const DUPLICATE_ZONE_FILE: ProblemKind = ProblemKind::notice("duplicate_zone_file");
 
 /// The reporter of problems with the zones of one directive.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use tokio::task;
 
 /// The reason why a file task has stopped.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FileTaskError {
+pub enum FileTaskError {
     /// The channel to the record table is closed.
     #[error("the record table has shut down")]
     NoTable,

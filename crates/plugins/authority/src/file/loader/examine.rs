@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use portolan_file_watch::paths;
+use portolan_file_watch::paths::PathListing;
 use portolan_zone::{ParseError, ZoneWarning};
 
-use crate::paths;
-use crate::paths::PathListing;
-use crate::zones::ZoneFileConfig;
-use crate::zones::read::read;
+use super::ZoneFileConfig;
+use super::read::read;
 
 /// An error or warning from checking zone files.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub enum ZoneFileDiagnostic {
 }
 
 /// Reads all zone files of a directive, and returns their errors and warnings.
-pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileDiagnostic> {
+pub(crate) fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileDiagnostic> {
     let target = config.target();
     let found = match paths::list(&config.path, &target.selection) {
         PathListing::Files { found, .. } => found,

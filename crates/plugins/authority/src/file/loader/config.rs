@@ -5,30 +5,30 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_file_watch::FileMonitorConfig;
+use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules};
 use portolan_proto::Name;
 use portolan_zone::MAX_OCTETS;
 
-use crate::paths::{DirectoryScanMode, FileSelectionRules};
-use crate::target::FileMonitorConfig;
-use crate::zones::MAX_FILES;
+use super::MAX_FILES;
 
 /// The configuration of the zone files of one `file` or `auto` directive.
 #[derive(Clone, Debug)]
-pub struct ZoneFileConfig {
+pub(crate) struct ZoneFileConfig {
     /// The name of the directive, for logs.
-    pub plugin: &'static str,
+    pub(crate) plugin: &'static str,
     /// The path of the zone file or of the directory.
-    pub path: String,
+    pub(crate) path: String,
     /// The rule that maps files to zones.
-    pub naming: ZoneFileMapping,
+    pub(crate) naming: ZoneFileMapping,
     /// The polling interval, which applies even without change notifications. With `None`, the
     /// files are read only once.
-    pub reload: Option<Duration>,
+    pub(crate) reload: Option<Duration>,
 }
 
 /// The rule that determines which zones a zone file is loaded as.
 #[derive(Clone)]
-pub enum ZoneFileMapping {
+pub(crate) enum ZoneFileMapping {
     /// The path is a single file, which is loaded as each of these zones.
     Fixed(Vec<Name>),
     /// The path is a directory, and the zone of each file is derived from its name.
@@ -36,7 +36,7 @@ pub enum ZoneFileMapping {
 }
 
 /// A function that maps a file name to its zone, or to `None` if the file should be ignored.
-pub type ZoneForFileName = dyn Fn(&str) -> Option<Name> + Send + Sync;
+pub(crate) type ZoneForFileName = dyn Fn(&str) -> Option<Name> + Send + Sync;
 
 impl ZoneFileConfig {
     /// Returns the settings for the monitor of the zone files.

@@ -19,7 +19,7 @@ const SLOW_JOB: Duration = Duration::from_millis(250);
 static JOBS: Semaphore = Semaphore::const_new(MAX_JOBS);
 
 /// Runs `work` on the blocking pool. Fails if the job panics or is cancelled.
-pub(crate) async fn blocking<T: Send + 'static>(
+pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, FileTaskError> {
     let permit = JOBS.acquire().await;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portolan_file_watch::{FileMonitor, FileTaskError, PathError, blocking, problems, spawn};
 use portolan_proto::Name;
 use portolan_zone::{LoadedZone, ParseError, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
@@ -10,19 +11,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use crate::blocking::blocking;
-use crate::follow::{FileMonitor, spawn};
-use crate::problems;
-use crate::state::PathError;
-use crate::stopped::FileTaskError;
-use crate::zones::read::{ZoneReadResult, read};
-use crate::zones::report::{DuplicateZoneFile, ZoneFileReporter};
-use crate::zones::version::{ZoneFileVersion, ZoneReloadOutcome};
-use crate::zones::{ZoneFileConfig, ZoneFileMapping};
+use super::read::{ZoneReadResult, read};
+use super::report::{DuplicateZoneFile, ZoneFileReporter};
+use super::version::{ZoneFileVersion, ZoneReloadOutcome};
+use super::{ZoneFileConfig, ZoneFileMapping};
 
 /// A task that keeps the zones of one directive in sync with their files.
 #[derive(Debug)]
-pub struct ZoneFileTask {
+pub(crate) struct ZoneFileTask {
     config: ZoneFileConfig,
     monitor: FileMonitor,
     /// The state of each zone, by apex.
@@ -66,7 +62,7 @@ impl ZoneFileTask {
     ///
     /// Fails if the directive names a single file and that file has an error. In a directory, an
     /// error affects only its own zone.
-    pub async fn start(
+    pub(crate) async fn start(
         config: ZoneFileConfig,
         tracker: &TaskTracker,
         cancel: CancellationToken,

@@ -5,17 +5,16 @@
 //! This module only calls `stat` and reads directories.
 
 use std::ffi::OsStr;
-use std::fs::Metadata;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 use std::{fs, io};
+
+use crate::FileStamp;
 
 /// The result of listing the files that a configured path refers to.
 #[derive(Debug)]
-pub(crate) enum PathListing {
+pub enum PathListing {
     /// The path exists and refers to these files.
     Files {
         /// The files, sorted by name.
@@ -37,19 +36,20 @@ pub(crate) enum PathListing {
 /// The rules that select files from a directory or from the matches of a pattern. A path that names
 /// a file directly is always selected.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FileSelectionRules {
+pub struct FileSelectionRules {
     /// The allowed extensions. An empty list allows any.
-    pub(crate) extensions: &'static [&'static str],
+    pub extensions: &'static [&'static str],
     /// The file names to skip.
-    pub(crate) excluded: &'static [&'static str],
+    pub excluded: &'static [&'static str],
     /// The maximum number of files. The first ones by name are selected.
-    pub(crate) max_files: usize,
-    pub(crate) directories: DirectoryScanMode,
+    pub max_files: usize,
+    /// The treatment of a path that is a directory.
+    pub directories: DirectoryScanMode,
 }
 
 /// The treatment of a configured path that is a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DirectoryScanMode {
+pub enum DirectoryScanMode {
     /// Read the files directly in the directory.
     Files,
     /// Read the files in the directory and its subdirectories.
@@ -76,29 +76,15 @@ struct PathListingBuilder {
 
 /// A file found by listing a path, with its metadata.
 #[derive(Debug)]
-pub(crate) struct ListedFile {
+pub struct ListedFile {
     /// The path as configured, or joined to the configured directory.
-    pub(crate) path: Arc<str>,
+    pub path: Arc<str>,
     /// The result of `stat`.
-    pub(crate) stamp: io::Result<FileStamp>,
-}
-
-/// The `stat` fields that identify a version of a file. If none of them differs, the file is
-/// assumed to be unchanged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileStamp {
-    pub(crate) device: u64,
-    /// The inode number, which changes when the file is replaced by a rename.
-    pub(crate) inode: u64,
-    /// The size in bytes.
-    pub(crate) size: u64,
-    pub(crate) modified: SystemTime,
-    /// The ctime. Unlike the modification time, a program such as `cp -p` cannot keep it.
-    pub(crate) changed: SystemTime,
+    pub stamp: io::Result<FileStamp>,
 }
 
 /// Lists the files that `path` refers to.
-pub(crate) fn list(path: &str, selection: &FileSelectionRules) -> PathListing {
+pub fn list(path: &str, selection: &FileSelectionRules) -> PathListing {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => list_directory(path, selection),
         // `hosts /dev/null { ... }` is the usual way to serve only inline lines.
@@ -108,7 +94,7 @@ pub(crate) fn list(path: &str, selection: &FileSelectionRules) -> PathListing {
         Ok(metadata) => PathListing::Files {
             found: vec![ListedFile {
                 path: path.into(),
-                stamp: FileStamp::from_metadata(&metadata),
+                stamp: FileStamp::of_regular_file(metadata),
             }],
             below: Vec::new(),
             complete: true,
@@ -235,7 +221,7 @@ impl PathListingBuilder {
             };
             let stamp = match fs::metadata(path) {
                 Ok(metadata) if !metadata.is_file() => continue,
-                Ok(metadata) => FileStamp::from_metadata(&metadata),
+                Ok(metadata) => FileStamp::of_regular_file(metadata),
                 Err(error) if is_absent(&error) => continue,
                 Err(error) => Err(error),
             };
@@ -254,25 +240,6 @@ impl PathListingBuilder {
             complete: self.complete && !self.truncated,
             truncated: self.truncated,
         }
-    }
-}
-
-impl FileStamp {
-    /// Extracts the fields that identify a version of a regular file. Fails for any other kind of
-    /// file.
-    pub(crate) fn from_metadata(metadata: &Metadata) -> io::Result<Self> {
-        if !metadata.is_file() {
-            return Err(io::Error::other("not a regular file"));
-        }
-        let seconds = Duration::from_secs(metadata.ctime().unsigned_abs());
-        let nanoseconds = Duration::from_nanos(metadata.ctime_nsec().unsigned_abs());
-        Ok(Self {
-            device: metadata.dev(),
-            inode: metadata.ino(),
-            size: metadata.len(),
-            modified: metadata.modified()?,
-            changed: SystemTime::UNIX_EPOCH + seconds + nanoseconds,
-        })
     }
 }
 
@@ -350,7 +317,7 @@ fn is_absent(error: &io::Error) -> bool {
 }
 
 /// The path that is configured to mean no file at all.
-pub(crate) const NULL_DEVICE: &str = "/dev/null";
+pub const NULL_DEVICE: &str = "/dev/null";
 
 /// The error for a directory in place of a file. The user has most likely not created the directory
 /// on purpose.
