@@ -14,6 +14,7 @@ use portolan_dynupdate::DynupdateService;
 use portolan_etcd::EtcdService;
 use portolan_forward as forward;
 use portolan_health::HealthProber;
+use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_publish::PublisherManager;
 use portolan_querylog::{QueryHistoryHandles, QueryHistoryService};
@@ -25,7 +26,7 @@ use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::{IntGaugeVec, Registry};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -209,7 +210,7 @@ impl SharedServices {
             clients,
             refused_clients: Arc::default(),
             forward_families: portolan_forward::ForwardMetrics::register(registry)?,
-            cluster_families: portolan_cluster::ClusterMetrics::register(registry)?,
+            cluster_families: portolan_cluster::ClusterMetrics::new(registry)?,
             clusters: ActiveClusters::default(),
             blocklists: BlocklistService::new(blocklists, registry)?,
             dynupdate: DynupdateService::new(state_directory.clone(), registry, &tasks, &stop)?,
@@ -234,13 +235,9 @@ impl SharedServices {
 }
 
 fn register_plugin_enabled(registry: &Registry) -> prometheus::Result<IntGaugeVec> {
-    let options = Opts::new(
-        "coredns_plugin_enabled",
-        "Directives in effect, by server, zone and name.",
-    );
-    let family = IntGaugeVec::new(options, &["server", "zone", "view", "name"])?;
-    registry.register(Box::new(family.clone()))?;
-    Ok(family)
+    let help = "Directives in effect, by server, zone and name.";
+    let labels = ["server", "zone", "view", "name"];
+    IntGaugeVec::declare(registry, ("coredns_plugin_enabled", help, labels))
 }
 
 /// Raises the soft limit on open files to the hard limit if possible, and returns the resulting

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use cache::CacheMetricFamilies;
 pub(crate) use cache::{CacheMetrics, CacheStoreMetrics};
+use portolan_metrics::{Nested, metrics};
 use portolan_proto::Rcode;
-use prometheus::core::Collector;
+use prometheus::core::Collector as _;
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry,
+    Histogram, HistogramVec, IntCounter, IntCounterVec, Registry, exponential_buckets,
 };
 pub(crate) use tally::WorkerUpstreamMetrics;
 
@@ -23,40 +24,76 @@ pub struct ForwardMetrics {
     inner: Arc<ForwardMetricCollectors>,
 }
 
-/// The collectors behind a `ForwardMetrics` handle.
-struct ForwardMetricCollectors {
-    /// Queries that found every upstream down.
-    broken: IntCounter,
-    /// Queries refused because of the concurrency limit.
-    rejects: IntCounter,
-    /// Upstream response times.
-    duration: HistogramVec,
-    /// Failed probes.
-    health_failures: IntCounterVec,
-    /// Exchanges on a reused connection or socket.
-    connection_hits: IntCounterVec,
-    /// Exchanges on a new connection or socket.
-    connection_misses: IntCounterVec,
-    /// TLS handshakes made.
-    handshakes: IntCounterVec,
-    /// Queries that were also sent to another upstream.
-    hedges: IntCounterVec,
-    /// Queries caught in a forwarding loop.
-    loops: IntCounterVec,
-    /// Duplicates of some metrics under the names that older CoreDNS dashboards use.
-    legacy: LegacyMetricFamilies,
-    cache: CacheMetricFamilies,
+metrics! {
+    /// The collectors behind a `ForwardMetrics` handle.
+    struct ForwardMetricCollectors {
+        broken: IntCounter =
+            ("coredns_forward_healthcheck_broken_total", "Queries that found all upstreams down."),
+        rejects: IntCounter = (
+            "coredns_forward_max_concurrent_rejects_total",
+            "Queries refused because too many were waiting for upstreams.",
+        ),
+        duration: HistogramVec = (
+            "coredns_proxy_request_duration_seconds",
+            "Time an upstream took to answer.",
+            ["proxy_name", "to", "rcode"],
+            duration_buckets()?,
+        ),
+        health_failures: IntCounterVec = (
+            "coredns_proxy_healthcheck_failures_total",
+            "Failed probes of an upstream.",
+            ["proxy_name", "to"],
+        ),
+        connection_hits: IntCounterVec = (
+            "coredns_proxy_conn_cache_hits_total",
+            "Queries sent on a socket or connection that was open already.",
+            ["proxy_name", "to", "proto"],
+        ),
+        connection_misses: IntCounterVec = (
+            "coredns_proxy_conn_cache_misses_total",
+            "Queries sent on a new socket or connection.",
+            ["proxy_name", "to", "proto"],
+        ),
+        handshakes: IntCounterVec = (
+            "portolan_forward_tls_handshakes_total",
+            "TLS handshakes made with an upstream.",
+            ["to", "kind"],
+        ),
+        hedges: IntCounterVec = (
+            "portolan_forward_hedges_total",
+            "Queries sent to another upstream because this one was slow.",
+            ["to"],
+        ),
+        loops: IntCounterVec = (
+            "portolan_forward_loops_total",
+            "Queries that an upstream sent back to this server.",
+            ["to"],
+        ),
+        /// Duplicates of some metrics under the names that older CoreDNS dashboards use.
+        legacy: LegacyMetricFamilies = Nested,
+        cache: CacheMetricFamilies = Nested,
+    }
 }
 
-/// The metric families under the names that CoreDNS used before 1.11.
-struct LegacyMetricFamilies {
-    /// Queries sent.
-    requests: IntCounterVec,
-    responses: IntCounterVec,
-    /// Upstream response times.
-    duration: HistogramVec,
-    /// Failed probes.
-    health_failures: IntCounterVec,
+metrics! {
+    /// The metric families under the names that CoreDNS used before 1.11.
+    struct LegacyMetricFamilies {
+        requests: IntCounterVec =
+            ("coredns_forward_requests_total", "Queries sent to an upstream.", ["to"]),
+        responses: IntCounterVec = (
+            "coredns_forward_responses_total",
+            "Responses received from an upstream.",
+            ["to", "rcode"],
+        ),
+        duration: HistogramVec = (
+            "coredns_forward_request_duration_seconds",
+            "Time an upstream took to answer.",
+            ["to", "rcode"],
+            duration_buckets()?,
+        ),
+        health_failures: IntCounterVec =
+            ("coredns_forward_healthcheck_failures_total", "Failed probes of an upstream.", ["to"]),
+    }
 }
 
 /// The metric handles of one upstream.
@@ -110,69 +147,8 @@ impl ForwardMetrics {
     ///
     /// Fails if a family of the same name is already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let inner = ForwardMetricCollectors {
-            broken: register_family(
-                registry,
-                IntCounter::new(
-                    "coredns_forward_healthcheck_broken_total",
-                    "Queries that found all upstreams down.",
-                )?,
-            )?,
-            rejects: register_family(
-                registry,
-                IntCounter::new(
-                    "coredns_forward_max_concurrent_rejects_total",
-                    "Queries refused because too many were waiting for upstreams.",
-                )?,
-            )?,
-            duration: histogram(
-                registry,
-                "coredns_proxy_request_duration_seconds",
-                "Time an upstream took to answer.",
-                &["proxy_name", "to", "rcode"],
-            )?,
-            health_failures: counters(
-                registry,
-                "coredns_proxy_healthcheck_failures_total",
-                "Failed probes of an upstream.",
-                &["proxy_name", "to"],
-            )?,
-            connection_hits: counters(
-                registry,
-                "coredns_proxy_conn_cache_hits_total",
-                "Queries sent on a socket or connection that was open already.",
-                &["proxy_name", "to", "proto"],
-            )?,
-            connection_misses: counters(
-                registry,
-                "coredns_proxy_conn_cache_misses_total",
-                "Queries sent on a new socket or connection.",
-                &["proxy_name", "to", "proto"],
-            )?,
-            handshakes: counters(
-                registry,
-                "portolan_forward_tls_handshakes_total",
-                "TLS handshakes made with an upstream.",
-                &["to", "kind"],
-            )?,
-            hedges: counters(
-                registry,
-                "portolan_forward_hedges_total",
-                "Queries sent to another upstream because this one was slow.",
-                &["to"],
-            )?,
-            loops: counters(
-                registry,
-                "portolan_forward_loops_total",
-                "Queries that an upstream sent back to this server.",
-                &["to"],
-            )?,
-            legacy: LegacyMetricFamilies::register(registry)?,
-            cache: CacheMetricFamilies::register(registry)?,
-        };
-        Ok(Self {
-            inner: Arc::new(inner),
-        })
+        let inner = Arc::new(ForwardMetricCollectors::register(registry)?);
+        Ok(Self { inner })
     }
 
     /// Counts a query that found every upstream down.
@@ -255,35 +231,6 @@ impl ForwardMetrics {
 impl fmt::Debug for ForwardMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ForwardMetrics").finish_non_exhaustive()
-    }
-}
-
-impl LegacyMetricFamilies {
-    fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let counters = |name, help, labels: &[&str]| counters(registry, name, help, labels);
-        Ok(Self {
-            requests: counters(
-                "coredns_forward_requests_total",
-                "Queries sent to an upstream.",
-                &["to"],
-            )?,
-            responses: counters(
-                "coredns_forward_responses_total",
-                "Responses received from an upstream.",
-                &["to", "rcode"],
-            )?,
-            duration: histogram(
-                registry,
-                "coredns_forward_request_duration_seconds",
-                "Time an upstream took to answer.",
-                &["to", "rcode"],
-            )?,
-            health_failures: counters(
-                "coredns_forward_healthcheck_failures_total",
-                "Failed probes of an upstream.",
-                &["to"],
-            )?,
-        })
     }
 }
 
@@ -390,34 +337,9 @@ fn unregistered_counter() -> IntCounter {
     IntCounter::new("nothing", "Nothing.").expect("a constant name is valid")
 }
 
-fn register_family<C: Collector + Clone + 'static>(
-    registry: &Registry,
-    family: C,
-) -> prometheus::Result<C> {
-    registry.register(Box::new(family.clone()))?;
-    Ok(family)
-}
-
-/// Registers a family of counters.
-fn counters(
-    registry: &Registry,
-    name: &str,
-    help: &str,
-    labels: &[&str],
-) -> prometheus::Result<IntCounterVec> {
-    register_family(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
-}
-
-/// Registers a family of histograms with buckets that double from 250 µs to 8.192 s.
-fn histogram(
-    registry: &Registry,
-    name: &str,
-    help: &str,
-    labels: &[&str],
-) -> prometheus::Result<HistogramVec> {
-    let buckets = prometheus::exponential_buckets(0.00025, 2.0, 16)?;
-    let options = HistogramOpts::new(name, help).buckets(buckets);
-    register_family(registry, HistogramVec::new(options, labels)?)
+/// Returns buckets that double from 250 µs to 8.192 s.
+fn duration_buckets() -> prometheus::Result<Vec<f64>> {
+    exponential_buckets(0.00025, 2.0, 16)
 }
 
 /// The value of the metric label `proxy_name`.

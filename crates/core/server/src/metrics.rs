@@ -11,49 +11,86 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use listeners::ListenerMetrics;
+use portolan_metrics::{Nested, metrics};
 use portolan_proto::Rtype;
-use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
 
 use crate::metrics::histogram::{HistogramScale, IntHistogram, IntHistogramVec};
 use crate::{QueryEvent, Transport};
 
-/// The Prometheus metric families of the server.
-#[derive(Clone, Debug)]
-pub struct ServerMetrics {
-    /// `coredns_dns_requests_total`
-    requests: IntCounterVec,
-    /// `coredns_dns_request_duration_seconds`
-    duration: IntHistogramVec,
-    /// `coredns_dns_request_size_bytes`
-    request_size: IntHistogramVec,
-    /// `coredns_dns_response_size_bytes`
-    response_size: IntHistogramVec,
-    /// `coredns_dns_do_requests_total`
-    dnssec_ok: IntCounterVec,
-    /// `coredns_dns_responses_total`
-    responses: IntCounterVec,
-    /// `portolan_queries_dropped_total`
-    dropped: IntCounterVec,
-    /// `portolan_queries_malformed_total`
-    pub(crate) malformed: IntCounter,
-    /// `portolan_pending_rejected_total`
-    pub(crate) pending_rejected: IntCounter,
-    /// `coredns_rrl_responses_exceeded_total`
-    pub(crate) responses_exceeded: IntCounter,
-    /// `coredns_rrl_requests_exceeded_total`
-    pub(crate) requests_exceeded: IntCounter,
-    /// `portolan_pending_queries`
-    pub(crate) pending: IntGauge,
-    /// `portolan_tcp_connections`
-    pub(crate) connections: IntGauge,
-    /// `portolan_tcp_connections_evicted_total`
-    pub(crate) evicted: IntCounter,
-    /// The metrics of encrypted listeners and of the PROXY protocol.
-    pub(crate) listeners: ListenerMetrics,
-    /// `portolan_cname_loops_total`
-    pub(crate) cname_loops: IntCounter,
-    /// `portolan_send_errors_total`
-    pub(crate) send_errors: IntCounter,
+metrics! {
+    /// The Prometheus metric families of the server.
+    #[derive(Clone, Debug)]
+    pub struct ServerMetrics {
+        requests: IntCounterVec = (
+            "coredns_dns_requests_total",
+            "DNS requests by zone, protocol, family and type.",
+            ["server", "zone", "view", "proto", "family", "type"],
+        ),
+        duration: IntHistogramVec = histograms(
+            &DURATION_SCALE,
+            "coredns_dns_request_duration_seconds",
+            "Time each request took, by zone.",
+            &["server", "zone", "view"],
+        )?,
+        request_size: IntHistogramVec = histograms(
+            &SIZE_SCALE,
+            "coredns_dns_request_size_bytes",
+            "Size of requests in bytes.",
+            &["server", "zone", "view", "proto"],
+        )?,
+        response_size: IntHistogramVec = histograms(
+            &SIZE_SCALE,
+            "coredns_dns_response_size_bytes",
+            "Size of responses in bytes.",
+            &["server", "zone", "view", "proto"],
+        )?,
+        dnssec_ok: IntCounterVec = (
+            "coredns_dns_do_requests_total",
+            "DNS requests with the DO bit set, by zone.",
+            ["server", "zone", "view"],
+        ),
+        responses: IntCounterVec = (
+            "coredns_dns_responses_total",
+            "DNS responses by zone, rcode and directive.",
+            ["server", "zone", "view", "rcode", "plugin"],
+        ),
+        dropped: IntCounterVec = (
+            "portolan_queries_dropped_total",
+            "Queries that got no response, by server and directive.",
+            ["server", "zone", "plugin"],
+        ),
+        pub(crate) malformed: IntCounter = (
+            "portolan_queries_malformed_total",
+            "Messages that were not valid queries: responses, truncated or malformed \
+             messages, other opcodes.",
+        ),
+        pub(crate) pending_rejected: IntCounter = (
+            "portolan_pending_rejected_total",
+            "Queries answered SERVFAIL because too many queries were waiting for upstreams.",
+        ),
+        pub(crate) responses_exceeded: IntCounter =
+            ("coredns_rrl_responses_exceeded_total", "Responses that exceeded a rate limit."),
+        pub(crate) requests_exceeded: IntCounter = (
+            "coredns_rrl_requests_exceeded_total",
+            "Queries that exceeded the rate limit for requests.",
+        ),
+        pub(crate) pending: IntGauge =
+            ("portolan_pending_queries", "Queries that wait for an upstream."),
+        pub(crate) connections: IntGauge = ("portolan_tcp_connections", "Open TCP connections."),
+        pub(crate) evicted: IntCounter = (
+            "portolan_tcp_connections_evicted_total",
+            "TCP connections closed to make room for others.",
+        ),
+        /// The metrics of encrypted listeners and of the PROXY protocol.
+        pub(crate) listeners: ListenerMetrics = Nested,
+        pub(crate) cname_loops: IntCounter = (
+            "portolan_cname_loops_total",
+            "Queries for local aliases whose CNAME chain loops or is too long.",
+        ),
+        pub(crate) send_errors: IntCounter =
+            ("portolan_send_errors_total", "Responses that could not be sent."),
+    }
 }
 
 /// The metric handles of one server block on one listener.
@@ -119,120 +156,6 @@ static DURATION_SCALE: HistogramScale = HistogramScale {
 };
 
 impl ServerMetrics {
-    /// Creates the server's metric families and registers them with `registry`.
-    ///
-    /// # Errors
-    ///
-    /// If one of the metric names is already registered.
-    pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let block = ["server", "zone", "view"];
-        let sized = ["server", "zone", "view", "proto"];
-        let families = Self {
-            requests: IntCounterVec::new(
-                Opts::new(
-                    "coredns_dns_requests_total",
-                    "DNS requests by zone, protocol, family and type.",
-                ),
-                &["server", "zone", "view", "proto", "family", "type"],
-            )?,
-            duration: histograms(
-                &DURATION_SCALE,
-                "coredns_dns_request_duration_seconds",
-                "Time each request took, by zone.",
-                &block,
-            )?,
-            request_size: histograms(
-                &SIZE_SCALE,
-                "coredns_dns_request_size_bytes",
-                "Size of requests in bytes.",
-                &sized,
-            )?,
-            response_size: histograms(
-                &SIZE_SCALE,
-                "coredns_dns_response_size_bytes",
-                "Size of responses in bytes.",
-                &sized,
-            )?,
-            dnssec_ok: IntCounterVec::new(
-                Opts::new(
-                    "coredns_dns_do_requests_total",
-                    "DNS requests with the DO bit set, by zone.",
-                ),
-                &block,
-            )?,
-            responses: IntCounterVec::new(
-                Opts::new(
-                    "coredns_dns_responses_total",
-                    "DNS responses by zone, rcode and directive.",
-                ),
-                &["server", "zone", "view", "rcode", "plugin"],
-            )?,
-            dropped: IntCounterVec::new(
-                Opts::new(
-                    "portolan_queries_dropped_total",
-                    "Queries that got no response, by server and directive.",
-                ),
-                &["server", "zone", "plugin"],
-            )?,
-            malformed: IntCounter::new(
-                "portolan_queries_malformed_total",
-                "Messages that were not valid queries: responses, truncated or malformed \
-                 messages, other opcodes.",
-            )?,
-            pending_rejected: IntCounter::new(
-                "portolan_pending_rejected_total",
-                "Queries answered SERVFAIL because too many queries were waiting for upstreams.",
-            )?,
-            responses_exceeded: IntCounter::new(
-                "coredns_rrl_responses_exceeded_total",
-                "Responses that exceeded a rate limit.",
-            )?,
-            requests_exceeded: IntCounter::new(
-                "coredns_rrl_requests_exceeded_total",
-                "Queries that exceeded the rate limit for requests.",
-            )?,
-            pending: IntGauge::new(
-                "portolan_pending_queries",
-                "Queries that wait for an upstream.",
-            )?,
-            connections: IntGauge::new("portolan_tcp_connections", "Open TCP connections.")?,
-            evicted: IntCounter::new(
-                "portolan_tcp_connections_evicted_total",
-                "TCP connections closed to make room for others.",
-            )?,
-            listeners: ListenerMetrics::register(registry)?,
-            cname_loops: IntCounter::new(
-                "portolan_cname_loops_total",
-                "Queries for local aliases whose CNAME chain loops or is too long.",
-            )?,
-            send_errors: IntCounter::new(
-                "portolan_send_errors_total",
-                "Responses that could not be sent.",
-            )?,
-        };
-        families.register_in(registry)?;
-        Ok(families)
-    }
-
-    fn register_in(&self, registry: &Registry) -> prometheus::Result<()> {
-        registry.register(Box::new(self.requests.clone()))?;
-        registry.register(Box::new(self.duration.clone()))?;
-        registry.register(Box::new(self.request_size.clone()))?;
-        registry.register(Box::new(self.response_size.clone()))?;
-        registry.register(Box::new(self.dnssec_ok.clone()))?;
-        registry.register(Box::new(self.responses.clone()))?;
-        registry.register(Box::new(self.dropped.clone()))?;
-        registry.register(Box::new(self.malformed.clone()))?;
-        registry.register(Box::new(self.pending_rejected.clone()))?;
-        registry.register(Box::new(self.responses_exceeded.clone()))?;
-        registry.register(Box::new(self.requests_exceeded.clone()))?;
-        registry.register(Box::new(self.pending.clone()))?;
-        registry.register(Box::new(self.connections.clone()))?;
-        registry.register(Box::new(self.evicted.clone()))?;
-        registry.register(Box::new(self.cname_loops.clone()))?;
-        registry.register(Box::new(self.send_errors.clone()))
-    }
-
     /// Creates the metric handles of a server block, and one request series so that the metric
     /// exists from the start. `view` is the name of the block's view, or empty.
     pub fn block(&self, server: &str, zone: &str, view: &str) -> Arc<ServerBlockMetrics> {
@@ -385,7 +308,7 @@ mod tests {
 
     #[test]
     fn every_pair_of_code_and_directive_has_its_own_count() {
-        let families = ServerMetrics::register(&Registry::new()).unwrap();
+        let families = ServerMetrics::register(&prometheus::Registry::new()).unwrap();
         let metrics = families.block("dns://:54", ".", "");
         let rcodes = ["NOERROR", "NXDOMAIN", "REFUSED", "SERVFAIL"];
         let plugins = ["", "hosts", "docker-cluster", "cache", "forward"];

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::time::Duration;
 
+use portolan_metrics::{gauge_value, metrics};
 use portolan_proto::Name;
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
+use prometheus::{Histogram, IntCounter, IntGauge, Registry, exponential_buckets};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -88,20 +89,26 @@ struct TableBuilderTask {
     change_log: NameChangeLog,
 }
 
-/// The Prometheus metrics of the record table and its builder.
-struct TableBuilderMetrics {
-    /// `portolan_table_names`
-    names: IntGauge,
-    /// `portolan_table_rows`
-    rows: IntGauge,
-    /// `portolan_table_hidden_rows`
-    hidden: IntGauge,
-    /// `portolan_table_changes_total`
-    changes: IntCounter,
-    /// `portolan_table_swaps_total`
-    swaps: IntCounter,
-    /// `portolan_table_build_seconds`
-    build: Histogram,
+metrics! {
+    /// The Prometheus metrics of the record table and its builder.
+    struct TableBuilderMetrics {
+        names: IntGauge = ("portolan_table_names", "Names in the record table."),
+        rows: IntGauge = ("portolan_table_rows", "Records that the sources provide."),
+        hidden: IntGauge = (
+            "portolan_table_hidden_rows",
+            "Records that conflict with others or exceed the size limit of an RRset.",
+        ),
+        changes: IntCounter = (
+            "portolan_table_changes_total",
+            "Updates from sources that were applied to the record table.",
+        ),
+        swaps: IntCounter = ("portolan_table_swaps_total", "Snapshots published."),
+        build: Histogram = (
+            "portolan_table_build_seconds",
+            "Time to build and publish a snapshot of the record table.",
+            exponential_buckets(0.000_01, 4.0, 10)?,
+        ),
+    }
 }
 
 impl TableBuilderHandle {
@@ -323,43 +330,12 @@ impl TableBuilderTask {
 }
 
 impl TableBuilderMetrics {
-    fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let families = Self {
-            names: IntGauge::new("portolan_table_names", "Names in the record table.")?,
-            rows: IntGauge::new("portolan_table_rows", "Records that the sources provide.")?,
-            hidden: IntGauge::new(
-                "portolan_table_hidden_rows",
-                "Records that conflict with others or exceed the size limit of an RRset.",
-            )?,
-            changes: IntCounter::new(
-                "portolan_table_changes_total",
-                "Updates from sources that were applied to the record table.",
-            )?,
-            swaps: IntCounter::new("portolan_table_swaps_total", "Snapshots published.")?,
-            build: Histogram::with_opts(
-                HistogramOpts::new(
-                    "portolan_table_build_seconds",
-                    "Time to build and publish a snapshot of the record table.",
-                )
-                .buckets(prometheus::exponential_buckets(0.000_01, 4.0, 10)?),
-            )?,
-        };
-        registry.register(Box::new(families.names.clone()))?;
-        registry.register(Box::new(families.rows.clone()))?;
-        registry.register(Box::new(families.hidden.clone()))?;
-        registry.register(Box::new(families.changes.clone()))?;
-        registry.register(Box::new(families.swaps.clone()))?;
-        registry.register(Box::new(families.build.clone()))?;
-        Ok(families)
-    }
-
     /// Updates the gauges for the size of the table.
     fn update_gauges(&self, builder: &TableBuilder) {
-        let to_gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         let stats = builder.stats();
-        self.names.set(to_gauge(stats.names));
-        self.rows.set(to_gauge(stats.rows));
-        self.hidden.set(to_gauge(stats.hidden));
+        self.names.set(gauge_value(stats.names));
+        self.rows.set(gauge_value(stats.rows));
+        self.hidden.set(gauge_value(stats.hidden));
     }
 }
 

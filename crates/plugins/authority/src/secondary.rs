@@ -1,6 +1,5 @@
 //! The `secondary` directive: zones transferred from other servers.
 
-pub(crate) mod expiry;
 mod problems;
 mod schedule;
 mod setup;

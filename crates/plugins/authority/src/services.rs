@@ -125,7 +125,7 @@ impl ZoneServices {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        let transfers = TransferServices::new(metrics)?;
+        let transfers = TransferServices::register(metrics)?;
         Ok(Self {
             files: ZoneFileTasks::new(tasks, stop),
             secondary_zones: SecondaryTasks::new(transfers.secondary_shared(), tasks, stop),

@@ -16,11 +16,12 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use portolan_corefile::position::Located;
+use portolan_metrics::{HeldGaugeVec, metrics};
 use portolan_proto::Name;
 use portolan_server::{ServedZones, ServerBlockId, TransferHandler, TransferLimiter};
 use portolan_tsig::TsigKeyring;
 use portolan_zone::ZoneJournalSet;
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::IntCounterVec;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -28,21 +29,31 @@ use tokio_util::task::TaskTracker;
 use self::notifier::ZoneNotifier;
 use self::notify_target::NotifyTarget;
 pub use self::setup::{FORM, TransferClients, TransferGrant, TransferSettings, note, setup};
-use crate::secondary::expiry::ZoneExpiryMetrics;
 use crate::secondary::{SecondaryZoneSet, SharedSecondaryResources};
 
-/// The limits, metrics and journals that all zone transfers share across reloads.
-pub(crate) struct TransferServices {
-    /// Limits the number of concurrent outgoing transfers.
-    limiter: Arc<TransferLimiter>,
-    /// Counts finished transfers.
-    transfers: IntCounterVec,
-    /// Counts NOTIFY messages.
-    notifies: IntCounterVec,
-    /// The expiry time metrics of secondary zones.
-    expires: ZoneExpiryMetrics,
-    /// The IXFR journals of each server block, which survive a reload.
-    journals: Mutex<BTreeMap<ServerBlockId, Weak<ArcSwap<ZoneJournalSet>>>>,
+metrics! {
+    /// The limits, metrics and journals that all zone transfers share across reloads.
+    pub(crate) struct TransferServices {
+        /// Limits the number of concurrent outgoing transfers.
+        limiter: Arc<TransferLimiter>,
+        transfers: IntCounterVec = (
+            "portolan_transfers_total",
+            "Zone transfers that ended.",
+            ["zone", "direction", "kind", "result"],
+        ),
+        notifies: IntCounterVec = (
+            "portolan_notifies_total",
+            "Zone change notifications (NOTIFY), by direction and result.",
+            ["direction", "result"],
+        ),
+        expires: HeldGaugeVec = (
+            "portolan_zone_expiry_timestamp_seconds",
+            "Unix time at which the copy of a zone expires unless a primary confirms it.",
+            ["zone", "primaries"],
+        ),
+        /// The IXFR journals of each server block, which survive a reload.
+        journals: Mutex<BTreeMap<ServerBlockId, Weak<ArcSwap<ZoneJournalSet>>>>,
+    }
 }
 
 /// The zones of one block in the form that secondaries receive.
@@ -56,30 +67,6 @@ pub(crate) struct TransferredZones {
 }
 
 impl TransferServices {
-    /// Creates the shared state and registers its metrics.
-    pub(crate) fn new(registry: &Registry) -> anyhow::Result<Self> {
-        let counter = |name: &str, help: &str, labels: &[&str]| {
-            let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok::<_, prometheus::Error>(counter)
-        };
-        Ok(Self {
-            expires: ZoneExpiryMetrics::register(registry)?,
-            limiter: Arc::default(),
-            transfers: counter(
-                "portolan_transfers_total",
-                "Zone transfers that ended.",
-                &["zone", "direction", "kind", "result"],
-            )?,
-            notifies: counter(
-                "portolan_notifies_total",
-                "Zone change notifications (NOTIFY), by direction and result.",
-                &["direction", "result"],
-            )?,
-            journals: Mutex::default(),
-        })
-    }
-
     /// Creates the limits and metrics that all secondary zones share.
     pub(crate) fn secondary_shared(&self) -> SharedSecondaryResources {
         SharedSecondaryResources {

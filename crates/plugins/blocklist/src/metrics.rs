@@ -1,15 +1,34 @@
 //! The Prometheus metrics of block lists.
 
-use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use portolan_metrics::metrics;
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
-/// The metric families, which all have the label `list`.
-#[derive(Clone, Debug)]
-pub(crate) struct BlocklistMetrics {
-    blocked: IntCounterVec,
-    failures: IntCounterVec,
-    rules: IntGaugeVec,
-    skipped_lines: IntGaugeVec,
-    last_success: IntGaugeVec,
+metrics! {
+    /// The metric families, which all have the label `list`.
+    #[derive(Clone, Debug)]
+    pub(crate) struct BlocklistMetrics {
+        blocked: IntCounterVec = (
+            "portolan_blocklist_blocked_queries_total",
+            "Blocked queries, by the list or kind of rule that blocked them.",
+            ["list"],
+        ),
+        failures: IntCounterVec = (
+            "portolan_blocklist_update_failures_total",
+            "Failed attempts to download or read a list.",
+            ["list"],
+        ),
+        rules: IntGaugeVec = ("portolan_blocklist_rules", "Rules in use, by list.", ["list"]),
+        skipped_lines: IntGaugeVec = (
+            "portolan_blocklist_skipped_lines",
+            "Lines of a list that were not understood.",
+            ["list"],
+        ),
+        last_success: IntGaugeVec = (
+            "portolan_blocklist_last_success_timestamp_seconds",
+            "Unix time at which a list was last read or confirmed by its server.",
+            ["list"],
+        ),
+    }
 }
 
 /// The series of one list.
@@ -23,36 +42,6 @@ pub(crate) struct ListMetrics {
 }
 
 impl BlocklistMetrics {
-    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let counter = |name: &str, help: &str| {
-            let family = IntCounterVec::new(Opts::new(name, help), &["list"])?;
-            registry.register(Box::new(family.clone())).map(|()| family)
-        };
-        let gauge = |name: &str, help: &str| {
-            let family = IntGaugeVec::new(Opts::new(name, help), &["list"])?;
-            registry.register(Box::new(family.clone())).map(|()| family)
-        };
-        Ok(Self {
-            blocked: counter(
-                "portolan_blocklist_blocked_queries_total",
-                "Blocked queries, by the list or kind of rule that blocked them.",
-            )?,
-            failures: counter(
-                "portolan_blocklist_update_failures_total",
-                "Failed attempts to download or read a list.",
-            )?,
-            rules: gauge("portolan_blocklist_rules", "Rules in use, by list.")?,
-            skipped_lines: gauge(
-                "portolan_blocklist_skipped_lines",
-                "Lines of a list that were not understood.",
-            )?,
-            last_success: gauge(
-                "portolan_blocklist_last_success_timestamp_seconds",
-                "Unix time at which a list was last read or confirmed by its server.",
-            )?,
-        })
-    }
-
     /// Returns the counter of the queries that a list or a kind of rule has blocked.
     pub(crate) fn blocked(&self, label: &str) -> IntCounter {
         self.blocked.with_label_values(&[label])

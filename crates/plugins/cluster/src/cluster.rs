@@ -316,7 +316,7 @@ mod tests {
                 ..ClusterSettings::default()
             },
         };
-        let families = ClusterMetrics::register(&Registry::new()).unwrap();
+        let families = ClusterMetrics::new(&Registry::new()).unwrap();
         let services = MemberServices {
             settings: SharedSettings::new(StateDirectory::new(None)),
             requests: MemberRequests::default(),

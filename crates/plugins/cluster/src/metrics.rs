@@ -4,52 +4,81 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use portolan_metrics::{gauge_value, metrics};
 use portolan_replication::{MemberReplicationStatus, RecordWithdrawalReason};
-use prometheus::core::Collector;
 use prometheus::{
-    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, exponential_buckets,
 };
 
 use crate::gossip::DropCounts;
 
-/// The metric families of the cluster.
-#[derive(Clone, Debug)]
-pub struct ClusterMetrics {
-    /// Members by state, including this one.
-    members: IntGaugeVec,
-    /// Records by member.
-    records: IntGaugeVec,
-    /// The version of each member's record set, labeled by member.
-    version: IntGaugeVec,
-    /// Detected pairs of members with the same name.
-    pub(crate) name_clashes: IntCounter,
-    pub(crate) joined: IntCounter,
-    /// Members whose records were withdrawn, by reason.
-    withdrawals: IntCounterVec,
-    /// The number of anti-entropy digests (lists of record set versions) sent.
-    pub(crate) digests: IntCounter,
-    /// The number of requests sent for another member's record set.
-    pub(crate) pulls: IntCounter,
-    /// The number of incremental record set updates that arrived out of order.
-    pub(crate) gaps: IntCounter,
-    /// Messages that could not be decoded.
-    pub(crate) bad_messages: IntCounter,
-    /// Records of other members that were ignored.
-    pub(crate) refused_records: IntCounter,
-    /// Our own records that exceed the per-member limit.
-    unshared_records: IntGauge,
-    /// The number of connections, datagrams and other items that the gossip layer dropped or
-    /// rejected, by kind.
-    refused: IntCounterVec,
-    /// Messages that could not be sent.
-    pub(crate) send_errors: IntCounter,
-    /// Attempts to join a member, by result.
-    joins: IntCounterVec,
-    /// The time from learning that our copy of a member's record set is outdated until it is
-    /// current again.
-    pub(crate) convergence: Histogram,
-    /// The per-cluster values from which the gauges are computed.
-    gauge_state: Arc<Mutex<ClusterGaugeState>>,
+metrics! {
+    /// The metric families of the cluster.
+    #[derive(Clone, Debug)]
+    pub struct ClusterMetrics {
+        members: IntGaugeVec = (
+            "portolan_cluster_members",
+            "Cluster members by state. This server has the state 'self'.",
+            ["state"],
+        ),
+        records: IntGaugeVec = (
+            "portolan_cluster_records",
+            "Records of each member that this server serves.",
+            ["member"],
+        ),
+        version: IntGaugeVec = (
+            "portolan_cluster_version",
+            "Version of each member's records on this server.",
+            ["member"],
+        ),
+        pub(crate) name_clashes: IntCounter = (
+            "portolan_cluster_name_clashes_total",
+            "Detected pairs of members with the same name.",
+        ),
+        pub(crate) joined: IntCounter = ("portolan_cluster_joined_total", "Members that joined."),
+        withdrawals: IntCounterVec = (
+            "portolan_cluster_withdrawals_total",
+            "Members whose records were withdrawn, by reason.",
+            ["reason"],
+        ),
+        pub(crate) digests: IntCounter = ("portolan_cluster_digests_total", "Digests sent."),
+        pub(crate) pulls: IntCounter =
+            ("portolan_cluster_pulls_total", "Requests for the full record set of a member."),
+        pub(crate) gaps: IntCounter = (
+            "portolan_cluster_gaps_total",
+            "Updates that arrived before an earlier update that they depend on.",
+        ),
+        pub(crate) bad_messages: IntCounter =
+            ("portolan_cluster_bad_messages_total", "Messages that could not be read."),
+        pub(crate) refused_records: IntCounter = (
+            "portolan_cluster_refused_records_total",
+            "Records of other members that were ignored.",
+        ),
+        unshared_records: IntGauge = (
+            "portolan_cluster_unshared_records",
+            "Records of this member that exceed the limit and are not shared.",
+        ),
+        refused: IntCounterVec = (
+            "portolan_cluster_refused_total",
+            "Items that the membership protocol rejected or dropped, by kind.",
+            ["what"],
+        ),
+        pub(crate) send_errors: IntCounter =
+            ("portolan_cluster_send_errors_total", "Messages to a member that could not be sent."),
+        joins: IntCounterVec = (
+            "portolan_cluster_joins_total",
+            "Attempts to join a member by its address, by result.",
+            ["result"],
+        ),
+        pub(crate) convergence: Histogram = (
+            "portolan_cluster_convergence_seconds",
+            "Time from detecting that the copy of a member's records is outdated until \
+             it is current again.",
+            exponential_buckets(0.001, 2.0, 15)?,
+        ),
+        /// The per-cluster values from which the gauges are computed.
+        gauge_state: Arc<Mutex<ClusterGaugeState>>,
+    }
 }
 
 /// One cluster's contribution to the process-wide gauges. It is removed on drop.
@@ -98,97 +127,13 @@ const WITHDRAWALS: [RecordWithdrawalReason; 4] = [
 ];
 
 impl ClusterMetrics {
-    /// Creates the metric families and registers them.
+    /// Registers the metrics, and creates the series that are always exported.
     ///
     /// # Errors
     ///
     /// Fails if one of them is already registered.
-    pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let gauge_by = |name: &str, help: &str, label: &str| {
-            registered(registry, IntGaugeVec::new(Opts::new(name, help), &[label])?)
-        };
-        let counter_by = |name: &str, help: &str, label: &str| {
-            let counter = IntCounterVec::new(Opts::new(name, help), &[label])?;
-            registered(registry, counter)
-        };
-        let counter = |name: &str, help: &str| registered(registry, IntCounter::new(name, help)?);
-        let families = Self {
-            members: gauge_by(
-                "portolan_cluster_members",
-                "Cluster members by state. This server has the state 'self'.",
-                "state",
-            )?,
-            records: gauge_by(
-                "portolan_cluster_records",
-                "Records of each member that this server serves.",
-                "member",
-            )?,
-            version: gauge_by(
-                "portolan_cluster_version",
-                "Version of each member's records on this server.",
-                "member",
-            )?,
-            name_clashes: counter(
-                "portolan_cluster_name_clashes_total",
-                "Detected pairs of members with the same name.",
-            )?,
-            joined: counter("portolan_cluster_joined_total", "Members that joined.")?,
-            withdrawals: counter_by(
-                "portolan_cluster_withdrawals_total",
-                "Members whose records were withdrawn, by reason.",
-                "reason",
-            )?,
-            digests: counter("portolan_cluster_digests_total", "Digests sent.")?,
-            pulls: counter(
-                "portolan_cluster_pulls_total",
-                "Requests for the full record set of a member.",
-            )?,
-            gaps: counter(
-                "portolan_cluster_gaps_total",
-                "Updates that arrived before an earlier update that they depend on.",
-            )?,
-            bad_messages: counter(
-                "portolan_cluster_bad_messages_total",
-                "Messages that could not be read.",
-            )?,
-            refused_records: counter(
-                "portolan_cluster_refused_records_total",
-                "Records of other members that were ignored.",
-            )?,
-            unshared_records: registered(
-                registry,
-                IntGauge::new(
-                    "portolan_cluster_unshared_records",
-                    "Records of this member that exceed the limit and are not shared.",
-                )?,
-            )?,
-            refused: counter_by(
-                "portolan_cluster_refused_total",
-                "Items that the membership protocol rejected or dropped, by kind.",
-                "what",
-            )?,
-            send_errors: counter(
-                "portolan_cluster_send_errors_total",
-                "Messages to a member that could not be sent.",
-            )?,
-            joins: counter_by(
-                "portolan_cluster_joins_total",
-                "Attempts to join a member by its address, by result.",
-                "result",
-            )?,
-            convergence: registered(
-                registry,
-                Histogram::with_opts(
-                    HistogramOpts::new(
-                        "portolan_cluster_convergence_seconds",
-                        "Time from detecting that the copy of a member's records is outdated until \
-                         it is current again.",
-                    )
-                    .buckets(prometheus::exponential_buckets(0.001, 2.0, 15)?),
-                )?,
-            )?,
-            gauge_state: Arc::default(),
-        };
+    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
+        let families = Self::register(registry)?;
         families.refused(DropCounts::default(), DropCounts::default());
         families.refused.with_label_values(&["pull"]).inc_by(0);
         for state in STATES {
@@ -285,8 +230,7 @@ impl ClusterGauges {
             *stats.states.entry(view.state).or_insert(0) += 1;
             // Members with the same name, including restarts of one, are summed.
             if view.served {
-                *stats.records.entry(name.to_owned()).or_insert(0) +=
-                    gauge_value(view.records as u64);
+                *stats.records.entry(name.to_owned()).or_insert(0) += gauge_value(view.records);
             }
             let version = stats.versions.entry(name.to_owned()).or_insert(0);
             *version = gauge_value(view.version).max(*version);
@@ -306,7 +250,7 @@ impl ClusterGauges {
             .clusters
             .entry(self.number)
             .or_default()
-            .unshared = gauge_value(records as u64);
+            .unshared = gauge_value(records);
         self.families.update(&mut gauge_state);
     }
 }
@@ -329,19 +273,6 @@ fn set_all(gauges: &IntGaugeVec, before: &mut BTreeSet<String>, now: &BTreeMap<S
         drop(gauges.remove_label_values(&[name]));
     }
     *before = now.keys().cloned().collect();
-}
-
-/// Converts a count to a gauge value, saturating.
-fn gauge_value(count: u64) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
-}
-
-fn registered<C: Collector + Clone + 'static>(
-    registry: &Registry,
-    family: C,
-) -> Result<C, prometheus::Error> {
-    registry.register(Box::new(family.clone()))?;
-    Ok(family)
 }
 
 #[cfg(test)]
@@ -402,7 +333,7 @@ mod tests {
 
     fn families() -> (Registry, ClusterMetrics) {
         let registry = Registry::new();
-        let families = ClusterMetrics::register(&registry).unwrap();
+        let families = ClusterMetrics::new(&registry).unwrap();
         (registry, families)
     }
 

@@ -1,16 +1,36 @@
 //! The Prometheus metrics of dynamic zones.
 
+use portolan_metrics::metrics;
 use portolan_proto::{Name, Rcode};
-use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
-/// The metric families, which all have the label `zone`.
-#[derive(Clone, Debug)]
-pub(crate) struct DynupdateMetrics {
-    updates: IntCounterVec,
-    commits: IntCounterVec,
-    store_failures: IntCounterVec,
-    records: IntGaugeVec,
-    bytes: IntGaugeVec,
+metrics! {
+    /// The metric families, which all have the label `zone`.
+    #[derive(Clone, Debug)]
+    pub(crate) struct DynupdateMetrics {
+        updates: IntCounterVec = (
+            "portolan_dynupdate_updates_total",
+            "Updates of a dynamic zone and changes through the API, by response code.",
+            ["zone", "rcode"],
+        ),
+        commits: IntCounterVec = (
+            "portolan_dynupdate_commits_total",
+            "Writes to the store, each of which holds one or more updates.",
+            ["zone"],
+        ),
+        store_failures: IntCounterVec = (
+            "portolan_dynupdate_store_failures_total",
+            "Failed attempts to read or write the store.",
+            ["zone"],
+        ),
+        records: IntGaugeVec =
+            ("portolan_dynupdate_records", "Dynamic records, by zone.", ["zone"]),
+        bytes: IntGaugeVec = (
+            "portolan_dynupdate_record_bytes",
+            "Size of the dynamic records, as max_bytes counts it.",
+            ["zone"],
+        ),
+    }
 }
 
 /// The series of one zone.
@@ -25,39 +45,6 @@ pub(crate) struct ZoneMetrics {
 }
 
 impl DynupdateMetrics {
-    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let counter = |name: &str, help: &str, labels: &[&str]| {
-            let family = IntCounterVec::new(Opts::new(name, help), labels)?;
-            registry.register(Box::new(family.clone())).map(|()| family)
-        };
-        let gauge = |name: &str, help: &str| {
-            let family = IntGaugeVec::new(Opts::new(name, help), &["zone"])?;
-            registry.register(Box::new(family.clone())).map(|()| family)
-        };
-        Ok(Self {
-            updates: counter(
-                "portolan_dynupdate_updates_total",
-                "Updates of a dynamic zone and changes through the API, by response code.",
-                &["zone", "rcode"],
-            )?,
-            commits: counter(
-                "portolan_dynupdate_commits_total",
-                "Writes to the store, each of which holds one or more updates.",
-                &["zone"],
-            )?,
-            store_failures: counter(
-                "portolan_dynupdate_store_failures_total",
-                "Failed attempts to read or write the store.",
-                &["zone"],
-            )?,
-            records: gauge("portolan_dynupdate_records", "Dynamic records, by zone.")?,
-            bytes: gauge(
-                "portolan_dynupdate_record_bytes",
-                "Size of the dynamic records, as max_bytes counts it.",
-            )?,
-        })
-    }
-
     pub(crate) fn add_zone(&self, apex: &Name) -> ZoneMetrics {
         let zone = apex.to_string();
         drop(self.updates.with_label_values(&[zone.as_str(), "NOERROR"]));

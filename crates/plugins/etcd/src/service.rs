@@ -57,8 +57,7 @@ impl EtcdService {
             tasks: tasks.clone(),
             stop: stop.clone(),
         };
-        let listed = service.clone();
-        metrics::register(Box::new(move || listed.sources()), registry)?;
+        metrics::register(service.clone(), registry)?;
         Ok(service)
     }
 
@@ -90,7 +89,7 @@ impl EtcdService {
         }))
     }
 
-    fn sources(&self) -> Vec<Arc<EtcdSource>> {
+    pub(crate) fn sources(&self) -> Vec<Arc<EtcdSource>> {
         self.sources
             .lock()
             .iter()

@@ -4,87 +4,56 @@
 use std::time::UNIX_EPOCH;
 
 use parking_lot::Mutex;
-use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
+use portolan_metrics::metrics;
+use prometheus::{IntCounterVec, IntGaugeVec};
 
 use crate::inventory::KindStats;
 use crate::kind::ResourceKind;
 use crate::outcome::SkippedNameReason;
 
-/// The metrics that all Kubernetes sources of a process share.
-pub(crate) struct KubernetesMetrics {
-    /// Whether all watches of a kind are connected.
-    connected: IntGaugeVec,
-    /// The number of Kubernetes objects that provide DNS names.
-    objects: IntGaugeVec,
-    /// The total number of DNS names that Kubernetes objects provide.
-    names: IntGaugeVec,
-    /// The number of objects with a skipped name or target.
-    left_out: IntGaugeVec,
-    /// The time of the last list or event.
-    last_sync: IntGaugeVec,
-    pub(crate) events: IntCounterVec,
-    pub(crate) lists: IntCounterVec,
-    pub(crate) errors: IntCounterVec,
-    /// For each cluster and kind, the total number of watches and the number of connected ones.
-    watches: Mutex<Vec<(String, ResourceKind, i32, i32)>>,
+metrics! {
+    /// The metrics that all Kubernetes sources of a process share.
+    pub(crate) struct KubernetesMetrics {
+        connected: IntGaugeVec = (
+            "portolan_kubernetes_connected",
+            "Whether the server is watching this kind of Kubernetes object.",
+            ["cluster", "kind"],
+        ),
+        objects: IntGaugeVec =
+            ("portolan_kubernetes_objects", "Objects with names.", ["cluster", "kind"]),
+        names: IntGaugeVec = (
+            "portolan_kubernetes_names",
+            "DNS names of Kubernetes objects, counted once per object.",
+            ["cluster", "kind"],
+        ),
+        left_out: IntGaugeVec = (
+            "portolan_kubernetes_left_out",
+            "Kubernetes objects with a name or a target that is ignored.",
+            ["cluster", "kind", "reason"],
+        ),
+        last_sync: IntGaugeVec = (
+            "portolan_kubernetes_last_sync_timestamp_seconds",
+            "Unix time at which the last object list or event was received.",
+            ["cluster"],
+        ),
+        pub(crate) events: IntCounterVec =
+            ("portolan_kubernetes_events_total", "Events received.", ["cluster", "kind", "type"]),
+        pub(crate) lists: IntCounterVec = (
+            "portolan_kubernetes_lists_total",
+            "Object lists loaded.",
+            ["cluster", "kind", "reason"],
+        ),
+        pub(crate) errors: IntCounterVec = (
+            "portolan_kubernetes_errors_total",
+            "Failed list and watch requests to the Kubernetes API.",
+            ["cluster", "kind", "code"],
+        ),
+        /// For each cluster and kind, the total number of watches and the number of connected ones.
+        watches: Mutex<Vec<(String, ResourceKind, i32, i32)>>,
+    }
 }
 
 impl KubernetesMetrics {
-    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let gauge = |name: &str, help: &str, labels: &[&str]| {
-            let family = IntGaugeVec::new(Opts::new(name, help), labels)?;
-            registry.register(Box::new(family.clone())).map(|()| family)
-        };
-        let counter = |name: &str, help: &str, label| {
-            let family = IntCounterVec::new(Opts::new(name, help), &["cluster", "kind", label])?;
-            registry.register(Box::new(family.clone())).map(|()| family)
-        };
-        let by_kind = ["cluster", "kind"];
-        Ok(Self {
-            connected: gauge(
-                "portolan_kubernetes_connected",
-                "Whether the server is watching this kind of Kubernetes object.",
-                &by_kind,
-            )?,
-            objects: gauge(
-                "portolan_kubernetes_objects",
-                "Objects with names.",
-                &by_kind,
-            )?,
-            names: gauge(
-                "portolan_kubernetes_names",
-                "DNS names of Kubernetes objects, counted once per object.",
-                &by_kind,
-            )?,
-            left_out: gauge(
-                "portolan_kubernetes_left_out",
-                "Kubernetes objects with a name or a target that is ignored.",
-                &["cluster", "kind", "reason"],
-            )?,
-            last_sync: gauge(
-                "portolan_kubernetes_last_sync_timestamp_seconds",
-                "Unix time at which the last object list or event was received.",
-                &["cluster"],
-            )?,
-            events: counter(
-                "portolan_kubernetes_events_total",
-                "Events received.",
-                "type",
-            )?,
-            lists: counter(
-                "portolan_kubernetes_lists_total",
-                "Object lists loaded.",
-                "reason",
-            )?,
-            errors: counter(
-                "portolan_kubernetes_errors_total",
-                "Failed list and watch requests to the Kubernetes API.",
-                "code",
-            )?,
-            watches: Mutex::default(),
-        })
-    }
-
     /// Sets the last-sync gauge of `cluster` to the current time, after a list response or watch
     /// event.
     pub(crate) fn synced(&self, cluster: &str) {

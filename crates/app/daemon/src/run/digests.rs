@@ -1,6 +1,7 @@
 //! The configuration digests that detect changes, and the reload metrics.
 
-use prometheus::{IntCounter, IntGaugeVec, Opts};
+use portolan_metrics::metrics;
+use prometheus::{IntCounter, IntGaugeVec};
 
 /// The digests of the configurations that have been tried, used to detect changes on disk.
 #[derive(Default)]
@@ -15,31 +16,19 @@ pub(super) struct ConfigDigests {
     pub(super) unreadable: Option<String>,
 }
 
-/// The metrics of configuration reloads.
-pub(super) struct ReloadCounters {
-    /// The number of failed reloads, exported as `coredns_reload_failed_total`.
-    failed: IntCounter,
-    /// The digest of the active configuration, exported as `coredns_reload_version_info`.
-    version: IntGaugeVec,
+metrics! {
+    /// The metrics of configuration reloads.
+    pub(super) struct ReloadCounters {
+        failed: IntCounter = ("coredns_reload_failed_total", "Reloads that failed."),
+        version: IntGaugeVec = (
+            "coredns_reload_version_info",
+            "Digest of the configuration in effect.",
+            ["hash", "value"],
+        ),
+    }
 }
 
 impl ReloadCounters {
-    pub(super) fn register(registry: &prometheus::Registry) -> prometheus::Result<Self> {
-        let counters = Self {
-            failed: IntCounter::new("coredns_reload_failed_total", "Reloads that failed.")?,
-            version: IntGaugeVec::new(
-                Opts::new(
-                    "coredns_reload_version_info",
-                    "Digest of the configuration in effect.",
-                ),
-                &["hash", "value"],
-            )?,
-        };
-        registry.register(Box::new(counters.failed.clone()))?;
-        registry.register(Box::new(counters.version.clone()))?;
-        Ok(counters)
-    }
-
     pub(super) fn failed(&self) {
         self.failed.inc();
     }

@@ -7,8 +7,9 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use portolan_metrics::metrics;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
+use prometheus::{Histogram, IntCounter};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -19,17 +20,23 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::routes::HEALTH;
-use crate::metrics::prometheus;
 
 const HEALTH_CHECK_FAILS: ProblemKind = ProblemKind::warning("health_check_fails");
 
-/// The Prometheus metrics of the `/health` self-check.
-#[derive(Debug, Clone)]
-pub(super) struct HealthSelfCheckMetrics {
-    /// The response times of the `/health` probes.
-    duration: Histogram,
-    /// The number of failed probes.
-    failures: IntCounter,
+metrics! {
+    /// The Prometheus metrics of the `/health` self-check. They exist even when it is not served.
+    #[derive(Debug, Clone)]
+    pub(super) struct HealthSelfCheckMetrics {
+        duration: Histogram = (
+            "coredns_health_request_duration_seconds",
+            "Histogram of the time (in seconds) each request took.",
+            vec![0.00025, 0.0025, 0.025, 0.25, 2.5],
+        ),
+        failures: IntCounter = (
+            "coredns_health_request_failures_total",
+            "The number of times the health check failed.",
+        ),
+    }
 }
 
 /// The task that probes this server's own `/health` endpoints at regular intervals.
@@ -38,25 +45,6 @@ pub(super) struct HealthSelfCheck {
     /// The addresses at which `/health` is currently served.
     targets: watch::Receiver<Vec<SocketAddr>>,
     problems: ProblemReporter,
-}
-
-impl HealthSelfCheckMetrics {
-    /// Creates and registers the self-check metrics, which exist even when `/health` is not served.
-    pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let opts = HistogramOpts::new(
-            "coredns_health_request_duration_seconds",
-            "Histogram of the time (in seconds) each request took.",
-        );
-        let buckets = vec![0.00025, 0.0025, 0.025, 0.25, 2.5];
-        let duration = Histogram::with_opts(opts.buckets(buckets))?;
-        let failures = IntCounter::new(
-            "coredns_health_request_failures_total",
-            "The number of times the health check failed.",
-        )?;
-        registry.register(Box::new(duration.clone()))?;
-        registry.register(Box::new(failures.clone()))?;
-        Ok(Self { duration, failures })
-    }
 }
 
 impl HealthSelfCheck {

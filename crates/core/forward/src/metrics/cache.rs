@@ -1,25 +1,51 @@
 //! Metrics of the response caches.
 
-use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use portolan_metrics::metrics;
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
-use super::{counters, register_family};
-
-/// The metric families that all response caches share.
-pub(super) struct CacheMetricFamilies {
-    /// The number of entries.
-    entries: IntGaugeVec,
-    /// The memory used by the entries, in octets.
-    size: IntGaugeVec,
-    hits: IntCounterVec,
-    evictions: IntCounterVec,
-    requests: IntCounterVec,
-    misses: IntCounterVec,
-    /// The number of cache entries that were refreshed before they expired.
-    prefetches: IntCounterVec,
-    /// The number of responses that were not cached because their question did not match the query.
-    drops: IntCounterVec,
-    /// Answers from expired entries.
-    stale: IntCounterVec,
+metrics! {
+    /// The metric families that all response caches share.
+    pub(super) struct CacheMetricFamilies {
+        entries: IntGaugeVec =
+            ("coredns_cache_entries", "Entries in the cache.", ["server", "type", "zones", "view"]),
+        size: IntGaugeVec = (
+            "portolan_cache_size_bytes",
+            "Bytes used by the entries of the cache.",
+            ["server", "type", "zones", "view"],
+        ),
+        hits: IntCounterVec = (
+            "coredns_cache_hits_total",
+            "Answers from the cache.",
+            ["server", "type", "zones", "view"],
+        ),
+        evictions: IntCounterVec = (
+            "coredns_cache_evictions_total",
+            "Entries evicted from the cache.",
+            ["server", "type", "zones", "view"],
+        ),
+        requests: IntCounterVec =
+            ("coredns_cache_requests_total", "Cache lookups.", ["server", "zones", "view"]),
+        misses: IntCounterVec = (
+            "coredns_cache_misses_total",
+            "Cache lookups that found no answer.",
+            ["server", "zones", "view"],
+        ),
+        prefetches: IntCounterVec = (
+            "coredns_cache_prefetch_total",
+            "Entries refreshed before they expired.",
+            ["server", "zones", "view"],
+        ),
+        drops: IntCounterVec = (
+            "coredns_cache_drops_total",
+            "Responses not cached because they do not match the query.",
+            ["server", "zones", "view"],
+        ),
+        stale: IntCounterVec = (
+            "coredns_cache_served_stale_total",
+            "Answers from entries that had expired.",
+            ["server", "zones", "view"],
+        ),
+    }
 }
 
 /// The metric handles of one response cache.
@@ -51,46 +77,6 @@ pub(crate) struct CacheStoreMetrics {
 }
 
 impl CacheMetricFamilies {
-    pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let stores = ["server", "type", "zones", "view"];
-        let whole = ["server", "zones", "view"];
-        let of_store = |name, help| counters(registry, name, help, &stores);
-        let of_cache = |name, help| counters(registry, name, help, &whole);
-        let gauges = |name, help| {
-            let gauges = IntGaugeVec::new(Opts::new(name, help), &stores)?;
-            register_family(registry, gauges)
-        };
-        Ok(Self {
-            entries: gauges("coredns_cache_entries", "Entries in the cache.")?,
-            size: gauges(
-                "portolan_cache_size_bytes",
-                "Bytes used by the entries of the cache.",
-            )?,
-            hits: of_store("coredns_cache_hits_total", "Answers from the cache.")?,
-            evictions: of_store(
-                "coredns_cache_evictions_total",
-                "Entries evicted from the cache.",
-            )?,
-            requests: of_cache("coredns_cache_requests_total", "Cache lookups.")?,
-            misses: of_cache(
-                "coredns_cache_misses_total",
-                "Cache lookups that found no answer.",
-            )?,
-            prefetches: of_cache(
-                "coredns_cache_prefetch_total",
-                "Entries refreshed before they expired.",
-            )?,
-            drops: of_cache(
-                "coredns_cache_drops_total",
-                "Responses not cached because they do not match the query.",
-            )?,
-            stale: of_cache(
-                "coredns_cache_served_stale_total",
-                "Answers from entries that had expired.",
-            )?,
-        })
-    }
-
     /// Creates the metric handles for one cache.
     pub(super) fn handles(&self, server: &str, zones: &str, view: &str) -> CacheMetrics {
         let labels = [server, zones, view];

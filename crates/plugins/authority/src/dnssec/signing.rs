@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use parking_lot::Mutex;
 use portolan_corefile::position::Located;
+use portolan_metrics::GaugeShare;
 use portolan_problems::ProblemReporter;
 use portolan_server::{
     LocalRecordLayer, ServedZones, ServerBlockId, SigningQueue, ZoneSigningContext,
@@ -24,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use self::metrics::{SignatureCacheGauge, SigningMetrics};
+use self::metrics::SigningMetrics;
 pub(crate) use self::signers::SignerFactory;
 use self::versions::SignedZoneVersions;
 use super::clock::{earliest_plausible, now};
@@ -51,7 +52,7 @@ struct RetainedSigningState {
     keys: Mutex<Vec<LoadedDnssecKey>>,
     cache: Arc<SignatureCache>,
     /// The gauge for the size of the signature cache.
-    entries: SignatureCacheGauge,
+    entries: GaugeShare,
     /// The fully signed zone versions for secondaries.
     versions: Arc<SignedZoneVersions>,
 }

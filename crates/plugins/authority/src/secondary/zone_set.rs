@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use parking_lot::Mutex;
+use portolan_metrics::HeldGaugeVec;
 use portolan_proto::Name;
 use portolan_zone::{Zone, ZoneMap, ZoneUnavailable};
 use prometheus::IntCounterVec;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
-use super::expiry::ZoneExpiryMetrics;
 use super::store::ZoneStore;
 use crate::clock::now;
 use crate::primary::PrimaryServer;
@@ -50,7 +50,7 @@ pub(crate) struct SharedSecondaryResources {
     /// The counter `portolan_notifies_total`, with the labels direction and result.
     pub(crate) notifies: IntCounterVec,
     /// The gauge of the zones' expiry times.
-    pub(crate) expires: ZoneExpiryMetrics,
+    pub(crate) expires: HeldGaugeVec,
 }
 
 /// The state of a secondary zone that a reload passes on to a changed directive.

@@ -177,7 +177,7 @@ impl HostsTask {
         let metrics = &self.metrics;
         self.gauges
             .entry(Arc::clone(label))
-            .or_insert_with(|| metrics.file(Arc::clone(label)))
+            .or_insert_with(|| metrics.file(label))
             .set(parsed.rows.len(), parsed.bad_count);
         // During the initial load, one summary line covers all files.
         if self.sink.is_fresh() || &**label == INLINE {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use portolan_metrics::{HeldGauge, HeldGaugeVec};
 use portolan_proto::Name;
 use portolan_server::ServedZones;
 use portolan_zone::dnssec::SignedZone;
@@ -12,19 +13,18 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-use super::metrics::{SignatureExpiryGaugeGuard, SignatureExpiryGauges};
 use crate::dnssec::clock::now;
 
 /// The last signed versions of a block's zones. Like serials, they survive a reload, because one
 /// serial must not identify two sets of signatures.
 pub(super) struct SignedZoneVersions {
-    last: Mutex<BTreeMap<Name, (SignedZone, Arc<SignatureExpiryGaugeGuard>)>>,
+    last: Mutex<BTreeMap<Name, (SignedZone, HeldGauge)>>,
     /// The gauges for the expiry of the signatures.
-    expiries: SignatureExpiryGauges,
+    expiries: HeldGaugeVec,
 }
 
 impl SignedZoneVersions {
-    pub(super) fn new(expiries: SignatureExpiryGauges) -> Self {
+    pub(super) fn new(expiries: HeldGaugeVec) -> Self {
         Self {
             last: Mutex::default(),
             expiries,
@@ -67,7 +67,8 @@ impl SignedZoneVersions {
                 && let Some(signed) = SignedZone::new(zone, before, &|| !stop.is_cancelled(), now())
             {
                 all.insert(apex.clone(), Ok(Arc::clone(signed.zone())));
-                let expiry = self.expiries.set(apex, signed.expiry());
+                let expiry = self.expiries.hold(&[&apex.to_string()]);
+                expiry.gauge().set(signed.expiry().into());
                 last.insert(apex.clone(), (signed, expiry));
             }
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use portolan_metrics::{HeldGauge, gauge_value};
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_tsig::unix_seconds;
@@ -17,7 +18,6 @@ use tracing::{error, info, warn};
 use super::{SecondaryZoneSet, SecondaryZoneSnapshot};
 use crate::clock::now;
 use crate::primary::{PrimaryError, PrimaryServer};
-use crate::secondary::expiry::ZoneExpiryGauge;
 use crate::secondary::problems;
 use crate::secondary::problems::ZoneRefreshError;
 use crate::secondary::schedule::ZoneRefreshSchedule;
@@ -36,7 +36,7 @@ struct ZoneRefreshTask<'c> {
     is_foreign: bool,
     schedule: ZoneRefreshSchedule,
     /// The zone's series of the expiry gauge.
-    expiry_gauge: ZoneExpiryGauge,
+    expiry_gauge: HeldGauge,
     /// The error of the last refresh, if it failed.
     error: Option<ZoneRefreshError>,
     reporter: ProblemReporter,
@@ -56,6 +56,11 @@ struct ZoneRefreshOutcome {
 /// Keeps the secondary zone `apex` up to date, and refreshes it early when `wake` is signaled. Runs
 /// until the future is dropped.
 pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
+    let primaries: Vec<_> = set
+        .primaries
+        .iter()
+        .map(|primary| primary.server.to_string())
+        .collect();
     let mut task = ZoneRefreshTask {
         set,
         apex,
@@ -63,7 +68,10 @@ pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
         is_unsaved: false,
         is_foreign: false,
         schedule: ZoneRefreshSchedule::new(now()),
-        expiry_gauge: set.shared.expires.series(apex, &set.primaries),
+        expiry_gauge: set
+            .shared
+            .expires
+            .hold(&[&apex.to_string(), &primaries.join(" ")]),
         error: None,
         reporter: ProblemReporter::new(),
     };
@@ -257,7 +265,9 @@ impl<'c> ZoneRefreshTask<'c> {
 
     /// Sets the expiry gauge to `left` seconds from now.
     fn set_expiry_gauge(&self, left: u64) {
-        self.expiry_gauge.set(unix_seconds() + left);
+        self.expiry_gauge
+            .gauge()
+            .set(gauge_value(unix_seconds() + left));
     }
 
     /// Queries all primaries. Returns their serials, highest first, and the errors of those that
