@@ -1,280 +1,179 @@
-//! The file in which the settings are stored.
+//! Files in the format of `redb`, with a version and with checks for damage.
 //!
-//! It is a `redb` database with two tables. `format` holds the version of the format under the key
-//! `version`, and `settings` holds one JSON object for each key.
+//! Each file has a table `format`, which holds the version of its format under the key `version`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use redb::{Builder, Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
-use serde::{Deserialize, Serialize};
+use redb::{
+    Builder, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableDefinition,
+    WriteTransaction,
+};
 
-use crate::entry::SettingRecord;
-
-/// An open database of settings. Other processes cannot open the file meanwhile.
+/// An open database. Other processes cannot open the file meanwhile.
 #[derive(Debug)]
-pub(crate) struct SettingsDatabase(Database);
+pub struct Database(redb::Database);
 
-/// The changes of one transaction.
-#[derive(Debug, Default)]
-pub(crate) struct SettingsTransaction {
-    /// Whether to remove all stored entries first.
-    pub(crate) replaces_all: bool,
-    pub(crate) records: Vec<SettingRecord>,
-    pub(crate) removed_keys: Vec<String>,
+/// The description of one kind of database.
+#[derive(Clone, Copy, Debug)]
+pub struct DatabaseFormat {
+    /// The version that this release reads and writes.
+    pub version: u64,
+    /// The size of the page cache.
+    pub cache_bytes: usize,
+    /// Creates the tables of a new file.
+    pub create_tables: fn(&WriteTransaction) -> Result<(), DatabaseError>,
 }
 
-/// The reason why the database cannot be read or written.
+/// The reason why a database cannot be read or written.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SettingsDatabaseError {
+pub enum DatabaseError {
+    /// A checksum, the structure or a value is wrong.
     #[error("the file is damaged ({0})")]
     Damaged(String),
-    #[error(
-        "the file has format version {0}, and this release reads only version {FORMAT_VERSION}"
-    )]
-    UnknownFormat(u64),
+    /// Another release has written the file.
+    #[error("the file has format version {found}, and this release reads only version {supported}")]
+    UnknownFormat {
+        /// The version of the file.
+        found: u64,
+        /// The version of this release.
+        supported: u64,
+    },
+    /// The file is locked.
     #[error("another process has opened the file")]
     InUse,
+    /// The operating system has reported an error.
     #[error("{0}")]
     Io(String),
 }
 
-/// A value of the `settings` table.
-#[derive(Serialize, Deserialize)]
-struct StoredSetting {
-    /// The time of the write on this host's clock, in milliseconds since 1970.
-    written_at_ms: u64,
-    record: SettingRecord,
-}
+pub(crate) const FORMAT: TableDefinition<'_, &str, u64> = TableDefinition::new("format");
 
-const FORMAT_VERSION: u64 = 1;
-
-const FORMAT: TableDefinition<'_, &str, u64> = TableDefinition::new("format");
-
-const SETTINGS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("settings");
-
-/// The size of the page cache. All entries are in memory anyway.
-const CACHE_BYTES: usize = 256 << 10;
-
-impl SettingsDatabase {
-    /// Opens the database, or creates it if there is no file, and returns it with its records.
-    /// `now_ms` is the time in milliseconds since 1970. An existing file is never replaced.
-    pub(crate) fn open(
-        path: &Path,
-        now_ms: u64,
-    ) -> Result<(Self, Vec<SettingRecord>), SettingsDatabaseError> {
-        if !path.try_exists()? {
-            return Ok((Self::create(path)?, Vec::new()));
+impl Database {
+    /// Opens a database, or creates it if there is no file. An existing file is never replaced.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::open`], or if the file cannot be created.
+    pub fn open_or_create(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
+        match path.try_exists()? {
+            true => Self::open(path, format),
+            false => Self::create(path, format),
         }
-        // redb verifies checksums, but does not promise to reject every damaged file gracefully.
-        let opened = catch_unwind(|| {
-            let database = Self(builder().open(path)?);
-            let records = database.read(now_ms)?;
-            Ok((database, records))
-        });
-        opened.unwrap_or_else(|_| Err(damaged("its structure is invalid")))
     }
 
-    /// Writes the changes atomically, and returns once they are on the disk. After an error, the
-    /// database must be opened again.
-    pub(crate) fn commit(
+    /// Opens an existing database and verifies its checksums.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file is unreadable, damaged, in use or of another version.
+    pub fn open(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
+        let database = Self(guarded(|| Ok(builder(format).open(path)?))?);
+        let version = database.read(|transaction| {
+            let table = transaction.open_table(FORMAT)?;
+            let version = table.get("version")?;
+            Ok(version.map(|version| version.value()))
+        })?;
+        let supported = format.version;
+        match version {
+            Some(found) if found == supported => Ok(database),
+            Some(found) => Err(DatabaseError::UnknownFormat { found, supported }),
+            None => Err(DatabaseError::damaged("it has no format version")),
+        }
+    }
+
+    /// Runs `read` in a transaction.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `read` fails or the file is damaged.
+    pub fn read<T>(
         &self,
-        changes: SettingsTransaction,
-        now_ms: u64,
-    ) -> Result<(), SettingsDatabaseError> {
-        let mut transaction = self.0.begin_write()?;
-        // Otherwise, recovery would take damage to the last commit for an interrupted write, and
-        // return to the commit before it without an error.
-        transaction.set_two_phase_commit(true);
-        if changes.replaces_all {
-            transaction.delete_table(SETTINGS)?;
-        }
-        let mut table = transaction.open_table(SETTINGS)?;
-        for key in &changes.removed_keys {
-            table.remove(key.as_str())?;
-        }
-        for record in changes.records {
-            let stored = StoredSetting {
-                written_at_ms: now_ms,
-                record,
-            };
-            let json = serde_json::to_vec(&stored).map_err(io::Error::from)?;
-            table.insert(stored.record.key.as_str(), json.as_slice())?;
-        }
-        drop(table);
-        Ok(transaction.commit()?)
+        read: impl FnOnce(&ReadTransaction) -> Result<T, DatabaseError>,
+    ) -> Result<T, DatabaseError> {
+        guarded(|| read(&self.0.begin_read()?))
     }
 
-    /// Creates an empty database. It gets its name last, so that a crash or a full disk cannot
-    /// leave a file that looks damaged.
-    fn create(path: &Path) -> Result<Self, SettingsDatabaseError> {
-        let temporary = path.with_extension("new");
+    /// Runs `write` in a transaction, and returns once its changes are on the disk.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `write` fails or the file cannot be written. It must then be opened again.
+    pub fn write(
+        &self,
+        write: impl FnOnce(&WriteTransaction) -> Result<(), DatabaseError>,
+    ) -> Result<(), DatabaseError> {
+        guarded(|| {
+            let mut transaction = self.0.begin_write()?;
+            // Otherwise, recovery would mistake a damaged last commit for an interrupted write,
+            // and silently roll back to the previous commit.
+            transaction.set_two_phase_commit(true);
+            write(&transaction)?;
+            Ok(transaction.commit()?)
+        })
+    }
+
+    /// Creates an empty database under a temporary name and then renames it, so that a crash or a
+    /// full disk cannot leave a file that looks damaged.
+    fn create(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
+        let temporary = path.with_added_extension("new");
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         options.open(&temporary)?;
-        let database = builder().create(&temporary)?;
-        let transaction = database.begin_write()?;
-        transaction.open_table(SETTINGS)?;
-        transaction
-            .open_table(FORMAT)?
-            .insert("version", FORMAT_VERSION)?;
-        transaction.commit()?;
+        let database = Self(builder(format).create(&temporary)?);
+        database.write(|transaction| {
+            transaction
+                .open_table(FORMAT)?
+                .insert("version", format.version)?;
+            (format.create_tables)(transaction)
+        })?;
         fs::rename(&temporary, path)?;
         if let Some(directory) = path.parent() {
             File::open(directory)?.sync_all()?;
         }
-        Ok(Self(database))
-    }
-
-    fn read(&self, now_ms: u64) -> Result<Vec<SettingRecord>, SettingsDatabaseError> {
-        let transaction = self.0.begin_read()?;
-        let format = transaction.open_table(FORMAT)?;
-        match format.get("version")?.map(|version| version.value()) {
-            Some(FORMAT_VERSION) => {}
-            Some(other) => return Err(SettingsDatabaseError::UnknownFormat(other)),
-            None => return Err(damaged("it has no format version")),
-        }
-        let table = transaction.open_table(SETTINGS)?;
-        let mut records = Vec::new();
-        for row in table.iter()? {
-            let (_key, json) = row?;
-            let stored: StoredSetting = serde_json::from_slice(json.value()).map_err(damaged)?;
-            stored.record.validate().map_err(damaged)?;
-            records.push(stored.into_record(now_ms));
-        }
-        Ok(records)
+        Ok(database)
     }
 }
 
-impl StoredSetting {
-    /// Returns the record with the time that remains at `now_ms`.
-    fn into_record(self, now_ms: u64) -> SettingRecord {
-        // If the clock was set back, the elapsed time is unknown. Treating the setting as expired
-        // keeps an old pause from returning on a host that boots without the time of day.
-        let elapsed = now_ms.checked_sub(self.written_at_ms).unwrap_or(u64::MAX);
-        SettingRecord {
-            remaining_ms: (self.record.remaining_ms).map(|it| it.saturating_sub(elapsed)),
-            ..self.record
-        }
+impl DatabaseError {
+    /// Creates the error for a damaged file.
+    pub fn damaged(cause: impl ToString) -> Self {
+        Self::Damaged(cause.to_string())
     }
 }
 
-impl<E: Into<redb::Error>> From<E> for SettingsDatabaseError {
+impl<E: Into<redb::Error>> From<E> for DatabaseError {
     fn from(error: E) -> Self {
         use io::ErrorKind::{InvalidData, UnexpectedEof};
         match error.into() {
             redb::Error::DatabaseAlreadyOpen => Self::InUse,
             redb::Error::Io(error) if matches!(error.kind(), InvalidData | UnexpectedEof) => {
-                damaged(error)
+                Self::damaged(error)
             }
             redb::Error::Io(error) => Self::Io(error.to_string()),
             redb::Error::Corrupted(cause) => Self::Damaged(cause),
             error @ (redb::Error::TableDoesNotExist(_) | redb::Error::TableTypeMismatch(_)) => {
-                damaged(error)
+                Self::damaged(error)
             }
             error => Self::Io(error.to_string()),
         }
     }
 }
 
-fn builder() -> Builder {
+/// Runs `work` and reports a panic as damage. redb verifies checksums, but does not promise to
+/// reject every damaged file gracefully.
+fn guarded<T>(work: impl FnOnce() -> Result<T, DatabaseError>) -> Result<T, DatabaseError> {
+    catch_unwind(AssertUnwindSafe(work))
+        .unwrap_or_else(|_| Err(DatabaseError::damaged("its structure is invalid")))
+}
+
+fn builder(format: &DatabaseFormat) -> Builder {
     let mut builder = Builder::new();
     builder
-        .set_cache_size(CACHE_BYTES)
+        .set_cache_size(format.cache_bytes)
         .set_check_integrity_on_open(true);
     builder
-}
-
-fn damaged(cause: impl ToString) -> SettingsDatabaseError {
-    SettingsDatabaseError::Damaged(cause.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The time at which the sample file was written.
-    const WRITTEN_AT_MS: u64 = 1_800_000_000_000;
-
-    const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/settings-v1.redb");
-
-    fn sample_records(remaining_ms: u64) -> Vec<SettingRecord> {
-        let record = |key: &str, version, value: Option<&str>| SettingRecord {
-            key: key.to_owned(),
-            version,
-            member: "nas".to_owned(),
-            author: "root".to_owned(),
-            value: value.map(str::to_owned),
-            lifetime_ms: None,
-            remaining_ms: None,
-        };
-        let pause = SettingRecord {
-            lifetime_ms: Some(300_000),
-            remaining_ms: Some(remaining_ms),
-            ..record("pause", 3, Some(""))
-        };
-        let rule = record("rule", 1, Some("deny"));
-        vec![record("deleted", 2, None), pause, rule]
-    }
-
-    fn copy_of_sample() -> tempfile::NamedTempFile {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        fs::copy(SAMPLE, file.path()).unwrap();
-        file
-    }
-
-    #[test]
-    fn a_file_of_version_1_is_read_and_its_pause_has_kept_running() {
-        for (now_ms, remaining_ms) in [
-            (WRITTEN_AT_MS + 50_000, 150_000),
-            (WRITTEN_AT_MS + 900_000, 0),
-            (WRITTEN_AT_MS - 1, 0),
-        ] {
-            let (_, records) = SettingsDatabase::open(copy_of_sample().path(), now_ms).unwrap();
-            assert_eq!(records, sample_records(remaining_ms));
-        }
-    }
-
-    #[test]
-    fn a_file_of_a_later_version_is_rejected() {
-        let file = copy_of_sample();
-        let (database, _) = SettingsDatabase::open(file.path(), 0).unwrap();
-        let transaction = database.0.begin_write().unwrap();
-        let mut format = transaction.open_table(FORMAT).unwrap();
-        format.insert("version", 2).unwrap();
-        drop(format);
-        transaction.commit().unwrap();
-        drop(database);
-        let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
-        assert!(matches!(error, SettingsDatabaseError::UnknownFormat(2)));
-    }
-
-    #[test]
-    fn a_truncated_or_altered_file_is_reported_as_damaged() {
-        let file = copy_of_sample();
-        let intact = fs::read(file.path()).unwrap();
-        let mut altered = intact.clone();
-        for (at, window) in intact.windows(4).enumerate() {
-            altered[at] ^= u8::from(window == b"deny");
-        }
-        for content in [&intact[..0], &intact[..100], &intact[..5_000], &altered] {
-            fs::write(file.path(), content).unwrap();
-            let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
-            assert!(
-                matches!(error, SettingsDatabaseError::Damaged(_)),
-                "{error}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_file_cannot_be_opened_twice() {
-        let file = copy_of_sample();
-        let _first = SettingsDatabase::open(file.path(), 0).unwrap();
-        let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
-        assert!(matches!(error, SettingsDatabaseError::InUse), "{error}");
-    }
 }

@@ -1,6 +1,7 @@
 //! The state directory, and the run-time settings that are stored in it.
 //!
 //! - [`StateDirectory`] is where the server keeps files between runs.
+//! - [`Database`] is a transactional file there.
 //! - [`SharedSettings`] is a small last-writer-wins map that is stored there. It holds the rules
 //!   and pauses of block lists, and a cluster copies it to all members.
 //! - [`MemberRequests`] sends a request to the other members of a cluster.
@@ -16,9 +17,11 @@ mod entry;
 mod error;
 mod requests;
 mod settings;
+mod settings_file;
 mod snapshot;
 mod store;
 
+pub use self::database::{Database, DatabaseError, DatabaseFormat};
 pub use self::directory::StateDirectory;
 pub use self::entry::{MAX_KEY_BYTES, MAX_LIFETIME, MAX_VALUE_BYTES, SettingRecord};
 pub use self::error::SettingsError;

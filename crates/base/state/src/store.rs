@@ -7,9 +7,10 @@ use std::time::{Instant, SystemTime};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use tokio::sync::watch;
 
-use crate::database::{SettingsDatabase, SettingsDatabaseError, SettingsTransaction};
+use crate::database::DatabaseError;
 use crate::entry::{SettingEntry, SettingRecord, milliseconds};
 use crate::error::SettingsError;
+use crate::settings_file::{SettingsDatabase, SettingsTransaction};
 use crate::snapshot::{MAX_SETTINGS, SettingsSnapshot};
 
 /// The only writer of the settings.
@@ -149,7 +150,7 @@ impl SettingsStore {
     }
 
     /// Closes the database after an error, and raises the problem.
-    fn fail(&mut self, error: &SettingsDatabaseError) -> SettingsError {
+    fn fail(&mut self, error: &DatabaseError) -> SettingsError {
         self.database = None;
         self.needs_full_write = true;
         let path = self.path.clone().unwrap_or_default();
@@ -159,17 +160,17 @@ impl SettingsStore {
     }
 }
 
-fn not_stored(path: &Path, error: &SettingsDatabaseError) -> Problem {
+fn not_stored(path: &Path, error: &DatabaseError) -> Problem {
     let remedy = match error {
-        SettingsDatabaseError::Damaged(_) => {
+        DatabaseError::Damaged(_) => {
             "Restore the file from a backup, or move it away to start with an empty one. Then \
              restart the server. A member of a cluster receives the rules of the other members."
         }
-        SettingsDatabaseError::UnknownFormat(_) => {
+        DatabaseError::UnknownFormat { .. } => {
             "Run the release that wrote the file, or move the file away and restart the server."
         }
-        SettingsDatabaseError::InUse => "Give each server its own STATE_DIRECTORY.",
-        SettingsDatabaseError::Io(_) => {
+        DatabaseError::InUse => "Give each server its own STATE_DIRECTORY.",
+        DatabaseError::Io(_) => {
             "Free space on the disk, and check that the server's user may write to the file. The \
              problem clears when the next change has been stored."
         }

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
-use portolan_state::StateDirectory;
+use portolan_state::{DatabaseError, StateDirectory};
 use tokio::time::Instant;
 
-use super::database::{DatabaseError, RecordDatabase};
+use super::database::RecordDatabase;
 use super::{
     CommitOutcome, StoreError, StoreFuture, StoreProperties, ZoneCommit, ZoneStore, blocking,
 };
@@ -200,7 +200,9 @@ fn store_error(verb: &str, path: &Path, error: &DatabaseError) -> StoreError {
         DatabaseError::Damaged(_) => {
             "Restore the file from a backup, or move it away to start without its records."
         }
-        DatabaseError::UnknownFormat(_) => "Run the release that wrote the file, or a later one.",
+        DatabaseError::UnknownFormat { .. } => {
+            "Run the release that wrote the file, or a later one."
+        }
         DatabaseError::InUse => "Stop the other process, or give each server its own database.",
         DatabaseError::Io(_) => {
             "Check that the disk has free space, that the directory exists, and that the server's \

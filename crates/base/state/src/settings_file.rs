@@ -1,0 +1,200 @@
+//! The file in which the settings are stored.
+//!
+//! It is a [`Database`] whose table `settings` holds one JSON object for each key.
+
+use std::io;
+use std::path::Path;
+
+use redb::{ReadTransaction, ReadableTable as _, TableDefinition};
+use serde::{Deserialize, Serialize};
+
+use crate::database::{Database, DatabaseError, DatabaseFormat};
+use crate::entry::SettingRecord;
+
+/// An open database of settings. Other processes cannot open the file meanwhile.
+#[derive(Debug)]
+pub(crate) struct SettingsDatabase(Database);
+
+/// The changes of one transaction.
+#[derive(Debug, Default)]
+pub(crate) struct SettingsTransaction {
+    /// Whether to remove all stored entries first.
+    pub(crate) replaces_all: bool,
+    pub(crate) records: Vec<SettingRecord>,
+    pub(crate) removed_keys: Vec<String>,
+}
+
+/// A value of the `settings` table.
+#[derive(Serialize, Deserialize)]
+struct StoredSetting {
+    /// The time of the write on this host's clock, in milliseconds since 1970.
+    written_at_ms: u64,
+    record: SettingRecord,
+}
+
+const FORMAT: DatabaseFormat = DatabaseFormat {
+    version: 1,
+    // All entries are in memory anyway.
+    cache_bytes: 256 << 10,
+    create_tables: |transaction| Ok(transaction.open_table(SETTINGS).map(drop)?),
+};
+
+const SETTINGS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("settings");
+
+impl SettingsDatabase {
+    /// Opens the database, or creates it if there is no file, and returns it with its records.
+    /// `now_ms` is the time in milliseconds since 1970. An existing file is never replaced.
+    pub(crate) fn open(
+        path: &Path,
+        now_ms: u64,
+    ) -> Result<(Self, Vec<SettingRecord>), DatabaseError> {
+        let database = Database::open_or_create(path, &FORMAT)?;
+        let records = database.read(|transaction| read_records(transaction, now_ms))?;
+        Ok((Self(database), records))
+    }
+
+    /// Writes the changes atomically, and returns once they are on the disk. After an error, the
+    /// database must be opened again.
+    pub(crate) fn commit(
+        &self,
+        changes: SettingsTransaction,
+        now_ms: u64,
+    ) -> Result<(), DatabaseError> {
+        self.0.write(|transaction| {
+            if changes.replaces_all {
+                transaction.delete_table(SETTINGS)?;
+            }
+            let mut table = transaction.open_table(SETTINGS)?;
+            for key in &changes.removed_keys {
+                table.remove(key.as_str())?;
+            }
+            for record in changes.records {
+                let stored = StoredSetting {
+                    written_at_ms: now_ms,
+                    record,
+                };
+                let json = serde_json::to_vec(&stored).map_err(io::Error::from)?;
+                table.insert(stored.record.key.as_str(), json.as_slice())?;
+            }
+            Ok(())
+        })
+    }
+}
+
+fn read_records(
+    transaction: &ReadTransaction,
+    now_ms: u64,
+) -> Result<Vec<SettingRecord>, DatabaseError> {
+    let table = transaction.open_table(SETTINGS)?;
+    let mut records = Vec::new();
+    for row in table.iter()? {
+        let (_key, json) = row?;
+        let stored: StoredSetting =
+            serde_json::from_slice(json.value()).map_err(DatabaseError::damaged)?;
+        stored.record.validate().map_err(DatabaseError::damaged)?;
+        records.push(stored.into_record(now_ms));
+    }
+    Ok(records)
+}
+
+impl StoredSetting {
+    /// Returns the record with the time that remains at `now_ms`.
+    fn into_record(self, now_ms: u64) -> SettingRecord {
+        // If the clock was set back, the elapsed time is unknown. Treating the setting as expired
+        // keeps an old pause from returning on a host that boots without the time of day.
+        let elapsed = now_ms.checked_sub(self.written_at_ms).unwrap_or(u64::MAX);
+        SettingRecord {
+            remaining_ms: (self.record.remaining_ms).map(|it| it.saturating_sub(elapsed)),
+            ..self.record
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    /// The time at which the sample file was written.
+    const WRITTEN_AT_MS: u64 = 1_800_000_000_000;
+
+    const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/settings-v1.redb");
+
+    fn sample_records(remaining_ms: u64) -> Vec<SettingRecord> {
+        let record = |key: &str, version, value: Option<&str>| SettingRecord {
+            key: key.to_owned(),
+            version,
+            member: "nas".to_owned(),
+            author: "root".to_owned(),
+            value: value.map(str::to_owned),
+            lifetime_ms: None,
+            remaining_ms: None,
+        };
+        let pause = SettingRecord {
+            lifetime_ms: Some(300_000),
+            remaining_ms: Some(remaining_ms),
+            ..record("pause", 3, Some(""))
+        };
+        let rule = record("rule", 1, Some("deny"));
+        vec![record("deleted", 2, None), pause, rule]
+    }
+
+    fn copy_of_sample() -> tempfile::NamedTempFile {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::copy(SAMPLE, file.path()).unwrap();
+        file
+    }
+
+    #[test]
+    fn a_file_of_version_1_is_read_and_its_pause_has_kept_running() {
+        for (now_ms, remaining_ms) in [
+            (WRITTEN_AT_MS + 50_000, 150_000),
+            (WRITTEN_AT_MS + 900_000, 0),
+            (WRITTEN_AT_MS - 1, 0),
+        ] {
+            let (_, records) = SettingsDatabase::open(copy_of_sample().path(), now_ms).unwrap();
+            assert_eq!(records, sample_records(remaining_ms));
+        }
+    }
+
+    #[test]
+    fn a_file_of_a_later_version_is_rejected() {
+        let file = copy_of_sample();
+        let (database, _) = SettingsDatabase::open(file.path(), 0).unwrap();
+        let upgraded = database.0.write(|transaction| {
+            let mut format = transaction.open_table(crate::database::FORMAT)?;
+            Ok(format.insert("version", 2).map(drop)?)
+        });
+        upgraded.unwrap();
+        drop(database);
+        let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
+        assert!(matches!(
+            error,
+            DatabaseError::UnknownFormat { found: 2, .. }
+        ));
+    }
+
+    #[test]
+    fn a_truncated_or_altered_file_is_reported_as_damaged() {
+        let file = copy_of_sample();
+        let intact = fs::read(file.path()).unwrap();
+        let mut altered = intact.clone();
+        for (at, window) in intact.windows(4).enumerate() {
+            altered[at] ^= u8::from(window == b"deny");
+        }
+        for content in [&intact[..0], &intact[..100], &intact[..5_000], &altered] {
+            fs::write(file.path(), content).unwrap();
+            let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
+            assert!(matches!(error, DatabaseError::Damaged(_)), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_file_cannot_be_opened_twice() {
+        let file = copy_of_sample();
+        let _first = SettingsDatabase::open(file.path(), 0).unwrap();
+        let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
+        assert!(matches!(error, DatabaseError::InUse), "{error}");
+    }
+}
