@@ -8,12 +8,30 @@ const MAX_CONCURRENT_SCANS: usize = 4;
 
 static SCANS: Semaphore = Semaphore::const_new(MAX_CONCURRENT_SCANS);
 
+/// Searches of files take turns among themselves, so that a file system that hangs holds up no
+/// search of records.
+static FILE_SCANS: Semaphore = Semaphore::const_new(MAX_CONCURRENT_SCANS);
+
 /// Runs `work` on a thread of its own, because it takes too long for the thread that all endpoints
 /// share. The work never starts if the client disconnects while it waits for its turn.
 pub(crate) async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
-    let permit = SCANS.acquire().await;
+    run_in_turn(&SCANS, work).await
+}
+
+/// Like [`run`], for work that reads files.
+pub(crate) async fn run_on_files<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    run_in_turn(&FILE_SCANS, work).await
+}
+
+async fn run_in_turn<T: Send + 'static>(
+    turns: &'static Semaphore,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    let permit = turns.acquire().await;
     // The work holds the permit, because it continues if the client disconnects.
     tokio::task::spawn_blocking(move || {
         let _permit = permit;

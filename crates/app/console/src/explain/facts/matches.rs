@@ -17,6 +17,7 @@ use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::active::inspector::RecordSourceInspector;
 use crate::api::RecordProvenance;
+use crate::scan;
 
 /// The containers, hosts file lines and Traefik routers that mention a name.
 #[derive(Default)]
@@ -65,15 +66,16 @@ impl NameSearchMatches {
                     for engine in engines {
                         let (explainer, name) = (engine.explainer.clone(), name.clone());
                         let reply = async move { explainer.find_matches(&name).await };
-                        searches
-                            .spawn(async move { NameSearchReply::Containers(layer, reply.await) });
+                        searches.spawn(async move {
+                            Ok(NameSearchReply::Containers(layer, reply.await))
+                        });
                     }
                 }
                 RecordSourceInspector::Hosts(config) => {
                     let (config, name) = (Arc::clone(config), name.clone());
-                    searches.spawn_blocking(move || {
+                    searches.spawn(scan::run_on_files(move || {
                         NameSearchReply::Lines(layer, lines_with(&config, &name))
-                    });
+                    }));
                 }
                 RecordSourceInspector::Traefik(config, _) => {
                     let files = rows.iter().filter_map(|entry| match &entry.row.source {
@@ -85,10 +87,10 @@ impl NameSearchMatches {
                     for path in files {
                         let (config, name) = (Arc::clone(config), name.clone());
                         let path = Arc::clone(path);
-                        searches.spawn_blocking(move || {
+                        searches.spawn(scan::run_on_files(move || {
                             let router = router_with(&config, &path, &name);
                             NameSearchReply::Router(path, router)
-                        });
+                        }));
                     }
                 }
                 RecordSourceInspector::None
@@ -105,7 +107,7 @@ impl NameSearchMatches {
         };
         let all = async {
             while let Some(reply) = searches.join_next().await {
-                match reply {
+                match reply.flatten() {
                     Ok(NameSearchReply::Containers(layer, Some(containers))) => {
                         let containers = containers.into_iter().map(|it| (layer, it));
                         matches.containers.extend(containers);
