@@ -11,12 +11,19 @@ use crate::support::{dig, portolan};
 
 /// The lines that select the clients of the inside and the outside block, and the address at which
 /// the outside one listens. The inside one listens at 127.0.0.1.
-const SELECTORS: [([&str; 2], &str); 2] = [
+const SELECTORS: [([&str; 2], &str); 3] = [
     (["bind 127.0.0.1", "bind 127.0.0.2"], "127.0.0.2"),
     (
         [
             "bind 127.0.0.1\nview inside {\nexpr client_ip() == '127.0.0.10'\n}",
             "bind 127.0.0.1",
+        ],
+        "127.0.0.1",
+    ),
+    (
+        [
+            "bind 127.0.0.1\nview same {\nexpr client_ip() == '127.0.0.10'\n}",
+            "bind 127.0.0.1\nview same {\nexpr client_ip() != '127.0.0.10'\n}",
         ],
         "127.0.0.1",
     ),
@@ -70,6 +77,37 @@ fn a_new_secondary_does_not_start_with_the_zone_of_the_other_block() -> anyhow::
         server.reload(&(inside.clone() + &block(outside, &secondary(silent.addr()))))?;
         let text = query(&server, outside_ip, "127.0.0.20", &["www.example.org"])?;
         ensure!(text.contains("SERVFAIL"), "{inside}: {text}");
+    }
+    Ok(())
+}
+
+#[test]
+fn secondaries_with_one_store_keep_their_own_zones_after_a_restart() -> anyhow::Result<()> {
+    for ([inside, outside], outside_ip) in SELECTORS {
+        let store = tempfile::tempdir()?;
+        let (mut corefile, mut primaries) = (String::new(), Vec::new());
+        for (selector, address) in [(inside, "10.0.0.1"), (outside, "192.0.2.1")] {
+            let command = portolan().file("zone", &zone(1, address));
+            let primary = TestServer::launch(command, &block("bind 127.0.0.1", "file zone"))?;
+            let (from, store) = (primary.addr(), store.path().display());
+            corefile += &block(
+                selector,
+                &format!("secondary {{\ntransfer from {from}\nstore {store}\n}}"),
+            );
+            primaries.push(primary);
+        }
+        let server = TestServer::start(&corefile)?;
+        for primary in &primaries {
+            let copy = store
+                .path()
+                .join(format!("{}/example.org.zone", primary.addr()));
+            ensure!(eventually(|| copy.exists()), "{}", server.output());
+        }
+        drop((server, primaries));
+
+        let server = TestServer::start(&corefile)?;
+        await_address(&server, "127.0.0.1", "127.0.0.10", "10.0.0.1")?;
+        await_address(&server, outside_ip, "127.0.0.20", "192.0.2.1")?;
     }
     Ok(())
 }

@@ -145,6 +145,10 @@ fn build_and_validate(
     publish::add_from_environment(&mut blocks, &env, &mut sink);
     overlap::check(&blocks, &mut sink);
     reachability::find_shadowed(&mut blocks);
+    let secondaries = blocks.iter_mut().flat_map(|block| &mut block.secondary);
+    portolan_authority::secondary::separate_stores(
+        secondaries.map(|directive| &mut directive.value),
+    );
     docker_cluster::check_together(&blocks, &mut sink);
     pool::check_together(&blocks, &mut sink);
     tsig::check_together(&blocks, &mut sink);

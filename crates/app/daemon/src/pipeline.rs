@@ -142,7 +142,7 @@ fn zone_directives(block: &ServerBlock) -> ZoneDirectives<'_> {
             || block.exact_etcd_zones().next().is_some()
             || block.answering_gateways().next().is_some(),
         keys: &block.keys,
-        view: block.view_name(),
+        view: block.view.as_deref(),
         bind: &block.bind,
     }
 }

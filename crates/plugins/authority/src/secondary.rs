@@ -23,6 +23,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::setup::{FORM, PrimaryServerSettings, SecondaryZones, setup};
 pub use self::store::ZoneStore;
+pub use self::store::separate::separate_stores;
 pub(crate) use self::zone_set::{SecondaryZoneSet, SharedSecondaryResources};
 use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 use crate::primary::PrimaryServer;

@@ -8,6 +8,7 @@ use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
 use portolan_server::bind::BindDirective;
+use portolan_server::view::ViewDirective;
 use portolan_server::{
     ListenAddr, LocalRecordLayer, NotifyHandler, QueryStage, ResponseFilter, ServedZones,
     ServerBlockId, SourceStartupProgress, TransferHandler, ZoneFeed, ZoneQueryStage, bind,
@@ -78,8 +79,8 @@ pub struct ZoneDirectives<'a> {
     pub has_dynamic_names: bool,
     /// The server block's keys: the zones and ports in its Corefile header.
     pub keys: &'a [Located<ServerBlockKey>],
-    /// The name of the block's view, or an empty string.
-    pub view: &'a str,
+    /// The `view` directive.
+    pub view: Option<&'a ViewDirective>,
     /// The `bind` directives.
     pub bind: &'a [Located<BindDirective>],
 }
@@ -213,7 +214,7 @@ impl ZoneServices {
             self.serials
                 .for_block(block_id.clone(), secondaries.clone(), ClockReading::now());
         let server = block.server_label()?;
-        let families = self.families.for_block(&server, block.view);
+        let families = self.families.for_block(&server, block.view_name());
         let (signers, signing, transferred) = match block.dnssec {
             Some(dnssec) => {
                 presigned::refuse_to_sign(dnssec, &directive_zones)?;
@@ -269,6 +270,10 @@ impl ZoneServices {
 }
 
 impl ZoneDirectives<'_> {
+    fn view_name(&self) -> &str {
+        self.view.map_or("", |view| &view.name)
+    }
+
     /// Returns the `server` label of the block's metrics: its first listener.
     fn server_label(&self) -> anyhow::Result<String> {
         let first = self.keys.first();

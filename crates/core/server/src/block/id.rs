@@ -6,6 +6,7 @@ use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 
 use crate::bind::BindDirective;
+use crate::view::ViewDirective;
 
 /// The key under which a server block keeps state across reloads.
 ///
@@ -15,20 +16,21 @@ use crate::bind::BindDirective;
 pub struct ServerBlockId {
     keys: Arc<[ServerBlockKey]>,
     bind: Arc<[BindDirective]>,
-    view: Arc<str>,
+    /// The name and the conditions. Two views may have the same name.
+    view: Option<(Arc<str>, Arc<[String]>)>,
 }
 
 impl ServerBlockId {
-    /// Creates the identity of a block. `view` is the name of its view, or an empty string.
+    /// Creates the identity of a block.
     pub fn new(
         keys: &[Located<ServerBlockKey>],
         bind: &[Located<BindDirective>],
-        view: &str,
+        view: Option<&ViewDirective>,
     ) -> Self {
         Self {
             keys: keys.iter().map(|key| key.value.clone()).collect(),
             bind: bind.iter().map(|line| line.value.clone()).collect(),
-            view: view.into(),
+            view: view.map(|view| (view.name.as_str().into(), view.conditions.as_slice().into())),
         }
     }
 }

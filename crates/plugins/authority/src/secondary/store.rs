@@ -1,6 +1,8 @@
 //! Stores secondary zones on disk. The format is described in
 //! docs/reference/directives/secondary.md.
 
+pub(super) mod separate;
+
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::os::unix::fs::FileExt as _;
