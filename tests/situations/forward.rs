@@ -5,7 +5,7 @@ use std::thread;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_proto::Rcode;
+use portolan_proto::{Name, Rcode, Rtype};
 use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
@@ -86,6 +86,40 @@ fn rebind_protection_applies_to_the_forward_that_answers() -> anyhow::Result<()>
             ensure!(
                 response.answers.is_empty() != is_exempt,
                 "{second}: {response}"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn blocking_applies_to_the_target_that_rewrite_gives_an_upstream_alias() -> anyhow::Result<()> {
+    let target: Name = "x.old.example".parse()?;
+    let upstream = ScriptedUpstream::start(move |query| {
+        let (reply, name) = (ReplyBuilder::to(query), query.qname.to_name());
+        match name.to_string().as_str() {
+            "www.example." => reply
+                .answer_of(&name, Rtype::CNAME, 60, target.as_wire())
+                .send(),
+            _ => reply.a([10, 0, 0, 7], 60).send(),
+        }
+    })?;
+    for (property, is_blocked) in [
+        ("rebind_protection", true),
+        ("deny x.new.example", true),
+        ("deny other.example", false),
+    ] {
+        let server = TestServer::start(&format!(
+            ".:@dns {{\ncache\nrewrite cname suffix .old.example. .new.example.\n\
+             blocklist {{\n{property}\n}}\nforward . {}\n}}\n",
+            upstream.addr()
+        ))?;
+        // The second client gets the cached answers.
+        for client in server.both() {
+            let response = client.query("www.example", RecordType::A)?.to_string();
+            ensure!(
+                response.contains("10.0.0.7") != is_blocked,
+                "{property}: {response}"
             );
         }
     }

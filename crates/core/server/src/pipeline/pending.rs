@@ -33,6 +33,8 @@ pub(crate) struct PendingQuery {
     received_at: Instant,
     /// The number of CNAMEs that were followed to reach this query.
     aliases: u8,
+    /// Whether those CNAMEs came from upstreams, so that the name is not a local one.
+    is_upstream_alias: bool,
     /// Whether the client's query had a valid TSIG signature.
     is_signed: bool,
     /// The name of the directive that answers the query.
@@ -83,6 +85,7 @@ impl PendingQuery {
             tcp_idle: received.tcp_idle,
             received_at: received.now,
             aliases: received.aliases,
+            is_upstream_alias: false,
             is_signed: received.is_signed,
             plugin,
             chain,

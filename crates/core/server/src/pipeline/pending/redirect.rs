@@ -124,6 +124,8 @@ impl PendingQuery {
             pending = pending.in_place_of(first);
         }
         pending.originals.extend(sent);
+        pending.is_upstream_alias =
+            !self.is_for_local_name() && pending.aliases == self.aliases + 1;
         pending.may_follow_up = self.may_follow_up;
         pending
     }

@@ -301,13 +301,24 @@ impl PendingQuery {
 
     /// Applies the forward policy to a response, unless the response is for a local name.
     fn check_response(&self, query: &Query<'_>, response: &Message) -> ResponseVerdict {
-        let is_local = self.aliases > 0 || self.target.is_some() || self.delayed.is_some();
-        match self.block.forward_policy() {
-            Some(policy) if !is_local => {
-                policy.check_response(&self.received().request(query), response)
-            }
-            _ => ResponseVerdict::Pass,
+        let policy = self.block.forward_policy();
+        let Some(policy) = policy.filter(|_| !self.is_for_local_name()) else {
+            return ResponseVerdict::Pass;
+        };
+        let received = self.received();
+        let request = received.request(query);
+        // A list may have loaded while the query waited for its upstream.
+        match policy.check_query(&request) {
+            Some(blocked) => ResponseVerdict::Block(blocked),
+            None => policy.check_response(&request, response),
         }
+    }
+
+    /// Returns whether the query serves a local name, for example as the target of a local CNAME.
+    pub(super) fn is_for_local_name(&self) -> bool {
+        (self.aliases > 0 && !self.is_upstream_alias)
+            || self.target.is_some()
+            || self.delayed.is_some()
     }
 
     /// Writes the error response for `failure` and reports it.
