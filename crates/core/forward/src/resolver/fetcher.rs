@@ -52,7 +52,10 @@ impl UpstreamFetcher {
 
     /// Iterates over the stanzas that may be asked `question`, in order. It leaves out those that the
     /// client may not use, and those that do not forward the name because it is special-use.
-    fn usable_stanzas(&self, question: &Question) -> impl Iterator<Item = &Arc<ForwardStanza>> {
+    pub(super) fn usable_stanzas(
+        &self,
+        question: &Question,
+    ) -> impl Iterator<Item = &Arc<ForwardStanza>> {
         let qname = &question.qname;
         let special = special_use::zone(qname).filter(|_| question.qclass == Class::IN);
         let limit = question.stanza_limit.map_or(usize::MAX, usize::from);

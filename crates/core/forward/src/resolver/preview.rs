@@ -10,7 +10,7 @@ use crate::{PeekedCacheAnswer, Question, UpstreamStatus};
 /// The `forward` directive and upstreams that would handle a query right now.
 #[derive(Clone, Debug)]
 pub struct ForwardPreview {
-    /// The index of the matching `forward` directive in its server block.
+    /// The index of the `forward` directive in its server block.
     pub stanza: usize,
     /// The stanza's upstreams, in the order in which they would be tried.
     pub upstreams: Vec<UpstreamStatus>,
@@ -39,7 +39,12 @@ impl Resolver {
     /// Returns the upstreams that would be tried now, or `None` if no `forward` directive matches
     /// the name.
     pub fn preview(&self, question: &Question) -> Option<ForwardPreview> {
-        let (stanza, forward) = self.fetcher.matching_stanza(&question.qname)?;
+        let (mut stanza, mut forward) = self.fetcher.matching_stanza(&question.qname)?;
+        // A special-use name skips the directives that do not forward it.
+        let usable = self.fetcher.usable_stanzas(question).next();
+        while usable.is_some_and(|usable| !Arc::ptr_eq(usable, forward)) {
+            (stanza, forward) = self.fetcher.stanzas.find(&question.qname, stanza + 1)?;
+        }
         Some(ForwardPreview {
             stanza,
             upstreams: forward.order(question),

@@ -74,6 +74,10 @@ async fn a_special_name_passes_a_stanza_that_does_not_forward_it() {
     let answer = setup.query(&question("x.onion")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     assert_eq!((first.count(), tor.count()), (0, 1));
+    assert_eq!(
+        setup.resolver.preview(&question("x.onion")).unwrap().stanza,
+        1
+    );
 }
 
 /// Starts an upstream whose responses have no answer.
