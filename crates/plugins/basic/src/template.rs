@@ -154,13 +154,15 @@ impl TemplateStage {
 impl Template {
     /// Returns whether the template answers or fails a query for a name within its zones.
     fn handles(&self, query: &Query<'_>) -> bool {
+        let is_other_type = self.rtype.is_some_and(|qtype| qtype != query.qtype);
         if self.class.is_some_and(|class| class != query.qclass)
-            || self.rtype.is_some_and(|qtype| qtype != query.qtype) && !self.answers_any(query)
+            || (is_other_type && !self.answers_any(query))
         {
             return false;
         }
         let mut zones = self.fallthrough.iter().flat_map(|it| &it.zones);
-        if self.patterns.is_empty() || !zones.any(|zone| query.qname.is_within(zone)) {
+        let falls_through = is_other_type || zones.any(|zone| query.qname.is_within(zone));
+        if self.patterns.is_empty() || !falls_through {
             return true;
         }
         let name = query.qname.to_text();

@@ -196,3 +196,11 @@ fn a_query_of_type_any_is_answered_by_a_template_that_has_records() {
         assert_eq!(rtype, expected);
     }
 }
+
+#[test]
+fn a_query_of_type_any_passes_a_template_of_another_type_that_does_not_match() {
+    let mut stage = template(&["^_acme"], &["{{ .Name }} 60 IN TXT x"]);
+    stage.templates[0].rtype = Some(Rtype::TXT);
+    let result = answer(&stage, "www.test", Rtype::ANY, Class::IN);
+    assert!(matches!(result, QueryStageResult::Next), "{result:?}");
+}
