@@ -259,23 +259,26 @@ fn the_soa_of_a_negative_answer_is_of_a_zone_that_contains_the_name() {
     ] {
         let (qname, revert) = rewritten(vec![rule], "nas.home.example").unwrap();
         let mut reply = reply(alias.map(|target| (&*qname, cname(target))).as_slice());
-        reply.records.push(ReplyRecord {
-            section: Section::Authority,
-            owner: name(zone),
-            rtype: Rtype::SOA,
-            class: Class::IN,
-            ttl: 300,
-            rdata: vec![0; 22],
-        });
+        for (rtype, length) in [(Rtype::SOA, 22), (Rtype::NS, 1)] {
+            reply.records.push(ReplyRecord {
+                section: Section::Authority,
+                owner: name(zone),
+                rtype,
+                class: Class::IN,
+                ttl: 300,
+                rdata: vec![0; length],
+            });
+        }
         revert.revert(&mut reply);
-        let soa = reply
+        reply
             .records
-            .pop()
-            .filter(|record| record.rtype == Rtype::SOA);
-        assert_eq!(
-            soa.map(|soa| soa.owner),
-            expected.map(name),
-            "{qname} in {zone}"
-        );
+            .retain(|record| record.section == Section::Authority);
+        let owners: Vec<_> = reply
+            .records
+            .into_iter()
+            .map(|record| record.owner)
+            .collect();
+        let expected = expected.map_or(Vec::new(), |zone| vec![name(zone); 2]);
+        assert_eq!(owners, expected, "{qname} in {zone}");
     }
 }
