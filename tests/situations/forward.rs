@@ -104,14 +104,18 @@ fn blocking_applies_to_the_target_that_rewrite_gives_an_upstream_alias() -> anyh
             _ => reply.a([10, 0, 0, 7], 60).send(),
         }
     })?;
-    for (property, is_blocked) in [
-        ("rebind_protection", true),
-        ("deny x.new.example", true),
-        ("deny other.example", false),
+    for (properties, zone, is_blocked) in [
+        ("rebind_protection", ".", true),
+        ("rebind_protection", "example", false),
+        ("rebind_protection www.example", ".", false),
+        ("rebind_protection x.new.example", ".", true),
+        ("deny x.new.example", ".", true),
+        ("deny x.new.example\nallow www.example", ".", false),
+        ("deny other.example", ".", false),
     ] {
         let server = TestServer::start(&format!(
             ".:@dns {{\ncache\nrewrite cname suffix .old.example. .new.example.\n\
-             blocklist {{\n{property}\n}}\nforward . {}\n}}\n",
+             blocklist {{\n{properties}\n}}\nforward {zone} {}\n}}\n",
             upstream.addr()
         ))?;
         // The second client gets the cached answers.
@@ -119,7 +123,7 @@ fn blocking_applies_to_the_target_that_rewrite_gives_an_upstream_alias() -> anyh
             let response = client.query("www.example", RecordType::A)?.to_string();
             ensure!(
                 response.contains("10.0.0.7") != is_blocked,
-                "{property}: {response}"
+                "{properties}: {response}"
             );
         }
     }

@@ -33,8 +33,8 @@ pub(crate) struct PendingQuery {
     received_at: Instant,
     /// The number of CNAMEs that were followed to reach this query.
     aliases: u8,
-    /// Whether those CNAMEs came from upstreams, so that the name is not a local one.
-    is_upstream_alias: bool,
+    /// The origin of those CNAMEs if they came from an upstream, so that the name is not local.
+    upstream_alias: Option<Box<UpstreamAlias>>,
     /// Whether the client's query had a valid TSIG signature.
     is_signed: bool,
     /// The name of the directive that answers the query.
@@ -66,6 +66,15 @@ pub(crate) struct OriginalQuery {
     pub(crate) reverts: Vec<Arc<dyn ResponseRewriter>>,
 }
 
+/// A query whose answer had a CNAME that a rewrite rule changed. The forward policy judges the
+/// records of the new target as part of that answer.
+#[derive(Clone, Debug)]
+struct UpstreamAlias {
+    query: Vec<u8>,
+    /// The mark of the answer with the CNAME.
+    is_from_zone_upstream: bool,
+}
+
 impl PendingQuery {
     pub(crate) fn new(
         block: Arc<RuntimeServerBlock>,
@@ -85,7 +94,7 @@ impl PendingQuery {
             tcp_idle: received.tcp_idle,
             received_at: received.now,
             aliases: received.aliases,
-            is_upstream_alias: false,
+            upstream_alias: None,
             is_signed: received.is_signed,
             plugin,
             chain,

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use portolan_forward::{ForwardAnswer, ForwardError};
 use portolan_proto::{DecodedReply, Message, Query, Rcode};
 
-use super::{OriginalQuery, PendingQuery};
+use super::{OriginalQuery, PendingQuery, UpstreamAlias};
 use crate::clock::now;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::{CnameChain, MAX_ALIASES};
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::{QueryContext, aliases};
-use crate::{PartialResponse, ResponseRewriter, pipeline};
+use crate::{PartialResponse, ResponseRewriter, ResponseVerdict, pipeline};
 
 impl PendingQuery {
     /// Returns whether any rewrite rule may change a CNAME target in the upstream's answer.
@@ -38,15 +38,22 @@ impl PendingQuery {
             return Some(Ok(answer));
         };
         let query = Query::read(&self.message).ok()?;
-        let with = |reply: &DecodedReply| {
+        let is_from_zone_upstream = answer.message.is_from_zone_upstream();
+        let to_message = |reply: &DecodedReply| {
             let message = reply.to_message(query.question);
-            let message = message.unwrap_or_else(|| answer.message.clone());
+            let mut message = message.unwrap_or_else(|| answer.message.clone());
+            message.set_from_zone_upstream(is_from_zone_upstream);
+            message
+        };
+        let with = |reply: &DecodedReply| {
             Some(Ok(ForwardAnswer {
-                message,
+                message: to_message(reply),
                 ..answer.clone()
             }))
         };
-        if aliases::is_answered_by_cname(query.qtype) {
+        if aliases::is_answered_by_cname(query.qtype)
+            || self.would_block(&query, to_message(&reply))
+        {
             return with(&reply);
         }
         if self.aliases >= MAX_ALIASES {
@@ -94,13 +101,31 @@ impl PendingQuery {
                 Pending(pending) => match pending.wait_condition() {
                     Some(condition) => condition.progress().await,
                     None => {
-                        let pending = self.hand_over_to(pending, reply);
+                        let mut pending = self.hand_over_to(pending, reply);
+                        if !self.is_for_local_name() && pending.aliases == self.aliases + 1 {
+                            let own = || {
+                                Box::new(UpstreamAlias {
+                                    query: self.message.to_vec(),
+                                    is_from_zone_upstream,
+                                })
+                            };
+                            pending.upstream_alias =
+                                Some(self.upstream_alias.clone().unwrap_or_else(own));
+                        }
                         Box::pin(pending.finish(shared, None, out)).await;
                         return None;
                     }
                 },
             }
         }
+    }
+
+    /// Returns whether the forward policy blocks `response`, without counting that.
+    fn would_block(&self, query: &Query<'_>, mut response: Message) -> bool {
+        self.block.forward_policy().is_some_and(|policy| {
+            let verdict = self.check_response(&*policy.without_metrics(), query, &mut response);
+            matches!(verdict, ResponseVerdict::Block(_))
+        })
     }
 
     /// Returns the rewriters that convert this query's response into one for the query that it was
@@ -124,8 +149,6 @@ impl PendingQuery {
             pending = pending.in_place_of(first);
         }
         pending.originals.extend(sent);
-        pending.is_upstream_alias =
-            !self.is_for_local_name() && pending.aliases == self.aliases + 1;
         pending.may_follow_up = self.may_follow_up;
         pending
     }

@@ -18,7 +18,7 @@ use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
 use crate::pipeline::{blocked, handle, outcome, received, relay, writer};
-use crate::{QueryEvent, ResponseVerdict, RuntimeServerBlock, pipeline};
+use crate::{ForwardPolicy, QueryEvent, ResponseVerdict, RuntimeServerBlock, pipeline};
 
 /// The details of a pending query's response that metrics and logs need.
 struct ResponseSummary<'a> {
@@ -286,10 +286,13 @@ impl PendingQuery {
         ForwardAnswer { message, ede, .. }: &mut ForwardAnswer,
         out: &mut Vec<u8>,
     ) -> QueryOutcome {
-        match self.check_response(query, message) {
-            ResponseVerdict::Pass => {}
-            ResponseVerdict::LimitTtl(max_ttl) => message.map_ttls(|ttl| ttl.min(max_ttl)),
-            ResponseVerdict::Block(blocked) => return blocked::write(out, query, params, blocked),
+        let policy = self.block.forward_policy();
+        match policy.map(|policy| self.check_response(policy, query, message)) {
+            None | Some(ResponseVerdict::Pass) => {}
+            Some(ResponseVerdict::LimitTtl(max_ttl)) => message.map_ttls(|ttl| ttl.min(max_ttl)),
+            Some(ResponseVerdict::Block(blocked)) => {
+                return blocked::write(out, query, params, blocked);
+            }
         }
         let rcode = if self.chain.is_empty() {
             relay::write(out, query, params, message, *ede)
@@ -300,13 +303,20 @@ impl PendingQuery {
     }
 
     /// Applies the forward policy to a response, unless the response is for a local name.
-    fn check_response(&self, query: &Query<'_>, response: &Message) -> ResponseVerdict {
-        let policy = self.block.forward_policy();
-        let Some(policy) = policy.filter(|_| !self.is_for_local_name()) else {
+    pub(super) fn check_response(
+        &self,
+        policy: &dyn ForwardPolicy,
+        query: &Query<'_>,
+        response: &mut Message,
+    ) -> ResponseVerdict {
+        if self.is_for_local_name() {
             return ResponseVerdict::Pass;
-        };
-        let received = self.received();
-        let request = received.request(query);
+        }
+        let aliased = self.upstream_alias.as_ref().and_then(|alias| {
+            response.set_from_zone_upstream(alias.is_from_zone_upstream);
+            Query::read(&alias.query).ok()
+        });
+        let request = self.received().request(aliased.as_ref().unwrap_or(query));
         // A list may have loaded while the query waited for its upstream.
         match policy.check_query(&request) {
             Some(blocked) => ResponseVerdict::Block(blocked),
@@ -316,7 +326,7 @@ impl PendingQuery {
 
     /// Returns whether the query serves a local name, for example as the target of a local CNAME.
     pub(super) fn is_for_local_name(&self) -> bool {
-        (self.aliases > 0 && !self.is_upstream_alias)
+        (self.aliases > 0 && self.upstream_alias.is_none())
             || self.target.is_some()
             || self.delayed.is_some()
     }
