@@ -248,8 +248,8 @@ pub async fn supervise(
 
 /// Reports that a task has failed, until the future is dropped.
 pub async fn report_stopped(target: Arc<FileMonitorConfig>, error: FileTaskError) {
-    // Without the record table, the process is ending.
-    if matches!(error, FileTaskError::NoTable) {
+    // Without a receiver, the process is ending.
+    if matches!(error, FileTaskError::NoReceiver) {
         return;
     }
     let (reporter, paths) = (ProblemReporter::new(), subject(&target));

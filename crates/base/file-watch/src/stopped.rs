@@ -5,9 +5,9 @@ use tokio::task;
 /// The reason why a file task has stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum FileTaskError {
-    /// The channel to the record table is closed.
-    #[error("the record table has shut down")]
-    NoTable,
+    /// The channel for the contents of the files is closed.
+    #[error("the receiver of the files has shut down")]
+    NoReceiver,
     /// A job on the blocking pool panicked or was cancelled.
     #[error("reading the files was interrupted")]
     Interrupted(#[source] task::JoinError),

@@ -1,4 +1,4 @@
-//! Prevents a periodically read file from being used while it is half written.
+//! Watches one path for a caller that reads the file itself.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use crate::blocking::blocking;
 use crate::watch::PathWatcher;
 use crate::watch_paths::WatchPaths;
 
-/// An inotify watch that detects whether a program is in the middle of writing one file in place.
+/// An inotify watch on one path. It reports changes, and detects whether a program is in the middle
+/// of writing the file in place.
 #[derive(Debug)]
 pub struct FileWriteWatch {
     path: Arc<Path>,
@@ -37,8 +38,8 @@ impl FileWriteWatch {
         (!self.is_written().await).then_some(result)
     }
 
-    /// Waits until the file may have changed since the last call of [`Self::unless_written`]. If
-    /// inotify is unavailable, this never returns, so the caller must also poll.
+    /// Waits until the file may have changed. If inotify is unavailable, this never returns, so the
+    /// caller must also poll.
     pub async fn changed(&self) {
         self.watcher.changed().await;
     }

@@ -136,8 +136,11 @@ impl EngineWatcher {
                 Ok(never) => match never {},
             };
             self.on_connection_lost(&error);
-            if let (None, Some(path)) = (&watch, self.config.endpoint.socket_path()) {
-                watch = Some(SocketWatch::new(path).await);
+            if let (None, Some(path)) = (&watch, config.endpoint.socket_path()) {
+                let Ok(started) = self.drive(SocketWatch::new(path)).await else {
+                    return;
+                };
+                watch = Some(started);
             }
             if self.wait_to_retry(watch.as_mut()).await.is_err() {
                 return;

@@ -87,7 +87,7 @@ impl FileRecordSink {
         }
         let batch = RecordChangeBatch { changes, published };
         let sent = self.changes.send(batch).await;
-        sent.map_err(|_| FileTaskError::NoTable)
+        sent.map_err(|_| FileTaskError::NoReceiver)
     }
 }
 
