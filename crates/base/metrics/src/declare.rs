@@ -11,7 +11,8 @@ use prometheus::{
 ///
 /// A field's declaration has the name and the help text, then the labels of a vector, then the
 /// buckets of a histogram. A field without a declaration gets its default value, and one with
-/// [`Nested`] is another such struct.
+/// [`Nested`] is another such struct. A vector of any other kind is declared by an expression that
+/// creates it.
 ///
 /// ```
 /// use prometheus::{IntCounter, IntGaugeVec, Registry};

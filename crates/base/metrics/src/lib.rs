@@ -1,7 +1,7 @@
 //! Declares Prometheus metrics.
 //!
-//! [`metrics!`] declares a struct of metrics and registers them. The other types keep gauges right
-//! while directives come and go.
+//! [`metrics!`] declares a struct of metrics and registers them. The other types remove or adjust
+//! gauges when a directive stops.
 
 #![forbid(unsafe_code)]
 

@@ -42,6 +42,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use portolan_metrics::gauge_value;
 use prometheus::IntGauge;
 use socket2::Socket;
 use thiserror::Error;
@@ -376,7 +377,7 @@ impl AdminServer {
     fn publish_state(&self) {
         self.polled
             .send_replace(self.addresses(EndpointKind::Health));
-        let waiting = i64::try_from(self.waiting.len()).unwrap_or(i64::MAX);
+        let waiting = gauge_value(self.waiting.len());
         self.waiting_count.set(waiting);
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_metrics::gauge_value;
 use portolan_proto::Name;
 use portolan_table::{
     DesiredRecord, DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate,
@@ -214,12 +215,11 @@ impl DockerRecordSink {
             let was_connected = std::mem::replace(before, is_connected);
             was_connected != is_connected
         });
-        let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         let share = EngineGaugeContribution {
             connected: i64::from(is_connected),
-            containers: number(inventory.container_count()),
-            names: number(inventory.name_count()),
-            mislabeled: number(inventory.mislabeled_count()),
+            containers: gauge_value(inventory.container_count()),
+            names: gauge_value(inventory.name_count()),
+            mislabeled: gauge_value(inventory.mislabeled_count()),
             uses_host: inventory.uses_host(),
         };
         self.apply_contribution(share);

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_metrics::gauge_value;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Rrset;
 use portolan_server::ZoneFeedContent;
@@ -289,12 +290,8 @@ impl ZoneWriter {
         }
         let (totals, metrics) = (records.totals, &self.zone.metrics);
         drop(records);
-        metrics
-            .records
-            .set(i64::try_from(totals.records).unwrap_or(i64::MAX));
-        metrics
-            .bytes
-            .set(i64::try_from(totals.bytes).unwrap_or(i64::MAX));
+        metrics.records.set(gauge_value(totals.records));
+        metrics.bytes.set(gauge_value(totals.bytes));
         if totals != totals_before {
             self.problems.replace(problems::ZONE_FULL, None);
         }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use portolan_metrics::gauge_value;
 use tokio_util::sync::CancellationToken;
 
 use crate::{ClientLimits, ListenAddr, ServerMetrics};
@@ -219,9 +220,7 @@ impl ConnectionRegistry {
 
     /// Updates the gauge of open connections.
     fn update_gauge(&self, open: &BTreeMap<u64, ConnectionEntry>) {
-        self.families
-            .connections
-            .set(i64::try_from(open.len()).unwrap_or(i64::MAX));
+        self.families.connections.set(gauge_value(open.len()));
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use portolan_forward::UnfinishedQuery;
+use portolan_metrics::gauge_value;
 use tokio::runtime::{EnterGuard, Handle};
 use tokio_util::task::TaskTracker;
 
@@ -175,7 +176,7 @@ impl PendingQueryGaugeGuard {
 
     /// Changes this guard's contribution to `count`.
     pub(crate) fn set(&mut self, count: usize) {
-        let count = i64::try_from(count).unwrap_or(i64::MAX);
+        let count = gauge_value(count);
         let before = std::mem::replace(&mut self.count, count);
         if count != before {
             self.gauge.add(count - before);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use portolan_metrics::gauge_value;
 use portolan_proto::{Name, Rdata};
 use portolan_table::{DesiredRecord, DesiredRecordsBySource, PublishPrecedence};
 
@@ -144,14 +145,13 @@ impl<P: DnsProvider> Publisher<P> {
     /// Updates the publisher's Prometheus gauges from the status and the schedule of its zones.
     pub(super) fn gauge(&mut self) {
         let publisher = &*self.config.name;
-        let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         let names = || {
             self.zones
                 .iter()
                 .flat_map(|zone| zone.report.names.values())
         };
         for state in NamePublishStatusKind::ALL {
-            let count = number(names().filter(|entry| entry.state == state).count());
+            let count = gauge_value(names().filter(|entry| entry.state == state).count());
             let gauge = &self.families.records;
             gauge
                 .with_label_values(&[publisher, &state.to_string()])
@@ -176,7 +176,7 @@ impl<P: DnsProvider> Publisher<P> {
         let oldest = successes.min().flatten();
         let oldest = oldest.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         if let Some(oldest) = oldest {
-            let seconds = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
+            let seconds = gauge_value(oldest.as_secs());
             let gauge = &self.families.success;
             gauge.with_label_values(&[publisher]).set(seconds);
         } else {
