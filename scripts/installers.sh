@@ -22,6 +22,9 @@ say() { printf '== %s\n' "$*"; }
 
 has() { command -v "$1" >/dev/null; }
 
+# Returns whether a program is there and, if a version is given, is at least that new.
+has_version() { has "$1" && { [ -z "$2" ] || is_at_most "$2" "$("$1" --version | awk 'NR == 1 { print $2 }')"; }; }
+
 as_root() {
     if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo --preserve-env=http_proxy,https_proxy,no_proxy "$@"; fi
 }
@@ -160,7 +163,7 @@ link_program() {
 #
 #   rust_program PROGRAM [VERSION PYPI_PACKAGE]
 rust_program() {
-    if has "$1" && is_at_most "${2:-0}" "$("$1" --version | awk 'NR == 1 { print $2 }')"; then return; fi
+    if has_version "$1" "${2:-}"; then return; fi
     say "Installing $1 into $cargo_programs"
     if conda_program "$1" "$1${2:+>=$2}" "$cargo_programs" 2>/dev/null; then return; fi
     if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3>=$2"; then
