@@ -86,8 +86,9 @@ fn dependencies_upwards_and_between_plugins_are_found() {
     let members = [
         member("base", "proto", &[]),
         member("core", "server", &["proto", "files"]),
-        member("plugins", "files", &["server", "basic"]),
-        member("plugins", "basic", &["files"]),
+        member("plugins", "files", &["server", "wan"]),
+        member("plugins", "publish", &["wan"]),
+        member("plugins", "wan", &[]),
     ];
-    assert_eq!(violations(&members), ["server -> files", "files -> basic"]);
+    assert_eq!(violations(&members), ["server -> files", "files -> wan"]);
 }
