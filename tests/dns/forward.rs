@@ -1,7 +1,7 @@
 //! Tests of the `forward` directive with healthy and failing upstreams.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
@@ -9,7 +9,7 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::{self, Query};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::free_address;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, median_limit, pause, time_limit};
 
@@ -26,11 +26,6 @@ fn server(upstreams: &[SocketAddr]) -> anyhow::Result<TestServer> {
         upstreams.join(" ")
     );
     TestServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
-}
-
-/// Returns a loopback address with no listener.
-fn closed_port() -> SocketAddr {
-    SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
 /// Returns a query whose name is unique to `number`.
@@ -139,7 +134,7 @@ fn upstream_rcode_is_relayed_to_the_client() -> anyhow::Result<()> {
 
 #[test]
 fn without_upstreams_local_names_are_answered_and_others_fail() -> anyhow::Result<()> {
-    let server = server(&[closed_port(), closed_port()])?;
+    let server = server(&[free_address(), free_address()])?;
     for client in server.both() {
         let response = client.send_query(&nth(1).edns(1232))?;
         assert_eq!(rcode(&response), ResponseCode::ServFail);
@@ -193,7 +188,7 @@ fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<(
 
 #[test]
 fn an_upstream_that_comes_back_is_used_again() -> anyhow::Result<()> {
-    let addr = closed_port();
+    let addr = free_address();
     let server = server(&[addr])?;
     assert_eq!(
         rcode(&server.udp().send_query(&nth(0))?),

@@ -1,7 +1,6 @@
 //! Tests of the problems reported for failing or unresolved upstreams and for refused clients.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +10,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::process::{Signal, free_address};
 use portolan_testkit::program::{self, require};
 use portolan_testkit::servers;
 use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
@@ -80,7 +79,7 @@ fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Re
 
 #[test]
 fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
-    let (gone, good) = (unused_address(), ScriptedUpstream::answering(60)?);
+    let (gone, good) = (free_address(), ScriptedUpstream::answering(60)?);
     let site = start(&format!(
         "forward . {gone} {} {{\n policy sequential\n}}",
         good.addr()
@@ -96,7 +95,7 @@ fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
 
 #[test]
 fn a_zone_without_an_upstream_is_named_while_other_zones_work() -> anyhow::Result<()> {
-    let (gone, good) = (unused_address(), ScriptedUpstream::answering(60)?);
+    let (gone, good) = (free_address(), ScriptedUpstream::answering(60)?);
     let site = start(&format!(
         "forward corp.example {gone}\nforward . {}",
         good.addr()
@@ -148,7 +147,7 @@ fn each_tls_failure_has_its_own_remedy() -> anyhow::Result<()> {
 
 #[test]
 fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow::Result<()> {
-    let (resolver, upstream) = (unused_address(), ScriptedUpstream::answering(60)?);
+    let (resolver, upstream) = (free_address(), ScriptedUpstream::answering(60)?);
     let port = upstream.addr().port();
     let site = start(&format!(
         "hosts {{\n 192.0.2.7 nas.example.org\n fallthrough\n}}\n\
@@ -218,7 +217,7 @@ fn a_loop_is_a_problem_until_the_upstream_is_replaced() -> anyhow::Result<()> {
 
 #[test]
 fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Result<()> {
-    let router = unused_address();
+    let router = free_address();
     let site = start(&format!("forward . {router}"))?;
     // dnsmasq repeats a query after SERVFAIL, so each marker comes back twice.
     let dnsmasq = servers::dnsmasq()
@@ -358,10 +357,6 @@ fn ensure_down(site: &TestServer, count: usize) -> anyhow::Result<()> {
     let status = api_get(site, "status")?;
     ensure!(status["upstreams_down"] == count, "{status:#}");
     Ok(())
-}
-
-fn unused_address() -> SocketAddr {
-    SocketAddr::from(([127, 0, 0, 1], free_port()))
 }
 
 /// Starts an upstream that answers everything with `rcode` while the flag is set.

@@ -1,6 +1,6 @@
 //! A TLS proxy for fake servers, and valid and invalid test certificates.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -157,20 +157,13 @@ impl PemIdentity {
 }
 
 impl TlsFront {
-    /// Starts a proxy for `backend` on an ephemeral loopback port.
+    /// Starts a proxy for `backend` on a free loopback port.
     ///
     /// # Errors
     ///
     /// Fails if the identity is invalid or no port is free.
     pub async fn start(identity: &PemIdentity, backend: SocketAddr) -> anyhow::Result<Self> {
-        // The system chooses a port that is free for TCP, which another process may use for UDP.
-        let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        for _ in 0..10 {
-            if let Ok(front) = Self::start_at(any_port, identity, backend).await {
-                return Ok(front);
-            }
-        }
-        Self::start_at(any_port, identity, backend).await
+        Self::start_at(crate::process::free_address(), identity, backend).await
     }
 
     /// Starts a proxy for `backend` at `addr`.

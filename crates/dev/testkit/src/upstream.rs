@@ -10,7 +10,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
 pub use incomplete::{INCOMPLETE_RESPONSES, LabeledScript};
 use parking_lot::Mutex;
 use portolan_proto::{Flags, OPTION_TCP_KEEPALIVE, Qname, Query, Rtype};
@@ -20,8 +19,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-/// The number of attempts to find a port that is free for both UDP and TCP.
-const BIND_ATTEMPTS: usize = 50;
+use crate::process::free_address;
 
 /// A DNS server whose responses are scripted by a test. It stops when dropped.
 #[derive(Debug)]
@@ -93,7 +91,7 @@ struct TrafficLog {
 }
 
 impl FakeUpstream {
-    /// Starts a server on an ephemeral loopback port.
+    /// Starts a server on a free loopback port.
     ///
     /// # Errors
     ///
@@ -101,18 +99,7 @@ impl FakeUpstream {
     pub async fn start(
         script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
-        let mut attempt = 0;
-        loop {
-            let udp = UdpSocket::bind(("127.0.0.1", 0)).await?;
-            let addr = udp.local_addr()?;
-            match TcpListener::bind(addr).await {
-                Ok(tcp) => return Ok(Self::run(udp, Some(tcp), addr, Arc::new(script))),
-                Err(error) if attempt == BIND_ATTEMPTS => {
-                    return Err(error).context("no port is free for UDP and TCP");
-                }
-                Err(_) => attempt += 1,
-            }
-        }
+        Self::start_at(free_address(), script).await
     }
 
     /// Starts a server at `addr`, for example to replace one that was stopped.
@@ -137,7 +124,7 @@ impl FakeUpstream {
     pub async fn start_udp_only(
         script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
-        let udp = UdpSocket::bind(("127.0.0.1", 0)).await?;
+        let udp = UdpSocket::bind(free_address()).await?;
         let addr = udp.local_addr()?;
         Ok(Self::run(udp, None, addr, Arc::new(script)))
     }
