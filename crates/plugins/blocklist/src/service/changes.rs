@@ -100,6 +100,8 @@ impl BlocklistService {
         let keys = match parse_client(client)? {
             Some(client) => vec![pause_key(Some(&client))],
             None => {
+                // A pause may have arrived from another member a moment ago.
+                self.apply_settings();
                 let overrides = self.0.overrides.current.load();
                 let pauses = overrides.pauses.iter();
                 pauses.map(|it| pause_key(it.client.as_ref())).collect()
@@ -152,5 +154,64 @@ fn parse_client(client: Option<&str>) -> Result<Option<ClientPattern>, BlockChan
 impl From<SettingsError> for BlockChangeError {
     fn from(error: SettingsError) -> Self {
         Self::Storage(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use portolan_forward::{ForwardContext, ForwardMetrics, Resolver};
+    use portolan_state::{SharedSettings, StateDirectory};
+    use prometheus::Registry;
+    use tokio::runtime::Handle;
+    use tokio_util::sync::CancellationToken;
+    use tokio_util::task::TaskTracker;
+
+    use super::*;
+    use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan};
+
+    #[tokio::test]
+    async fn resume_ends_a_pause_that_has_just_arrived_from_another_member() {
+        let settings = SharedSettings::new(StateDirectory::new(None));
+        let service = service_that_does_not_follow(settings.clone());
+        let pause = SettingChange {
+            key: pause_key(None),
+            value: PAUSE_VALUE.to_owned(),
+            lifetime: Some(MAX_PAUSE),
+            author: "root".to_owned(),
+        };
+        settings.set(pause).await.unwrap();
+
+        assert_eq!(service.resume(None, "root").await, Ok(true));
+        assert!(service.pauses().is_empty());
+    }
+
+    /// Returns a configured service without the task that notices changes of `settings`.
+    fn service_that_does_not_follow(settings: SharedSettings) -> BlocklistService {
+        let (registry, tasks, stop) = (
+            Registry::new(),
+            TaskTracker::new(),
+            CancellationToken::new(),
+        );
+        let metrics = ForwardMetrics::register(&registry).unwrap();
+        let context = ForwardContext::new(tasks.clone(), stop.clone(), metrics);
+        let upstreams = BlockUpstreams {
+            resolver: Resolver::new(None, Vec::new(), &context),
+            runtime: Handle::current(),
+        };
+        let dependencies = BlocklistDependencies {
+            state_directory: StateDirectory::new(None),
+            settings,
+            clients: Default::default(),
+            memory_limit: u64::MAX,
+            tasks,
+            stop,
+        };
+        let service = BlocklistService::new(dependencies, &registry).unwrap();
+        let mut plan = BlocklistPlan::default();
+        service.add_block(&mut plan, 0, &[], upstreams);
+        service.0.active.store(Arc::new(plan));
+        service
     }
 }
