@@ -174,6 +174,7 @@ mod tests {
     #[tokio::test]
     async fn resume_ends_a_pause_that_has_just_arrived_from_another_member() {
         let settings = SharedSettings::new(StateDirectory::new(None));
+        settings.open().await;
         let service = service_that_does_not_follow(settings.clone());
         let pause = SettingChange {
             key: pause_key(None),
