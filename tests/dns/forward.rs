@@ -9,7 +9,7 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::{self, Query};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::free_address;
+use portolan_testkit::servers::free_address;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, median_limit, pause, time_limit};
 

@@ -309,12 +309,6 @@ pub fn free_port() -> u16 {
     panic!("no port is free for UDP and TCP");
 }
 
-/// Returns the loopback address with a [`free_port`]. A server can stop there and start again, and
-/// nothing else listens there meanwhile.
-pub fn free_address() -> SocketAddr {
-    (Ipv4Addr::LOCALHOST, free_port()).into()
-}
-
 /// Reserves a port against other tests until this process exits, by binding an abstract Unix socket
 /// named after it.
 fn reserve(port: u16) -> std::io::Result<()> {

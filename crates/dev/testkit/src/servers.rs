@@ -159,7 +159,8 @@ impl ServerBuilder {
     }
 }
 
-/// Returns a free loopback address, for a server whose peers are configured before it starts.
+/// Returns a free loopback address, for a server whose peers are configured before it starts. A
+/// server can also stop there and start again, because no other test takes the port.
 pub fn free_address() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }

@@ -163,7 +163,7 @@ impl TlsFront {
     ///
     /// Fails if the identity is invalid or no port is free.
     pub async fn start(identity: &PemIdentity, backend: SocketAddr) -> anyhow::Result<Self> {
-        Self::start_at(crate::process::free_address(), identity, backend).await
+        Self::start_at(crate::servers::free_address(), identity, backend).await
     }
 
     /// Starts a proxy for `backend` at `addr`.

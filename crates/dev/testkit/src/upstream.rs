@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::process::free_address;
+use crate::servers::free_address;
 
 /// A DNS server whose responses are scripted by a test. It stops when dropped.
 #[derive(Debug)]
