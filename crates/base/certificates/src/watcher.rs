@@ -8,8 +8,9 @@ use std::sync::{Arc, Once, Weak};
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
+use portolan_metrics::Metric as _;
 use portolan_problems::ProblemReporter;
-use prometheus::{GaugeVec, Opts, Registry};
+use prometheus::{GaugeVec, Registry};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -52,12 +53,9 @@ impl CertificateWatcher {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> prometheus::Result<Arc<Self>> {
-        let opts = Opts::new(
-            "portolan_tls_certificate_expiry_seconds",
-            "Time until a certificate expires; 0 if it has expired.",
-        );
-        let expiry = GaugeVec::new(opts, &["name"])?;
-        registry.register(Box::new(expiry.clone()))?;
+        let name = "portolan_tls_certificate_expiry_seconds";
+        let help = "Time until a certificate expires; 0 if it has expired.";
+        let expiry = GaugeVec::declare(registry, (name, help, ["name"]))?;
         Ok(Arc::new(Self {
             stores: Mutex::default(),
             key_files: Mutex::default(),

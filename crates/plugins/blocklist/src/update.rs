@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use portolan_client::Backoff;
+use portolan_metrics::gauge_value;
 use portolan_problems::ProblemReporter;
 use portolan_server::BlockedResponse;
 use portolan_state::StateDirectory;
@@ -78,11 +79,9 @@ impl ListUpdater {
             (progress.text, progress.skipped_lines) = (text, skipped);
         }
         self.list.publish(parsed.rules);
-        let (metrics, gauge) = (&self.list.metrics, |count| {
-            i64::try_from(count).unwrap_or(i64::MAX)
-        });
-        metrics.rules.set(gauge(rules));
-        metrics.skipped_lines.set(gauge(skipped));
+        let metrics = &self.list.metrics;
+        metrics.rules.set(gauge_value(rules));
+        metrics.skipped_lines.set(gauge_value(skipped));
         for example in parsed.examples {
             let (line, text) = (example.line.number, example.line.text);
             let reason = example.reason.to_string();

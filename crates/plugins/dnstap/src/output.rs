@@ -9,6 +9,7 @@ use std::{io, mem};
 
 use parking_lot::Mutex;
 use portolan_client::{Backoff, ServerEndpoint};
+use portolan_metrics::Metric as _;
 use portolan_problems::ProblemReporter;
 use prometheus::{IntCounter, Registry};
 use tokio::sync::Notify;
@@ -91,11 +92,8 @@ impl DnstapOutputs {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> prometheus::Result<Self> {
-        let dropped = IntCounter::new(
-            "portolan_dnstap_dropped_total",
-            "Queries that were not written to a dnstap destination.",
-        )?;
-        registry.register(Box::new(dropped.clone()))?;
+        let help = "Queries that were not written to a dnstap destination.";
+        let dropped = IntCounter::declare(registry, ("portolan_dnstap_dropped_total", help))?;
         Ok(Self {
             open: BTreeMap::new(),
             dropped,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use portolan_clients::ClientDirectory;
+use portolan_metrics::gauge_value;
 use portolan_proto::Name;
 use prometheus::IntGauge;
 use tokio::sync::mpsc::error::TryRecvError;
@@ -239,9 +240,7 @@ impl RecordCollector {
         self.history.expire(now_us / 1_000);
         let (entries, bytes) = (self.history.entry_count(), self.history.size());
         let links = &self.links;
-        links
-            .entries_gauge
-            .set(entries.try_into().unwrap_or(i64::MAX));
-        links.bytes_gauge.set(bytes.try_into().unwrap_or(i64::MAX));
+        links.entries_gauge.set(gauge_value(entries));
+        links.bytes_gauge.set(gauge_value(bytes));
     }
 }
