@@ -58,7 +58,7 @@ pub(crate) struct FileReloadPlan {
 pub struct PathError {
     /// The path that has the error.
     pub path: Arc<str>,
-    /// What is wrong with the path.
+    /// The reason why the path cannot be loaded.
     pub kind: PathErrorKind,
     /// Whether content that was read from the path earlier is still served.
     pub has_old_content: bool,

@@ -71,7 +71,7 @@ pub(crate) struct OriginalQuery {
 #[derive(Clone, Debug)]
 struct UpstreamAlias {
     query: Vec<u8>,
-    /// The mark of the answer with the CNAME.
+    /// Whether the CNAME came from the upstream of one zone, and not of all names.
     is_from_zone_upstream: bool,
 }
 

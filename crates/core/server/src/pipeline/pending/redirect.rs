@@ -52,7 +52,7 @@ impl PendingQuery {
             }))
         };
         if aliases::is_answered_by_cname(query.qtype)
-            || self.would_block(&query, to_message(&reply))
+            || self.would_block(&query, || to_message(&reply))
         {
             return with(&reply);
         }
@@ -120,10 +120,11 @@ impl PendingQuery {
         }
     }
 
-    /// Returns whether the forward policy blocks `response`, without counting that.
-    fn would_block(&self, query: &Query<'_>, mut response: Message) -> bool {
+    /// Returns whether the forward policy blocks a response, without counting that. The response
+    /// is built only if there is a policy.
+    fn would_block(&self, query: &Query<'_>, response: impl FnOnce() -> Message) -> bool {
         self.block.forward_policy().is_some_and(|policy| {
-            let verdict = self.check_response(&*policy.without_metrics(), query, &mut response);
+            let verdict = self.check_response(&*policy.without_metrics(), query, &mut response());
             matches!(verdict, ResponseVerdict::Block(_))
         })
     }
