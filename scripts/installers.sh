@@ -166,11 +166,11 @@ rust_program() {
     if has_version "$1" "${2:-}"; then return; fi
     say "Installing $1 into $cargo_programs"
     if conda_program "$1" "$1${2:+>=$2}" "$cargo_programs" 2>/dev/null; then return; fi
-    if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3>=$2"; then
-        install -D "$scratch/pip-$1/bin/$1" "$cargo_programs/$1"
-    else
-        cargo install --locked --force --quiet --debug --config profile.dev.debug=false "$1"
+    if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3>=$2" &&
+        install -D "$scratch/pip-$1/bin/$1" "$cargo_programs/$1"; then
+        return
     fi
+    cargo install --locked --force --quiet --debug --config profile.dev.debug=false "$1"
 }
 
 # Returns whether Rust is as new as Cargo.toml asks for.
