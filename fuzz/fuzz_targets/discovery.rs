@@ -4,7 +4,7 @@
 
 #[path = "../checks/discovery.rs"]
 mod discovery;
-#[path = "../../crates/plugins/cluster/src/discovery/packet.rs"]
+#[path = "../../crates/builtin/cluster/src/discovery/packet.rs"]
 mod packet;
 
 use libfuzzer_sys::fuzz_target;

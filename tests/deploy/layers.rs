@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// The folders of `crates/`, lowest first. Nothing in the server may depend on `dev`.
-const GROUPS: [&str; 5] = ["base", "core", "plugins", "app", "dev"];
+const GROUPS: [&str; 6] = ["base", "core", "builtin", "app", "plugins", "dev"];
 
 /// The plugins that build on other plugins. All others are independent of each other.
 const BETWEEN_PLUGINS: &[(&str, &str)] = &[

@@ -230,9 +230,9 @@ fn every_variable_is_tested_and_documented() -> std::io::Result<()> {
     for parsers in [
         "app/config/src",
         "base/corefile/src",
-        "plugins/cluster/src/directive",
-        "plugins/docker/src/directive",
-        "plugins/files/src",
+        "builtin/cluster/src/directive",
+        "builtin/docker/src/directive",
+        "builtin/files/src",
         "plugins/publish/src/setup",
     ] {
         sources += &read(&root.join("../..").join(parsers), "rs")?;
