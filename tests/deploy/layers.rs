@@ -8,12 +8,8 @@ use std::path::Path;
 /// The folders of `crates/`, lowest first. Nothing in the server may depend on `dev`.
 const GROUPS: [&str; 6] = ["base", "core", "builtin", "app", "plugins", "dev"];
 
-/// The plugins that build on other plugins. All others are independent of each other.
-const BETWEEN_PLUGINS: &[(&str, &str)] = &[
-    ("authority", "cluster"),
-    ("authority", "kubernetes"),
-    ("publish", "wan"),
-];
+/// The built-in features that build on each other. All others are independent, and so are plugins.
+const BETWEEN_FEATURES: &[(&str, &str)] = &[("authority", "cluster"), ("authority", "kubernetes")];
 
 /// A crate of the workspace.
 pub(super) struct Member {
@@ -57,10 +53,10 @@ fn violations(members: &[Member]) -> Vec<String> {
     let mut found = Vec::new();
     for user in members {
         for used in user.dependencies.iter().map(|name| by_name[&**name]) {
-            let is_allowed = if user.group == "plugins" && used.group == "plugins" {
-                BETWEEN_PLUGINS.contains(&(&*user.name, &*used.name))
-            } else {
-                layer(used) <= layer(user)
+            let is_allowed = match (&*user.group, &*used.group) {
+                ("builtin", "builtin") => BETWEEN_FEATURES.contains(&(&*user.name, &*used.name)),
+                ("plugins", "plugins") => user.name == "plugin-list",
+                _ => layer(used) <= layer(user),
             };
             if !is_allowed {
                 found.push(format!("{} -> {}", user.name, used.name));
@@ -86,9 +82,20 @@ fn dependencies_upwards_and_between_plugins_are_found() {
     let members = [
         member("base", "proto", &[]),
         member("core", "server", &["proto", "files"]),
-        member("plugins", "files", &["server", "wan"]),
-        member("plugins", "publish", &["wan"]),
-        member("plugins", "wan", &[]),
+        member("builtin", "files", &["server", "wan"]),
+        member("builtin", "wan", &[]),
+        member("app", "daemon", &["files", "etcd"]),
+        member("plugins", "etcd", &["daemon"]),
+        member("plugins", "publish", &["wan", "etcd"]),
+        member("plugins", "plugin-list", &["etcd", "publish"]),
     ];
-    assert_eq!(violations(&members), ["server -> files", "files -> wan"]);
+    assert_eq!(
+        violations(&members),
+        [
+            "server -> files",
+            "files -> wan",
+            "daemon -> etcd",
+            "publish -> etcd"
+        ]
+    );
 }

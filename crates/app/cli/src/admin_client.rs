@@ -26,7 +26,7 @@ const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The address at which commands reach the admin API of a running server.
 #[derive(Debug)]
-pub(crate) enum AdminApiAddress {
+pub enum AdminApiAddress {
     /// An abstract Unix socket on this host, by name.
     Socket(String),
     /// A TCP endpoint.
@@ -60,7 +60,7 @@ pub(crate) struct ServerUnreachableError(String);
 /// The error for a request that the server does not allow from this user or host.
 #[derive(Debug, thiserror::Error)]
 #[error("the server at {server} refused the request: {detail}")]
-pub(crate) struct RequestRefusedError {
+pub struct RequestRefusedError {
     server: String,
     detail: String,
 }
@@ -75,7 +75,7 @@ impl HealthAddressArgs {
 impl AdminApiAddress {
     /// Selects the server to contact: the one given by `at` or `PORTOLAN_AT`, otherwise the one
     /// running on this host, otherwise the health endpoint in the configuration.
-    pub(crate) fn find(options: &ServerOptions, at: Option<&str>) -> anyhow::Result<Self> {
+    pub fn find(options: &ServerOptions, at: Option<&str>) -> anyhow::Result<Self> {
         if let Some(named) = Self::named(at) {
             return Ok(named);
         }
@@ -89,7 +89,7 @@ impl AdminApiAddress {
     }
 
     /// Returns the server given by `at` or by `PORTOLAN_AT`, if any.
-    pub(crate) fn named(at: Option<&str>) -> Option<Self> {
+    pub fn named(at: Option<&str>) -> Option<Self> {
         let variable = std::env::var("PORTOLAN_AT").ok();
         let variable = variable.filter(|value| !value.is_empty());
         let at = at.map(str::to_owned).or(variable)?;
@@ -103,17 +103,17 @@ impl AdminApiAddress {
     }
 
     /// Sends a GET request for `path` and returns the response body.
-    pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
+    pub fn get(&self, path: &str) -> anyhow::Result<String> {
         self.request(RouteMethod::Get, path)
     }
 
     /// Sends a request and returns the response body.
-    pub(crate) fn request(&self, method: RouteMethod, path: &str) -> anyhow::Result<String> {
+    pub fn request(&self, method: RouteMethod, path: &str) -> anyhow::Result<String> {
         self.request_with_body(method, path, "")
     }
 
     /// Sends a request with a JSON body, and returns the response body.
-    pub(crate) fn request_with_body(
+    pub fn request_with_body(
         &self,
         method: RouteMethod,
         path: &str,
@@ -162,7 +162,7 @@ pub(crate) fn send_request(
 /// Like [`send_request`], but if no address is given and the health endpoint is unreachable, falls
 /// back to the Unix socket for the configuration's port. It never uses another server's socket,
 /// because a request may change state.
-pub(crate) fn send_request_with_fallback(
+pub fn send_request_with_fallback(
     options: &ServerOptions,
     address: Option<&str>,
     method: RouteMethod,

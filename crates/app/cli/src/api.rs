@@ -14,18 +14,18 @@ use crate::terminal::{is_plain, print};
 
 /// The arguments that select a running server and the output format.
 #[derive(Debug, clap::Args)]
-pub(crate) struct ServerConnectionArgs {
+pub struct ServerConnectionArgs {
     /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
     /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
     #[arg(long, value_name = "SERVER")]
-    pub(crate) at: Option<String>,
+    pub at: Option<String>,
     /// Print JSON
     #[arg(long)]
-    pub(crate) json: bool,
+    pub json: bool,
 }
 
 /// Sends a `GET` request for `path` to the selected server, and returns the body.
-pub(crate) fn fetch(
+pub fn fetch(
     options: &ServerOptions,
     server: &ServerConnectionArgs,
     path: &str,
@@ -34,7 +34,7 @@ pub(crate) fn fetch(
 }
 
 /// Sends a `POST` request for `path` to the selected server, and returns the body.
-pub(crate) fn post(
+pub fn post(
     options: &ServerOptions,
     server: &ServerConnectionArgs,
     path: &str,
@@ -43,13 +43,13 @@ pub(crate) fn post(
 }
 
 /// Parses a JSON response from the server.
-pub(crate) fn parse_response<T: DeserializeOwned>(body: &str) -> anyhow::Result<T> {
+pub fn parse_response<T: DeserializeOwned>(body: &str) -> anyhow::Result<T> {
     serde_json::from_str(body)
         .context("cannot parse the server's response; it may run a different version")
 }
 
 /// Builds an API path with a query string of the parameters that have a value.
-pub(crate) fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> String {
+pub fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> String {
     let given = parameters
         .iter()
         .filter_map(|(key, value)| Some(format!("{key}={}", escaped((*value)?))));
@@ -62,7 +62,7 @@ pub(crate) fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -
 
 /// Prints the raw JSON `body` if `--json` is given, otherwise `lines` with the first one in bold.
 /// Control characters in the lines are escaped, because they may come from untrusted sources.
-pub(crate) fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
+pub fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
     if server.json {
         return print(body);
     }

@@ -1,6 +1,5 @@
 //! The definition of the command line, and the dispatch to its commands.
 
-mod block;
 mod check;
 mod clients;
 pub(crate) mod completions;
@@ -12,9 +11,6 @@ mod health;
 mod import;
 mod members;
 mod pools;
-mod publish;
-mod queries;
-mod record;
 mod records;
 mod status;
 mod top;
@@ -25,12 +21,13 @@ mod wan;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Arg, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{Arg, ArgMatches, Args as _, FromArgMatches as _, Parser, Subcommand};
 use portolan_daemon::ServerOptions;
 
 use crate::api::ServerConnectionArgs;
 use crate::exit::{fail, finish, report};
 use crate::go_flags;
+use crate::plugin::PluginDefinition;
 use crate::terminal::{print, print_error};
 
 /// A DNS server for container hosts.
@@ -41,13 +38,13 @@ use crate::terminal::{print, print_error};
                   Run 'portolan COMMAND --help' for the options of a command."
 )]
 pub(crate) struct Cli {
-    #[command(subcommand)]
-    command: Option<Command>,
     #[command(flatten)]
     options: ServerOptions,
     /// Arguments that are neither a command nor a flag
     #[arg(hide = true, value_name = "ARGUMENT")]
     extra: Vec<String>,
+    #[arg(skip)]
+    matches: ArgMatches,
 }
 
 /// The commands, in the order of the help.
@@ -69,14 +66,8 @@ enum Command {
     Explain(explain::ExplainQueryArgs),
     /// List local records and where they come from (exit code 5 if there are none)
     Records(records::RecordsArgs),
-    /// Change the records of a zone that has `dynupdate`, or export them as a zone file
-    Record(record::RecordArgs),
-    /// Search or clear the log of recent queries (exit code 4 if a member is not cleared)
-    Queries(queries::QueriesArgs),
     /// List the clients that have sent queries, with their names and addresses
     Clients(clients::ClientsArgs),
-    /// Show the block lists (exit code 4 if one is failing), or change rules and pauses
-    Block(block::BlockArgs),
     /// List the upstream servers and their state (exit code 4 if one is down)
     Upstreams(ServerConnectionArgs),
     /// List the pool targets and their health (exit code 4 if one is down)
@@ -92,8 +83,6 @@ enum Command {
     Top(top::TopCommandArgs),
     /// Print a shell completion script
     Completions(completions::CompletionsArgs),
-    /// List or synchronize the names that are published to external DNS providers
-    Publish(publish::PublishArgs),
     /// Print the DS records of signed zones; needs no running server
     #[command(subcommand)]
     Dnssec(dnssec::DnssecAction),
@@ -102,19 +91,27 @@ enum Command {
 }
 
 /// The commands whose work depends on the configuration, so that their help lists `--conf`.
-const CONFIGURED_COMMANDS: [&str; 4] = ["check", "convert", "dnssec", "publish"];
+const CONFIGURED_COMMANDS: [&str; 3] = ["check", "convert", "dnssec"];
 
 /// Returns the definition of the command line. Every command accepts the server options, but
 /// its help lists only those that it needs.
-pub fn definition() -> clap::Command {
-    let root = Cli::command();
+pub fn definition(plugins: &[PluginDefinition]) -> clap::Command {
+    let root = all_commands(plugins);
+    let commands = plugins.iter().flat_map(|plugin| plugin.commands);
+    let configured: Vec<_> = commands
+        .filter(|it| it.reads_config)
+        .map(|it| (it.define)())
+        .collect();
     let globals = root.get_arguments().filter(|arg| arg.is_global_set());
     let globals: Vec<Arg> = globals.cloned().collect();
     root.mut_subcommands(|command| {
         if command.get_name() == "serve" {
             return command;
         }
-        let is_configured = CONFIGURED_COMMANDS.contains(&command.get_name());
+        let is_configured = CONFIGURED_COMMANDS.contains(&command.get_name())
+            || configured
+                .iter()
+                .any(|it| it.get_name() == command.get_name());
         // Clap does not propagate a global argument to a command that has its own copy.
         command.args(globals.iter().map(|arg| {
             let is_file = matches!(arg.get_id().as_str(), "conf" | "config");
@@ -122,6 +119,20 @@ pub fn definition() -> clap::Command {
             arg.hide(!(is_configured && is_file))
         }))
     })
+}
+
+/// Returns the command line with the commands of `plugins`, which the help lists last.
+fn all_commands(plugins: &[PluginDefinition]) -> clap::Command {
+    // The description comes from the type that is added last.
+    let mut root = Cli::augment_args(Command::augment_subcommands(clap::Command::new("portolan")));
+    for command in plugins.iter().flat_map(|plugin| plugin.commands) {
+        let defined = (command.define)();
+        root = match command.parent {
+            Some(parent) => root.mut_subcommand(parent, |parent| parent.subcommand(defined)),
+            None => root.subcommand(defined),
+        };
+    }
+    root
 }
 
 impl Cli {
@@ -132,13 +143,16 @@ impl Cli {
     /// Returns clap's usage error, whose exit code is 2, like that of CoreDNS for an unknown flag.
     pub(crate) fn parse_args(
         args: impl IntoIterator<Item = OsString>,
+        plugins: &[PluginDefinition],
     ) -> Result<Self, clap::Error> {
         let args = go_flags::normalize(args);
-        Self::from_arg_matches(&definition().try_get_matches_from(args)?)
+        let matches = definition(plugins).try_get_matches_from(args)?;
+        let cli = Self::from_arg_matches(&matches)?;
+        Ok(Self { matches, ..cli })
     }
 
     /// Runs the command, and returns the exit code of the process.
-    pub(crate) fn run(&self) -> ExitCode {
+    pub(crate) fn run(&self, plugins: &[PluginDefinition]) -> ExitCode {
         let options = &self.options;
         if !self.extra.is_empty() {
             print_error(&format!(
@@ -157,8 +171,18 @@ impl Cli {
             ));
             return ExitCode::SUCCESS;
         }
-        match self.command.as_ref().unwrap_or(&Command::Serve) {
-            Command::Serve => portolan_daemon::serve(options).unwrap_or_else(|error| fail(&error)),
+        let mut commands = plugins.iter().flat_map(|plugin| plugin.commands);
+        if let Some((command, matches)) =
+            commands.find_map(|it| Some((it, it.find_in(&self.matches)?)))
+        {
+            return finish((command.run)(matches, options));
+        }
+        // The arguments have been validated, so this fails only if there is no command.
+        match &Command::from_arg_matches(&self.matches).unwrap_or(Command::Serve) {
+            Command::Serve => {
+                let factories: Vec<_> = plugins.iter().map(|plugin| plugin.factory).collect();
+                portolan_daemon::serve(options, &factories).unwrap_or_else(|error| fail(&error))
+            }
             Command::Check(args) => check::run(options, args),
             Command::Convert(args) => convert::run(options, args),
             Command::Health(args) => report(health::run(options, args)),
@@ -166,18 +190,14 @@ impl Cli {
             Command::Flush(args) => report(flush::run(options, args)),
             Command::Explain(args) => finish(explain::run(options, args)),
             Command::Records(args) => finish(records::run(options, args)),
-            Command::Record(args) => finish(record::run(options, args)),
-            Command::Queries(args) => finish(queries::run(options, args)),
             Command::Clients(args) => report(clients::run(options, args)),
-            Command::Block(args) => finish(block::run(options, args)),
             Command::Upstreams(args) => finish(upstreams::run(options, args)),
             Command::Pools(args) => finish(pools::run(options, args)),
             Command::Wan(args) => finish(wan::run(options, args)),
             Command::Import(command) => report(import::run(command)),
             Command::Status(args) => finish(status::run(options, args)),
             Command::Top(args) => report(top::run(options, args)),
-            Command::Completions(args) => completions::run(args),
-            Command::Publish(args) => finish(publish::run(options, args)),
+            Command::Completions(args) => completions::run(args, plugins),
             Command::Dnssec(action) => report(dnssec::run(options, action)),
             Command::Version => version::run(),
         }
@@ -195,6 +215,7 @@ mod tests {
             std::iter::once("portolan")
                 .chain(args.iter().copied())
                 .map(OsString::from),
+            &[],
         )
     }
 
@@ -251,7 +272,6 @@ mod tests {
             &["status"],
             &["version"],
             &["dnssec", "ds", "example.org"],
-            &["publish", "confirm", "name"],
         ] {
             for args in [[command, &flags].concat(), [&flags, command].concat()] {
                 let options = parse(&args).unwrap().options;

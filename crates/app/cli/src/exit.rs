@@ -9,10 +9,10 @@ use crate::terminal::print_error;
 const EXIT_NO_SERVER: u8 = 3;
 
 /// The exit code when the server reports a problem.
-pub(crate) const EXIT_DEGRADED: u8 = 4;
+pub const EXIT_DEGRADED: u8 = 4;
 
 /// The exit code when there are no records.
-pub(crate) const EXIT_NO_RECORDS: u8 = 5;
+pub const EXIT_NO_RECORDS: u8 = 5;
 
 /// Returns the exit code that a command chose, or prints its error. An unreachable server has an
 /// exit code of its own.

@@ -2,10 +2,6 @@
 
 use std::ffi::OsString;
 
-use clap::CommandFactory as _;
-
-use crate::command::Cli;
-
 /// The external-dns-docker flags whose equivalent `EXTERNAL_DNS_*` environment variables Portolan
 /// reads.
 const FLAGS_WITH_VARIABLE: [&str; 20] = [
@@ -33,7 +29,10 @@ const FLAGS_WITH_VARIABLE: [&str; 20] = [
 
 /// Returns a message that names the equivalent of each flag of external-dns-docker, if the server
 /// is started with any. It contains no values, since one may be a secret.
-pub(crate) fn advice(arguments: impl Iterator<Item = OsString>) -> Option<String> {
+pub(crate) fn advice(
+    arguments: impl Iterator<Item = OsString>,
+    root: &clap::Command,
+) -> Option<String> {
     let mut lines = Vec::new();
     for argument in arguments.skip(1) {
         let argument = argument.to_string_lossy();
@@ -41,7 +40,7 @@ pub(crate) fn advice(arguments: impl Iterator<Item = OsString>) -> Option<String
         if let Some(flag) = argument.strip_prefix('-') {
             let name = flag.trim_start_matches('-').split('=').next()?;
             lines.extend(equivalent(name).map(|it| format!("  --{name}: {it}")));
-        } else if argument != "serve" && Cli::command().find_subcommand(&*argument).is_some() {
+        } else if argument != "serve" && root.find_subcommand(&*argument).is_some() {
             // Other commands have flags of the same names.
             break;
         }

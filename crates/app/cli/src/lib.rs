@@ -1,32 +1,35 @@
 //! The command line. Each command is a module of `command`, with its arguments.
 //!
-//! [`main`] is the entry point of the program. The other public items let `examples/manual.rs`
-//! write the man pages and completion scripts of packages.
+//! [`main`] is the entry point of the program. The other public items are for the commands of
+//! plugins, and for the man pages and completion scripts of packages.
 
 #![forbid(unsafe_code)]
 
-mod admin_client;
-mod api;
+pub mod admin_client;
+pub mod api;
 mod command;
-mod exit;
+pub mod exit;
 mod external_dns_docker;
 mod go_flags;
-mod terminal;
+mod plugin;
+pub mod terminal;
 
 use std::process::ExitCode;
 
 use self::command::Cli;
 pub use self::command::completions::{Shell, script as completion_script};
 pub use self::command::definition;
+pub use self::plugin::{CommandDefinition, PluginCommand, PluginDefinition, register};
 use self::terminal::print_error;
 
 /// Runs the program with the process's arguments.
-pub fn main() -> ExitCode {
-    if let Some(advice) = external_dns_docker::advice(std::env::args_os()) {
+pub fn main(plugins: &'static [PluginDefinition]) -> ExitCode {
+    register(plugins);
+    if let Some(advice) = external_dns_docker::advice(std::env::args_os(), &definition(plugins)) {
         print_error(&advice);
         return ExitCode::from(2);
     }
-    let cli = match Cli::parse_args(std::env::args_os()) {
+    let cli = match Cli::parse_args(std::env::args_os(), plugins) {
         Ok(cli) => cli,
         Err(error) => {
             // If printing fails, there is no other way to report the error.
@@ -34,5 +37,5 @@ pub fn main() -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };
-    cli.run()
+    cli.run(plugins)
 }

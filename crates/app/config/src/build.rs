@@ -17,7 +17,7 @@ use portolan_proto::Name;
 
 use crate::directive::{ServerBlock, log, root};
 use crate::misplaced::{CODE_FENCE_ERROR, is_fence};
-use crate::validate::{blocklist, dnssec, dynupdate, etcd, k8s_gateway, zone};
+use crate::validate::{dnssec, k8s_gateway, zone};
 use crate::{catalog, misplaced};
 
 /// Builds a typed server block. Errors go to `sink`, and the result is valid only if there were
@@ -48,12 +48,9 @@ pub(crate) fn build(
     };
     let mut block = ServerBlock::read(keys, &mut setup);
     apply_environment(&mut block, raw, env);
-    blocklist::validate(&block, sink);
     dnssec::validate(&block, sink);
     zone::validate(&block, sink);
-    dynupdate::validate(&block, sink);
     k8s_gateway::validate(&block, sink);
-    etcd::validate(&block, sink);
     Located::new(block, &raw.position)
 }
 

@@ -1,14 +1,20 @@
 //! The names of supported directives, and advice for unsupported ones.
 
+use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::token::RawDirective;
 
-use crate::directive::{FORMS, form_of};
+use crate::directive::{catalog, form_of};
 
 /// Returns the names of all supported directives, sorted.
 pub fn directive_names() -> Vec<&'static str> {
-    let mut names: Vec<_> = FORMS.iter().map(|form| form.name()).collect();
+    let mut names: Vec<_> = catalog().forms.iter().map(|form| form.name()).collect();
     names.sort_unstable();
     names
+}
+
+/// Returns the syntax of all supported directives.
+pub fn directive_forms() -> &'static [&'static DirectiveSyntax] {
+    &catalog().forms
 }
 
 /// Returns whether this server supports the directive `name`.
@@ -28,7 +34,7 @@ pub(crate) fn coredns_alternative(name: &str) -> Option<&'static str> {
 /// Returns the directive to use for a third-party plugin or a commonly mistaken name.
 pub(crate) fn equivalent_directive(name: &str) -> Option<&'static str> {
     let (_, instead) = EQUIVALENTS.iter().find(|(other, _)| *other == name)?;
-    Some(instead)
+    is_supported(instead).then_some(instead)
 }
 
 /// Returns a `docker-cluster` block equivalent to a `docker` directive of coredns-dockerdiscovery,

@@ -5,14 +5,13 @@ use std::time::Duration;
 use portolan_clients::ClientSettings;
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::position::Located;
-use portolan_dynupdate::directive::StoreSettings;
-use portolan_querylog::directive::{HistorySettings, HistoryStorage};
 use portolan_wan::directive::WanAddressConfig;
 
 use crate::directive::ServerBlock;
 use crate::directive::console::ConsoleSettings;
 use crate::directive::errors::ConfiguredLogLevel;
 use crate::directive::reload::ReloadSettings;
+use crate::plugin::DirectiveEffects;
 
 /// A complete configuration that has passed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,8 +29,6 @@ pub struct ValidatedConfig {
     /// The settings of public address discovery. Process-wide, from the first block that has the
     /// directive.
     pub wan_address: Option<Located<WanAddressConfig>>,
-    /// The settings of the query log, which all blocks share; `None` if no block has `querylog`.
-    pub query_history: Option<HistorySettings>,
     /// The address of the `/version` endpoint, from `COREDNS_VERSION_PORT`. Default `:8081`.
     pub version: ListenAddress,
     /// The least severe level that is logged, from `EXTERNAL_DNS_LOG_LEVEL`.
@@ -45,12 +42,10 @@ pub struct ValidatedConfig {
 }
 
 impl ValidatedConfig {
-    /// Returns whether any directive keeps data in the state directory.
-    pub fn uses_state_directory(&self) -> bool {
-        let history = self.query_history.as_ref();
-        let mut dynupdates = self.blocks.iter().flat_map(|block| &block.dynupdate);
-        history.is_some_and(|it| it.store == HistoryStorage::StateDirectory)
-            || self.blocks.iter().any(|block| !block.blocklist.is_empty())
-            || dynupdates.any(|it| it.store == StoreSettings::StateDirectory)
+    /// Returns whether the effects of any plugin's directive meet a condition.
+    pub fn any_plugin(&self, condition: impl Fn(&DirectiveEffects<'_>) -> bool) -> bool {
+        self.blocks
+            .iter()
+            .any(|block| block.plugins.any(&condition))
     }
 }

@@ -1,7 +1,7 @@
 //! The digest of a configuration, used to detect changes.
 
 use std::fmt::Write as _;
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::sync::LazyLock;
 
 use portolan_corefile::position::Located;
@@ -38,6 +38,11 @@ pub(crate) fn digest(raw: &[RawServerBlock], blocks: &[Located<ServerBlock>]) ->
     }
     hash.secrets(blocks);
     hash.finish()
+}
+
+/// Returns a keyed hash of a secret, which shows whether it has changed without revealing it.
+pub fn hash_secret(secret: impl Hash) -> u64 {
+    PROCESS_KEY.hash_one(secret)
 }
 
 /// An incremental SHA-512 hasher for the words of a configuration.
@@ -81,14 +86,10 @@ impl ConfigHasher {
         }
         let directives = blocks.iter().filter_map(|block| block.tsig.as_ref());
         let keys = directives.flat_map(|tsig| &tsig.keys);
-        let publishers = blocks.iter().flat_map(|block| &block.publish);
-        let secrets = publishers.map(|publish| {
-            let key = publish.key.as_ref().map(|key| &key.key);
-            (key, &publish.plan.ownership_key, &publish.token)
-        });
-        for secret in secrets.filter(|secret| !matches!(secret, (None, None, None))) {
+        let plugins = blocks.iter().flat_map(|block| block.plugins.iter());
+        for hash in plugins.filter_map(|directive| directive.effects.secret_hash) {
             self.mark(b'P');
-            self.0.update(PROCESS_KEY.hash_one(secret).to_be_bytes());
+            self.0.update(hash.to_be_bytes());
         }
         for key in keys {
             self.mark(b'K');

@@ -21,7 +21,7 @@ pub(crate) mod root;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use console::ConsoleSettings;
@@ -37,19 +37,11 @@ use portolan_authority::transfer::TransferSettings;
 use portolan_authority::zone::SynthesizedZone;
 use portolan_authority::{auto, dnssec, file, secondary, transfer, zone};
 use portolan_basic::{BasicDirectives, DirectiveGroup};
-use portolan_blocklist::directive as blocklist;
-use portolan_blocklist::directive::BlocklistSettings;
 use portolan_clients::{ClientSettings, directive as clients};
 use portolan_corefile::form::DirectiveSyntax;
 use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::scope::ServerBlockSetup;
-use portolan_dnstap::directive as dnstap;
-use portolan_dnstap::directive::DnstapSettings;
-use portolan_dynupdate::directive as dynupdate;
-use portolan_dynupdate::directive::DynupdateSettings;
-use portolan_etcd::directive as etcd;
-use portolan_etcd::directive::EtcdDirective;
 use portolan_files::hosts::directive as hosts;
 use portolan_files::hosts::directive::HostsFileConfig;
 use portolan_files::traefik::directive as traefik_externals;
@@ -61,9 +53,6 @@ use portolan_kubernetes::directive as k8s_gateway;
 use portolan_kubernetes::directive::K8sGateway;
 use portolan_pool::directive as pool;
 use portolan_proto::Name;
-use portolan_publish::{PublisherConfig, setup as publish};
-use portolan_querylog::directive as querylog;
-use portolan_querylog::directive::QueryLogDirective;
 use portolan_server::bind::BindDirective;
 use portolan_server::https::HttpsLimits;
 use portolan_server::multisocket::SocketOptions;
@@ -83,6 +72,8 @@ use portolan_wan::directive::WanAddressConfig;
 use prometheus::PrometheusSettings;
 use ready::ReadinessSettings;
 use reload::ReloadSettings;
+
+use crate::plugin::{DirectiveDefinition, DirectivePlace, PluginDirectives};
 
 /// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,13 +100,34 @@ pub(crate) struct DirectiveOccurrence<'b> {
     pub(crate) note: String,
 }
 
+/// The directives that this process knows.
+pub(crate) struct DirectiveCatalog {
+    /// The syntax of every directive.
+    pub(crate) forms: Vec<&'static DirectiveSyntax>,
+    pub(crate) plugins: Vec<&'static DirectiveDefinition>,
+}
+
+static CATALOG: OnceLock<DirectiveCatalog> = OnceLock::new();
+
+/// Adds the directives of plugins to the language, for the rest of the process. Only the first call
+/// has an effect, and only if no configuration has been loaded before.
+pub fn register_directives(plugins: impl IntoIterator<Item = &'static DirectiveDefinition>) {
+    CATALOG.get_or_init(|| DirectiveCatalog::new(plugins.into_iter().collect()));
+}
+
+pub(crate) fn catalog() -> &'static DirectiveCatalog {
+    CATALOG.get_or_init(|| DirectiveCatalog::new(Vec::new()))
+}
+
 /// Generates, from one list of directives, the fields of a server block, the list of syntax
 /// descriptions, the call of each `setup`, and the block's description. An entry `..Group` stands
-/// for a group of the small directives, which `portolan_basic` lists.
+/// for a group of the small directives, which `portolan_basic` lists, and an entry `+Place` for the
+/// directives of plugins.
 macro_rules! directives {
     ($(
         $(#[$doc:meta])* $module:ident: $value:ty => $role:ident,
         $(..$group:ident => $group_role:ident,)?
+        $(+$place:ident => $place_role:ident,)*
     )+) => {
         /// A server block: a set of zones and the directives that handle their queries.
         ///
@@ -128,15 +140,26 @@ macro_rules! directives {
             $($(#[$doc])* pub $module: $value,)+
             /// The small directives, such as `acl` and `rewrite`.
             pub basic: BasicDirectives,
+            /// The directives of plugins.
+            pub plugins: PluginDirectives,
             /// The zones that this server block mentions but never receives queries for, each with
             /// the file position of the block that receives them instead.
             pub(crate) shadowed: BTreeMap<Name, Located<()>>,
         }
 
-        /// The syntax description of every directive.
-        pub(crate) static FORMS: LazyLock<Vec<&DirectiveSyntax>> = LazyLock::new(|| {
-            [$(&[&$module::FORM][..], $(DirectiveGroup::$group.forms(),)?)+].concat()
-        });
+        impl DirectiveCatalog {
+            fn new(plugins: Vec<&'static DirectiveDefinition>) -> Self {
+                let mut forms = Vec::new();
+                $(
+                    forms.extend([&$module::FORM]);
+                    $(forms.extend(DirectiveGroup::$group.forms());)?
+                    $(for plugin in plugins.iter().filter(|it| it.place == DirectivePlace::$place) {
+                        forms.push(plugin.syntax);
+                    })*
+                )+
+                Self { forms, plugins }
+            }
+        }
 
         impl ServerBlock {
             /// Builds a block by running the `setup` of every directive.
@@ -145,6 +168,7 @@ macro_rules! directives {
                 $(
                     block.$module = setup.run(&$module::FORM, $module::setup);
                     $(block.basic.read(DirectiveGroup::$group, setup);)?
+                    $(block.plugins.read(DirectivePlace::$place, setup);)*
                 )+
                 block
             }
@@ -163,6 +187,12 @@ macro_rules! directives {
                         let role = DirectiveRole::$group_role;
                         found.push(DirectiveOccurrence { name, role, position, note });
                     });)?
+                    $(found.extend(self.plugins.at(DirectivePlace::$place).map(|it| DirectiveOccurrence {
+                        name: it.name,
+                        role: DirectiveRole::$place_role,
+                        position: it.position,
+                        note: it.note,
+                    }));)*
                 )+
                 found
             }
@@ -189,10 +219,7 @@ directives! {
     ..ResponseFilters => Around,
     /// The rules for logging queries. The first one that matches the name applies.
     log: Vec<Located<QueryLoggingRule>> => Around,
-    /// The dnstap destinations for queries and responses.
-    dnstap: Vec<Located<DnstapSettings>> => Around,
-    /// The queries that are recorded in the searchable history.
-    querylog: Option<Located<QueryLogDirective>> => Around,
+    +QueryLogs => Around,
     /// Logging of failed queries.
     errors: Option<Located<ErrorLogSettings>> => Around,
     /// The metrics endpoint.
@@ -200,6 +227,7 @@ directives! {
 
     // The directives that answer queries, in this order.
     ..EarlyStages => First,
+    +BeforeLocalNames => First,
     /// Names from hosts files.
     hosts: Option<Located<HostsFileConfig>> => Fixed,
     /// Names that resolve to the addresses that pass their health checks.
@@ -215,16 +243,13 @@ directives! {
     zone: Vec<Located<SynthesizedZone>> => Fixed,
     /// Zones transferred from other servers.
     secondary: Vec<Located<SecondaryZones>> => Fixed,
-    /// Names from SkyDNS keys in etcd, searched in this order.
-    etcd: Vec<Located<EtcdDirective>> => Fixed,
+    +AfterZones => Fixed,
     /// Names from containers.
     docker_cluster: Option<Located<DockerClusterSettings>> => Fixed,
     /// Names from Traefik's files.
     traefik_externals: Option<Located<TraefikExternals>> => Fixed,
-    /// Records that people and programs change at run time.
-    dynupdate: Vec<Located<DynupdateSettings>> => Fixed,
-    /// The lists and rules that block forwarded names. All that match a client apply together.
-    blocklist: Vec<Located<BlocklistSettings>> => Fixed,
+    +AfterLocalNames => Fixed,
+    +BeforeCache => Fixed,
     /// The cache of forwarded answers.
     cache: Option<Located<CacheConfig>> => Fixed,
     /// The forwarding rules, tried in this order.
@@ -248,8 +273,7 @@ directives! {
     /// Set if the `metadata` directive is present. It has no effect, because query metadata is
     /// always available.
     metadata: Option<Located<()>> => Setting,
-    /// The publishers that write names to external DNS servers.
-    publish: Vec<Located<PublisherConfig>> => Setting,
+    +Settings => Setting,
     /// The `multisocket` settings for the UDP sockets opened on each listen address.
     multisocket: Option<Located<SocketOptions>> => Setting,
     /// The readiness endpoint.
@@ -276,7 +300,11 @@ directives! {
 
 /// Returns the syntax description of the directive `name`, or `None` if it is not supported.
 pub(crate) fn form_of(name: &str) -> Option<&'static DirectiveSyntax> {
-    FORMS.iter().find(|form| form.name() == name).copied()
+    catalog()
+        .forms
+        .iter()
+        .find(|form| form.name() == name)
+        .copied()
 }
 
 impl ServerBlock {
@@ -298,50 +326,19 @@ impl ServerBlock {
             .filter(|zone| !zone.is_root())
     }
 
-    /// Iterates over the zones of the `etcd` directives that have `exact`.
-    pub fn exact_etcd_zones(&self) -> impl Iterator<Item = &Name> {
-        let exact = self.etcd.iter().filter(|it| it.is_exact);
-        exact.flat_map(|it| &it.zones)
-    }
-
     /// Returns whether any `k8s_gateway` directive supplies names only to `publish`, without
     /// answering queries for them.
     pub fn has_publish_only(&self) -> bool {
         self.k8s_gateway.iter().any(|it| it.publish_only)
     }
 
+    /// Returns whether the block publishes names to other servers.
+    pub fn publishes(&self) -> bool {
+        self.plugins.any(|effects| effects.publisher.is_some())
+    }
+
     /// Returns the name of the block's view, or an empty string if it has none.
     pub fn view_name(&self) -> &str {
         self.view.as_ref().map_or("", |view| &view.name)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::directive::FORMS;
-
-    #[test]
-    fn every_directive_syntax_matches_its_reference_page() {
-        for form in FORMS.iter().filter(|form| !form.properties.is_empty()) {
-            // Tests run in the directory of their crate.
-            let page = match form.name() {
-                "console" => "../../../docs/reference/console.md".to_owned(),
-                name => format!("../../../docs/reference/directives/{name}.md"),
-            };
-            let page = std::fs::read_to_string(&page).expect(&page);
-            let (_, syntax) = page.split_once("## Syntax").expect("it has a syntax");
-            let written: Vec<&str> = syntax
-                .lines()
-                .skip_while(|line| !line.starts_with("~~~"))
-                .skip(1)
-                .take_while(|line| !line.starts_with("~~~"))
-                .map(|line| line.trim().trim_end_matches(" {"))
-                .filter(|line| !matches!(*line, "" | "}"))
-                .collect();
-            let properties = form.properties.iter().map(|property| property.syntax);
-            let declared = std::iter::once(form.syntax).chain(properties);
-            let declared: Vec<&str> = declared.filter(|line| !line.is_empty()).collect();
-            assert_eq!(declared, written);
-        }
     }
 }

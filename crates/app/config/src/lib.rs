@@ -26,15 +26,16 @@ mod load;
 mod misplaced;
 mod overlap;
 mod parser;
+mod plugin;
 mod proxy;
 mod reachability;
 mod toml;
 mod validate;
 
-pub use catalog::directive_names;
+pub use catalog::{directive_forms, directive_names};
 pub use config::ValidatedConfig;
 pub use convert::{ConvertedConfig, corefile_to_toml, toml_to_corefile};
-pub use directive::ServerBlock;
+pub use digest::hash_secret;
 pub use directive::console::*;
 pub use directive::docker_cluster::*;
 pub use directive::errors::*;
@@ -43,9 +44,15 @@ pub use directive::log::*;
 pub use directive::prometheus::*;
 pub use directive::ready::*;
 pub use directive::reload::*;
+pub use directive::{ServerBlock, register_directives};
+pub use lint::ArgumentListKind;
 pub use load::{
     BUILTIN_COREFILE, LoadOptions, LoadedConfig, decode_config_text, load_builtin, load_corefile,
     load_toml,
+};
+pub use plugin::{
+    Directive, DirectiveDefinition, DirectiveEffects, DirectivePlace, PluginDirective,
+    PluginDirectives,
 };
 pub use portolan_corefile::address::{ListenAddress, ListenAddressParseError};
 pub use portolan_corefile::diagnostic::{
@@ -59,3 +66,4 @@ pub use portolan_corefile::position::{Located, SourcePosition};
 pub use portolan_corefile::secrets::ConfigSecrets;
 pub use portolan_corefile::unknown_action::UnknownNameAction;
 pub use reachability::StageReachability;
+pub use toml::toml_keys;

@@ -11,11 +11,11 @@ use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
 use portolan_corefile::normalize;
 use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
 
-use crate::directive::form_of;
+use crate::directive::{catalog, form_of};
 
 /// The type of the items in an argument list, which determines the checks that apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ArgumentListKind {
+pub enum ArgumentListKind {
     /// Zone names.
     Zones,
     /// Zone names, where an empty list means all names.
@@ -51,7 +51,15 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
     let kind_of = |property: &str| {
         let list =
             |(of, list, _): &&(&str, &str, ArgumentListKind)| (*of, *list) == (name, property);
-        LISTS.iter().find(list).map(|(_, _, kind)| *kind)
+        let plugins = catalog()
+            .plugins
+            .iter()
+            .filter(|it| it.syntax.name() == name);
+        let mut declared = plugins.flat_map(|plugin| plugin.lists);
+        let declared = declared
+            .find(|(list, _)| *list == property)
+            .map(|(_, kind)| *kind);
+        declared.or_else(|| LISTS.iter().find(list).map(|(_, _, kind)| *kind))
     };
     if let Some(kind) = kind_of("") {
         // The arguments after the names of `log` are a format string.
@@ -262,11 +270,6 @@ const LISTS: &[(&str, &str, ArgumentListKind)] = &[
     ("acl", "filter", ArgumentListKind::Words),
     ("bind", "", ArgumentListKind::Addresses),
     ("bind", "except", ArgumentListKind::Addresses),
-    ("blocklist", "allow", ArgumentListKind::Words),
-    ("blocklist", "clients", ArgumentListKind::Addresses),
-    ("blocklist", "deny", ArgumentListKind::Words),
-    ("blocklist", "except_clients", ArgumentListKind::Addresses),
-    ("blocklist", "rebind_protection", ArgumentListKind::Words),
     ("cache", "", ArgumentListKind::AllOrZones),
     ("cache", "disable", ArgumentListKind::Zones),
     ("clients", "forwarders", ArgumentListKind::Addresses),
@@ -314,9 +317,6 @@ const LISTS: &[(&str, &str, ArgumentListKind)] = &[
     ("pool", "all_down", ArgumentListKind::Addresses),
     ("pool", "backup", ArgumentListKind::Addresses),
     ("pool", "target", ArgumentListKind::Addresses),
-    ("querylog", "", ArgumentListKind::Zones),
-    ("querylog", "except", ArgumentListKind::Zones),
-    ("querylog", "except_clients", ArgumentListKind::Words),
     ("template", "fallthrough", ArgumentListKind::AllOrZones),
     ("traefik-externals", "env_file", ArgumentListKind::Words),
     (

@@ -12,17 +12,14 @@ use portolan_corefile::key::DEFAULT_PORT;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::secrets::{ConfigSecrets, SecretScanningEnv};
 use portolan_corefile::token::RawServerBlock;
-use portolan_querylog::directive::HistorySettings;
 
 use crate::build::{build, refuse_unknown};
 use crate::config::ValidatedConfig;
 use crate::digest::digest;
+use crate::directive::{ServerBlock, catalog};
 use crate::misplaced::ConfigFormat;
 use crate::parser::parse;
-use crate::validate::{
-    blocklist, docker_cluster, dynupdate, external_dns_docker, listener, pool, publish, sources,
-    tls, transfer, tsig, wan_address,
-};
+use crate::validate::{docker_cluster, listener, pool, sources, tls, transfer, tsig, wan_address};
 use crate::{forward_blocks, lint, misplaced, overlap, proxy, reachability, toml};
 
 /// The inputs for loading a configuration, other than its text.
@@ -137,45 +134,27 @@ fn build_and_validate(
     let raw = forward_blocks::merge(raw);
     budget::count_written_zones(&raw, &mut sink);
     let default_port = options.default_port.unwrap_or(DEFAULT_PORT);
-    let mut blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
+    let blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
         let build =
             |block| (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink));
         raw.iter().map_while(build).collect()
     });
-    publish::add_from_environment(&mut blocks, &env, &mut sink);
-    overlap::check(&blocks, &mut sink);
-    reachability::find_shadowed(&mut blocks);
-    let secondaries = blocks.iter_mut().flat_map(|block| &mut block.secondary);
-    portolan_authority::secondary::separate_stores(
-        secondaries.map(|directive| &mut directive.value),
-    );
-    docker_cluster::check_together(&blocks, &mut sink);
-    pool::check_together(&blocks, &mut sink);
-    tsig::check_together(&blocks, &mut sink);
-    dynupdate::check_together(&blocks, &mut sink);
-    publish::check_together(&blocks, &mut sink);
-    sources::check_count(&blocks, &mut sink);
-    blocklist::check_client_names(&blocks, &mut sink);
-    tls::check(&blocks, &mut sink);
-    listener::check(&blocks, &mut sink);
-    let version = read_version(&env, &start, &mut sink);
-    let reload = blocks.iter().find_map(|block| block.reload.clone());
-    let console = blocks.iter().rev().find_map(|block| block.console.clone());
-    let process = external_dns_docker::process_settings(&blocks, &env, &mut sink);
-    let querylogs = blocks.iter().filter_map(|block| block.querylog.as_deref());
-    let query_history = HistorySettings::combine(&querylogs.collect::<Vec<_>>(), &mut sink);
-    let config = ValidatedConfig {
-        log_level: process.log_level,
-        shutdown_timeout: process.shutdown_timeout,
-        digest: digest(&raw, &blocks),
-        query_history,
+    let mut config = ValidatedConfig {
+        log_level: None,
+        shutdown_timeout: None,
+        digest: String::new(),
         clients: blocks.iter().find_map(|block| block.clients.clone()),
         wan_address: blocks.iter().find_map(|block| block.wan_address.clone()),
+        reload: blocks.iter().find_map(|block| block.reload.clone()),
+        console: blocks.iter().rev().find_map(|block| block.console.clone()),
+        version: read_version(&env, &start, &mut sink),
         blocks,
-        reload,
-        console,
-        version,
     };
+    for plugin in &catalog().plugins {
+        (plugin.complete)(&mut config, &env, &mut sink);
+    }
+    validate_together(&mut config.blocks, &mut sink);
+    config.digest = digest(&raw, &config.blocks);
     if !sink.has_errors() {
         warn_about(&config, &mut sink);
     }
@@ -188,6 +167,25 @@ fn build_and_validate(
         ignored,
         secrets,
     })
+}
+
+/// Checks the blocks against each other, and records how they divide zones and stores.
+fn validate_together(blocks: &mut [Located<ServerBlock>], sink: &mut Diagnostics) {
+    overlap::check(blocks, sink);
+    reachability::find_shadowed(blocks);
+    let secondaries = blocks.iter_mut().flat_map(|block| &mut block.secondary);
+    portolan_authority::secondary::separate_stores(
+        secondaries.map(|directive| &mut directive.value),
+    );
+    docker_cluster::check_together(blocks, sink);
+    pool::check_together(blocks, sink);
+    tsig::check_together(blocks, sink);
+    for plugin in &catalog().plugins {
+        (plugin.validate)(blocks, sink);
+    }
+    sources::check_count(blocks, sink);
+    tls::check(blocks, sink);
+    listener::check(blocks, sink);
 }
 
 /// Reads `COREDNS_VERSION_PORT`: an address, or a port alone.

@@ -9,7 +9,7 @@ use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::token::{RawDirective, Token};
 
-use crate::directive::FORMS;
+use crate::directive::catalog;
 
 /// The file format of a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,10 @@ pub(crate) fn explain(
 /// Returns a hint if an unknown directive is really a property. The hint names the nearest
 /// preceding directive with that property, or else all directives that have it.
 pub(crate) fn misplaced_property_hint(word: &str, before: &[RawDirective]) -> Option<String> {
-    let having = FORMS.iter().filter(|form| form.has_property(word));
+    let having = catalog()
+        .forms
+        .iter()
+        .filter(|form| form.has_property(word));
     let having: Vec<&str> = having.map(|form| form.name()).collect();
     if having.is_empty() {
         return None;

@@ -22,6 +22,7 @@ use portolan_proto::Name;
 use self::reach::StageReachabilityModel;
 pub(crate) use self::shadow::find_shadowed;
 use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
+use crate::plugin::{DirectiveEffects, DirectivePlace};
 
 /// A description of one stage (a directive that answers a query or passes it on), including whether
 /// queries can reach it.
@@ -88,7 +89,7 @@ impl ServerBlock {
     }
 
     /// Appends to `stages` the descriptions of the directives that answer from local data, then of
-    /// `blocklist`, `cache` and `forward`.
+    /// the filters of forwarded queries, `cache` and `forward`.
     fn push_fixed(&self, route: &StageReachabilityModel<'_>, stages: &mut Vec<StageReachability>) {
         stages.extend(route.locals.iter().map(|local| route.check_local(local)));
         if let Some(traefik) = &self.traefik_externals
@@ -100,16 +101,16 @@ impl ServerBlock {
                 ..reached("traefik-externals", &traefik.position, note)
             });
         }
-        for directive in &self.blocklist {
+        for filter in self.plugins.at(DirectivePlace::BeforeCache) {
             let note = if self.forward.is_empty() {
                 "filters nothing, because this block has no 'forward'".to_owned()
             } else {
-                portolan_blocklist::directive::note(directive)
+                filter.note
             };
             // The fix for an unreachable filter is that of the `forward` behind it.
             stages.push(StageReachability {
                 remedy: None,
-                ..route.check_stage("blocklist", &directive.position, note, |_| true)
+                ..route.check_stage(filter.name, filter.position, note, |_| true)
             });
         }
         if let Some(cache) = &self.cache {
@@ -166,9 +167,13 @@ impl ServerBlock {
             let fallthrough = gateway.fallthrough.iter().flat_map(|fall| &fall.zones);
             gateway.zones.iter().chain(fallthrough)
         });
-        let etcd = self.etcd.iter().flat_map(|etcd| {
-            let fallthrough = etcd.fallthrough.iter().flat_map(|fall| &fall.zones);
-            etcd.zones.iter().chain(fallthrough)
+        let plugins = self.plugins.iter().flat_map(|directive| {
+            let DirectiveEffects {
+                zones, fallthrough, ..
+            } = directive.effects;
+            zones
+                .iter()
+                .chain(fallthrough.into_iter().flat_map(|fall| &fall.zones))
         });
         let auto = self.auto.iter().flat_map(|auto| &auto.zones);
         let zone = self.zone.iter().flat_map(|zone| &zone.zones);
@@ -190,10 +195,9 @@ impl ServerBlock {
             .chain(secondary)
             .chain(auto)
             .chain(zone)
-            .chain(etcd)
+            .chain(plugins)
             .chain(docker)
             .chain(traefik)
-            .chain(self.dynamic_zones())
             .chain(cache)
             .chain(forward)
     }
@@ -215,6 +219,3 @@ fn has_traefik(block: &ServerBlock) -> bool {
     let traefik = block.traefik_externals.as_ref();
     traefik.is_some_and(|traefik| traefik.enabled)
 }
-
-#[cfg(test)]
-mod tests;

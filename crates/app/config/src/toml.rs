@@ -16,14 +16,22 @@ pub(crate) use directive::property_keys;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::env::EnvExpansion;
 use portolan_corefile::environment::Env;
-use portolan_corefile::form::DirectiveTomlShape;
+use portolan_corefile::form::{DirectiveSyntax, DirectiveTomlShape};
 use portolan_corefile::token::RawServerBlock;
 use toml_parser::lexer::TokenKind;
 
 use crate::directive::form_of;
 use crate::toml::source::TomlSource;
 
-/// Parses the server blocks of a TOML file, expanding environment variable references.
+/// Returns the keys with which a directive and its properties are written in TOML.
+pub fn toml_keys(form: &DirectiveSyntax) -> Vec<String> {
+    match form.shape {
+        DirectiveTomlShape::Arguments => shape::keys(),
+        _ => directive::keys(form),
+    }
+}
+
+///  Parses the server blocks of a TOML file, expanding environment variable references.
 pub(crate) fn parse(
     file: &Arc<str>,
     text: &str,

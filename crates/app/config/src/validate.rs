@@ -3,16 +3,11 @@
 //! A directive's module parses only its own lines. Constraints that involve other directives are
 //! checked here, in a module of the same name. Most directives need none.
 
-pub(crate) mod blocklist;
 pub(crate) mod dnssec;
 pub(crate) mod docker_cluster;
-pub(crate) mod dynupdate;
-pub(crate) mod etcd;
-pub(crate) mod external_dns_docker;
 pub(crate) mod k8s_gateway;
 pub(crate) mod listener;
 pub(crate) mod pool;
-pub(crate) mod publish;
 pub(crate) mod sources;
 pub(crate) mod tls;
 pub(crate) mod transfer;

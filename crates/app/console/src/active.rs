@@ -1,6 +1,6 @@
 //! The active configuration, in the form that the console and the API inspect.
 
-pub(crate) mod block;
+pub mod block;
 pub(crate) mod inspector;
 mod problems;
 mod rewrites;
@@ -79,7 +79,7 @@ impl ActiveConfigSnapshot {
     }
 
     /// Returns the position in the configuration of the block that `instance` belongs to.
-    pub(crate) fn block_index(&self, instance: &Arc<RuntimeServerBlock>) -> Option<usize> {
+    pub fn block_index(&self, instance: &Arc<RuntimeServerBlock>) -> Option<usize> {
         let is_match =
             |block: &ActiveServerBlock| block.instances.iter().any(|it| Arc::ptr_eq(it, instance));
         self.blocks.iter().position(is_match)
@@ -124,7 +124,7 @@ impl ActiveConfigSnapshot {
     }
 
     /// Returns whether any server block has a `blocklist` directive.
-    pub(crate) fn has_block_lists(&self) -> bool {
+    pub fn has_block_lists(&self) -> bool {
         let mut blocks = self.blocks.iter();
         blocks.any(|block| block.directive_location("blocklist").is_some())
     }

@@ -1,6 +1,5 @@
 //! The JSON types of the API. Fields are only ever added.
 
-use portolan_publish::NamePublishExplanation;
 use serde::{Deserialize, Serialize};
 
 use crate::status::problems::item::ServerProblemItem;
@@ -57,6 +56,19 @@ pub struct BlockingDetails {
     /// The client for an allow rule that applies only to the simulated one: its trusted name, MAC
     /// address or address. Readers without rights always get the address.
     pub allow_client: Option<String>,
+}
+
+/// The description of a name's state at one publisher, for the output of `portolan explain`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamePublishExplanation {
+    /// The name of the publisher.
+    pub publisher: String,
+    /// The identifier of the state, such as `published`.
+    pub state: String,
+    /// A sentence that describes the state.
+    pub text: String,
+    /// The suggested fix, if any.
+    pub remedy: Option<String>,
 }
 
 /// The query that an explanation is about.

@@ -1,5 +1,7 @@
 //! The list of clients, for the API, the console and the command line.
 
+pub mod selection;
+
 use std::time::Duration;
 
 use portolan_clients::ClientSummary;

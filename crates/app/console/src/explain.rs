@@ -1,10 +1,9 @@
 //! The `explain` endpoint, which reports how a query is answered and why.
 
-mod blocking;
 mod client;
 mod diagnose;
-mod etcd;
-pub(crate) mod facts;
+
+pub mod facts;
 mod pools;
 pub(crate) mod signing;
 pub(crate) mod similar;
@@ -15,7 +14,6 @@ use portolan_proto::Rtype;
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 use portolan_telemetry::admin::AdminRequest;
 
-use self::blocking::ExplanationReader;
 use self::client::SimulatedClient;
 use self::diagnose::diagnose;
 use self::facts::collect::CollectedQueryFacts;
@@ -23,6 +21,7 @@ use crate::Console;
 use crate::api::{ExplainedQuery, QueryExplanation};
 use crate::http::parameters;
 use crate::http::parameters::{ExplainQueryParams, UrlParameterError};
+use crate::plugin::ExplainContext;
 use crate::status::problems;
 
 impl Console {
@@ -65,8 +64,6 @@ impl Console {
         near.extend(client.note);
         near.extend(collected.incomplete_note());
         near.extend(collected.facts.dnssec_note());
-        let asking = params.client.as_ref().map(|_| trace_request.client);
-        near.extend(self.query_history_note(request, name, asking).await);
         let records = trace.answers().into_iter().map(|record| {
             let (owner, ttl) = (record.owner, record.ttl);
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
@@ -87,37 +84,23 @@ impl Console {
             text: diagnosis.text,
             remedy: diagnosis.remedy,
             near,
-            publications: self
-                .0
-                .publishers
-                .explain(name, &collected.unpublished_reason),
+            publications: Vec::new(),
             problems: problems::affecting(&collected.layout, name, &trace, &steps, self.0.redact),
             steps,
             blocking: None,
         };
-        let explanation = pools::explain(explanation, &collected, &trace);
-        let mut explanation = etcd::explain(explanation, &collected, &trace);
-        let (host, is_authorized) = (self.host(), request.identity.author().is_some());
-        crate::dynamic::explain::explain(
-            &mut explanation,
-            &collected,
-            &trace,
-            &host,
-            is_authorized,
-        );
-        let reader = ExplanationReader {
-            is_authorized,
-            has_chosen_client: asking.is_some(),
+        let mut explanation = pools::explain(explanation, &collected, &trace);
+        let query = ExplainContext {
+            console: self,
+            request: &trace_request,
+            trace: &trace,
+            collected: &collected,
+            is_authorized: request.identity.author().is_some(),
+            has_chosen_client: params.client.is_some(),
         };
-        let explanation = blocking::explain(
-            explanation,
-            &self.0,
-            &collected,
-            &trace_request,
-            &trace,
-            reader,
-        )
-        .await;
+        for plugin in &self.0.plugins {
+            plugin.explain(&mut explanation, &query).await;
+        }
         Ok(match self.required_tsig_location(&trace, &trace_request) {
             Some(written) => explanation.unsigned(&written),
             None => explanation,

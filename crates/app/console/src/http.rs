@@ -1,17 +1,17 @@
 //! The HTTP routes of the console and the API.
 
 pub(crate) mod access;
-mod clients;
+
+pub mod error;
 mod events;
 pub(crate) mod flush;
 pub(crate) mod list;
 mod login;
-pub(crate) mod parameters;
-mod queries;
-pub(crate) mod url;
+pub mod parameters;
+
+pub mod url;
 
 use std::future::ready;
-use std::pin::Pin;
 
 use portolan_telemetry::admin::{
     AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler,
@@ -19,109 +19,100 @@ use portolan_telemetry::admin::{
 };
 use serde::Serialize;
 
-use self::parameters::UrlParameterError;
+use self::error::RequestError;
 use crate::Console;
+use crate::clients::ClientListParams;
 use crate::page::{HEALTHY_ICON, OPENAPI, SCRIPT, STYLE, UNHEALTHY_ICON};
 use crate::status::wan;
-
-/// A boxed future that produces an HTTP response.
-pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = AdminResponse> + Send>>;
 
 impl Console {
     /// Returns the routes of the pages and of the API under `/api/v1/`.
     pub fn routes(&self) -> Vec<AdminRoute> {
-        let mut routes = self.basic_routes();
+        let mut routes = self.page_routes();
+        routes.extend(self.api_routes());
         routes.extend(self.login_routes());
-        routes.extend(self.query_log_routes());
-        routes.extend(self.client_routes());
-        routes.extend(self.blocking_routes());
-        routes.extend(self.dynamic_record_routes());
+        routes.extend(self.0.plugins.iter().flat_map(|plugin| plugin.routes(self)));
         routes
     }
 
-    /// Returns the routes that need no login.
-    fn basic_routes(&self) -> Vec<AdminRoute> {
-        let endpoint = |path, handle| route(path, self.handler(handle));
+    fn page_routes(&self) -> Vec<AdminRoute> {
+        let clients = handler(self, async |console, request| {
+            console.clients_page(&request)
+        });
         vec![
-            endpoint("/", |console, request| {
-                Box::pin(async move { console.home_page(&request).await })
+            get("/", self, async |console, request| {
+                console.home_page(&request).await
             }),
-            endpoint("/explain", |console, request| {
-                Box::pin(async move { console.explain_page(&request).await })
+            get("/explain", self, async |console, request| {
+                console.explain_page(&request).await
             }),
-            endpoint("/records", |console, request| {
-                Box::pin(async move { console.records_page(&request).await })
+            get("/records", self, async |console, request| {
+                console.records_page(&request).await
             }),
+            self.authorized_route(RouteMethod::Get, "/clients", clients),
             asset("/style.css", "text/css", STYLE),
             asset("/live.js", "text/javascript", SCRIPT),
             asset("/well.svg", "image/svg+xml", HEALTHY_ICON),
             asset("/unwell.svg", "image/svg+xml", UNHEALTHY_ICON),
+        ]
+    }
+
+    fn api_routes(&self) -> Vec<AdminRoute> {
+        let clients = handler(self, async |console, request| {
+            respond(ClientListParams::parse(&request.query).and_then(|it| console.clients(&it)))
+        });
+        vec![
             asset("/api/v1/openapi.json", "application/json", OPENAPI),
-            endpoint("/api/v1/status", |console, request| {
-                Box::pin(async move {
-                    respond(match parameters::expect_none(&request.query) {
-                        Ok(()) => Ok(console.status().await),
-                        Err(error) => Err(error),
-                    })
+            get("/api/v1/status", self, async |console, request| {
+                respond(match parameters::expect_none(&request.query) {
+                    Ok(()) => Ok(console.status().await),
+                    Err(error) => Err(error),
                 })
             }),
-            endpoint("/api/v1/explain", |console, request| {
-                Box::pin(async move { respond(console.explain(&request).await) })
+            get("/api/v1/explain", self, async |console, request| {
+                respond(console.explain(&request).await)
             }),
-            endpoint("/api/v1/records", |console, request| {
-                Box::pin(async move { console.tagged_records(&request).await })
+            get("/api/v1/records", self, async |console, request| {
+                console.tagged_records(&request).await
             }),
-            endpoint("/api/v1/changes", |console, request| {
-                Box::pin(ready(respond(console.changes(&request.query))))
+            get("/api/v1/changes", self, async |console, request| {
+                respond(console.changes(&request.query))
             }),
-            endpoint("/api/v1/members", |console, request| {
-                Box::pin(ready(respond(console.members(&request.query))))
+            get("/api/v1/members", self, async |console, request| {
+                respond(console.members(&request.query))
             }),
-            endpoint("/api/v1/sources", |console, request| {
-                Box::pin(async move { respond(console.sources(&request.query).await) })
+            get("/api/v1/sources", self, async |console, request| {
+                respond(console.sources(&request.query).await)
             }),
-            endpoint("/api/v1/upstreams", |console, request| {
-                Box::pin(ready(respond(console.upstreams(&request.query))))
+            get("/api/v1/upstreams", self, async |console, request| {
+                respond(console.upstreams(&request.query))
             }),
-            endpoint("/api/v1/pools", |console, request| {
-                Box::pin(ready(respond(console.pools(&request.query))))
+            get("/api/v1/pools", self, async |console, request| {
+                respond(console.pools(&request.query))
             }),
-            endpoint("/api/v1/wan", |console, request| {
-                let document =
-                    parameters::expect_none(&request.query).map(|()| wan::document(&console.0.wan));
-                Box::pin(ready(respond(document)))
+            get("/api/v1/wan", self, async |console, request| {
+                respond(
+                    parameters::expect_none(&request.query).map(|()| wan::document(&console.0.wan)),
+                )
             }),
-            endpoint("/api/v1/publish", |console, request| {
-                Box::pin(ready(respond(console.published(&request.query))))
+            get("/api/v1/events", self, async |console, request| {
+                console
+                    .events(&request)
+                    .await
+                    .unwrap_or_else(RequestError::into_response)
             }),
-            AdminRoute {
-                method: RouteMethod::Post,
-                access: RouteAccessLevel::Local,
-                ..endpoint("/api/v1/publish/confirm", |console, request| {
-                    Box::pin(ready(respond(console.confirm(&request.query))))
-                })
-            },
-            AdminRoute {
-                method: RouteMethod::Post,
-                access: RouteAccessLevel::Local,
-                ..endpoint("/api/v1/publish/take-over", |console, request| {
-                    Box::pin(async move { respond(console.take_over(&request.query).await) })
-                })
-            },
-            endpoint("/api/v1/events", |console, request| {
-                Box::pin(async move { console.events(&request).await })
-            }),
+            self.authorized_route(RouteMethod::Get, "/api/v1/clients", clients),
             AdminRoute {
                 access: RouteAccessLevel::Owner,
-                ..endpoint("/api/v1/top", |console, _| {
-                    Box::pin(async move { AdminResponse::Json(json(&console.top_names())) })
+                ..get("/api/v1/top", self, async |console, _| {
+                    AdminResponse::Json(json(&console.top_names()))
                 })
             },
             AdminRoute {
                 method: RouteMethod::Post,
                 access: RouteAccessLevel::Local,
-                ..endpoint("/api/v1/flush", |console, request| {
-                    Box::pin(ready(console.flush(&request.query)))
+                ..get("/api/v1/flush", self, async |console, request| {
+                    console.flush(&request.query)
                 })
             },
         ]
@@ -132,34 +123,32 @@ impl Console {
     /// Other senders get status 401 with an explanation: as problem JSON for a path of the API,
     /// and otherwise as the login page, which then returns to the requested page. An event stream
     /// ends with the login or the token that opened it.
-    pub(crate) fn authorized_route(
+    pub fn authorized_route(
         &self,
         method: RouteMethod,
         path: &'static str,
-        handle: fn(Self, AdminRequest) -> ResponseFuture,
+        handle: RouteHandler,
     ) -> AdminRoute {
         if path.starts_with("/api/") {
             return AdminRoute {
                 method,
                 access: RouteAccessLevel::Authorized,
-                ..route(path, self.handler(handle))
+                ..route(path, handle)
             };
         }
-        let console = self.clone();
-        let handler = RouteHandler::for_request(move |request| match request.identity.author() {
-            Some(_) => handle(console.clone(), request),
-            None => Box::pin(ready(console.require_login(path, &request))),
-        });
+        let guarded = handler(
+            &(self.clone(), handle),
+            move |(console, handle), request| async move {
+                match request.identity.author() {
+                    Some(_) => handle.respond(request).await,
+                    None => console.require_login(path, &request),
+                }
+            },
+        );
         AdminRoute {
             method,
-            ..route(path, handler)
+            ..route(path, guarded)
         }
-    }
-
-    /// Wraps a function as a request handler that receives a clone of this console.
-    pub(crate) fn handler(&self, handle: fn(Self, AdminRequest) -> ResponseFuture) -> RouteHandler {
-        let console = self.clone();
-        RouteHandler::for_request(move |request| handle(console.clone(), request))
     }
 
     /// Removes the names given in the query string from the caches.
@@ -171,15 +160,30 @@ impl Console {
     }
 }
 
-impl UrlParameterError {
-    /// Converts the error to the API's "bad parameter" response.
-    pub(crate) fn into_response(self) -> AdminResponse {
-        let Self { parameter, detail } = self;
-        AdminResponse::BadParameter {
-            name: parameter,
-            detail,
-        }
-    }
+/// Wraps a function as a request handler that receives a clone of `state`.
+pub fn handler<S, F>(
+    state: &S,
+    handle: impl Fn(S, AdminRequest) -> F + Send + Sync + 'static,
+) -> RouteHandler
+where
+    S: Clone + Send + Sync + 'static,
+    F: Future<Output = AdminResponse> + Send + 'static,
+{
+    let state = state.clone();
+    RouteHandler::for_request(move |request| handle(state.clone(), request))
+}
+
+/// Creates a `GET` route that needs no login, with a [`handler`].
+pub fn get<S, F>(
+    path: &'static str,
+    state: &S,
+    handle: impl Fn(S, AdminRequest) -> F + Send + Sync + 'static,
+) -> AdminRoute
+where
+    S: Clone + Send + Sync + 'static,
+    F: Future<Output = AdminResponse> + Send + 'static,
+{
+    route(path, handler(state, handle))
 }
 
 /// Creates a `GET` route with the console's default access policy.
@@ -201,14 +205,14 @@ fn asset(path: &'static str, kind: &'static str, text: &'static str) -> AdminRou
 }
 
 /// Converts a handler's result to a JSON response or an error response.
-pub(crate) fn respond(result: Result<impl Serialize, UrlParameterError>) -> AdminResponse {
+pub fn respond(result: Result<impl Serialize, impl Into<RequestError>>) -> AdminResponse {
     match result {
         Ok(result) => AdminResponse::Json(json(&result)),
-        Err(error) => error.into_response(),
+        Err(error) => error.into().into_response(),
     }
 }
 
 /// Serializes an API value, which cannot fail for these types.
-pub(crate) fn json(value: &impl Serialize) -> String {
+pub fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }

@@ -9,45 +9,36 @@
 //! | `http` | Routes, query parameters, pagination, the event stream and access control |
 //! | `api` | The JSON types that several endpoints share |
 //! | `active` | The active configuration, which the daemon replaces on each reload |
-//! | `blocking` | Block lists, rules and pauses: their API and their page |
-//! | `dynamic` | Dynamic records: their API, forms, export and explanations |
 //! | `explain` | How a query is answered and why: facts, diagnosis and steps |
 //! | `clients` | The list of clients |
 //! | `records` | The list of records, their owners, and why some are not served |
 //! | `sources` | The state of Docker engines, files, Kubernetes clusters and zones |
 //! | `status` | The summary, problems, traffic, upstreams, pools, members and publishers |
-//! | `queries` | Searches of the query log, and its entries in words |
+//! | `plugin` | The trait with which plugins add their routes, pages, records and explanations |
 //! | `page` | The HTML pages |
 //! | `text` | Helpers for sentences, and output for terminals |
 
 #![forbid(unsafe_code)]
 
-mod active;
-mod api;
-mod blocking;
-mod clients;
-mod dynamic;
-mod explain;
-mod http;
-mod page;
-mod queries;
-mod records;
-mod scan;
-mod sources;
-mod status;
-mod text;
+pub mod active;
+pub mod api;
+pub mod clients;
+pub mod explain;
+pub mod http;
+pub mod page;
+mod plugin;
+pub mod records;
+pub mod scan;
+pub mod sources;
+pub mod status;
+pub mod text;
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use portolan_blocklist::BlocklistService;
 use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
 use portolan_pool::PoolRegistry;
-pub use portolan_publish::NamePublishExplanation;
-use portolan_publish::PublisherManager;
-use portolan_querylog::QueryHistoryService;
-pub use portolan_querylog::{HistoryClearReport, LoggedQuery};
 use portolan_server::Server;
 use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -65,19 +56,13 @@ pub use self::api::{
     BlockingDetails, ExplainedQuery, ExplanationStep, NameChangeItem, QueryExplanation, RecordItem,
     RecordProvenance, RecordSourceItem, SecondaryAnswerCause, TopQueriedName, UpstreamItem,
 };
-pub use self::blocking::items::{
-    BlockChangeReport, BlockListItem, BlockPauseItem, BlockRuleItem, BlockingOverview,
-};
-pub use self::blocking::text::show_blocking;
 pub use self::clients::{ClientItem, show_clients};
-pub use self::dynamic::items::{DynamicRrsetItem, RecordChangeReport};
 pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path, flush_route};
 pub use self::http::list::ListPage;
 pub use self::http::url::escaped;
-pub use self::queries::items::{LoggedQueryList, TopQueryList};
-pub use self::queries::text::{
-    missing_member_notes, show_cleared_queries, show_logged_queries, show_top_queries,
+pub use self::plugin::{
+    BoxFuture, ConsolePlugin, ExplainContext, PageLink, PluginStates, RecordControls,
 };
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};
@@ -104,12 +89,8 @@ pub struct ConsoleHandles {
     pub clients: ClientDirectory,
     /// The running clusters.
     pub clusters: ActiveClusters,
-    /// The running publishers, which write names to external DNS servers.
-    pub publishers: PublisherManager,
-    /// The block lists, with their rules and pauses.
-    pub blocklists: BlocklistService,
-    /// The searchable history of recent queries.
-    pub query_history: QueryHistoryService,
+    /// The parts that plugins add, in the order of their list.
+    pub plugins: Vec<Arc<dyn ConsolePlugin>>,
     /// The response caches, for flush requests.
     pub caches: ActiveCaches,
     /// The running `pool` directives, whose answers follow health checks.
@@ -145,9 +126,14 @@ impl Console {
         Self(handles)
     }
 
+    /// Returns the server components that the console reports on.
+    pub fn handles(&self) -> &ConsoleHandles {
+        &self.0
+    }
+
     /// Returns the display name of this host: its cluster member name if it has one, otherwise its
     /// host name.
-    fn host(&self) -> String {
+    pub fn host(&self) -> String {
         let members = self.0.clusters.members();
         let own = members.into_iter().find(|member| member.state == "self");
         own.map_or_else(

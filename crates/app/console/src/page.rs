@@ -1,24 +1,20 @@
 //! The web pages of the console: templates that escape all input, and their static assets.
 
-mod allow;
 pub(crate) mod chart;
 mod clients;
 mod explain;
 mod handlers;
-pub(crate) mod login;
-mod queries;
-pub(crate) mod view;
+pub mod login;
+pub mod view;
 
 use askama::Template;
-use portolan_publish::PublisherZoneStatus;
 
 use self::chart::{ChartMarker, ChartSample, chart};
-use self::login::PageRights;
 use self::view::{LegendEntry, PageHeadline, PageLayout, RecordLine, link};
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
 use crate::api::RecordItem;
-use crate::dynamic::form::RecordEditor;
 use crate::http::list::ListPage;
+use crate::plugin::RecordControls;
 use crate::status::summary::{NO_NAMES, ServerStatus};
 use crate::text::count;
 
@@ -60,8 +56,8 @@ pub(crate) struct HomePageData {
     pub(crate) has_zones: bool,
     /// The upstreams and their states.
     pub(crate) upstreams: Vec<UpstreamStatusLine>,
-    /// The state of each publisher in each of its zones.
-    pub(crate) publishing: Vec<PublisherZoneStatus>,
+    /// The HTML that plugins add.
+    pub(crate) sections: Vec<String>,
 }
 
 /// The template of the home page.
@@ -86,9 +82,7 @@ struct HomePage<'a> {
     /// The text below the list of sources, which explains the total number of names.
     total: String,
     upstreams: &'a [UpstreamStatusLine],
-    publishing: &'a [PublisherZoneStatus],
-    /// The sentences about block lists; `None` without them.
-    blocking: Option<String>,
+    sections: &'a [String],
 }
 
 /// The template of the page that lists records.
@@ -101,16 +95,18 @@ struct RecordsPage<'a> {
     rows: Vec<RecordLine>,
     /// The link to the next page; empty on the last page.
     next: String,
-    /// The controls for dynamic records, if the server has a dynamic zone.
-    editor: Option<RecordEditor>,
+    /// The controls of a plugin that can change records.
+    controls: Option<RecordControls>,
 }
 
 /// Renders the home page as HTML.
-pub(crate) fn home_page(status: &ServerStatus, home: &HomePageData, rights: PageRights) -> String {
+pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePageData) -> String {
     let last = home.changes.iter().find(|change| change.came);
     render(&HomePage {
-        frame: PageLayout::new(&status.host, &status.title, !status.has_malfunctions())
-            .with_rights(rights),
+        frame: PageLayout {
+            has_problem: status.has_malfunctions(),
+            ..frame.with_title(&status.title)
+        },
         headline: PageHeadline::from_status(status),
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
@@ -120,8 +116,7 @@ pub(crate) fn home_page(status: &ServerStatus, home: &HomePageData, rights: Page
         sources: &home.sources,
         total: total(status.names, home),
         upstreams: &home.upstreams,
-        publishing: &home.publishing,
-        blocking: status.blocking_summary(),
+        sections: &home.sections,
     })
 }
 
@@ -144,12 +139,11 @@ fn total(names: usize, home: &HomePageData) -> String {
 
 /// Renders a page of records as HTML. `text` and `rtype` are the search filters, empty if unused.
 pub(crate) fn records_page(
-    host: &str,
+    frame: PageLayout,
     list: &ListPage<RecordItem>,
     text: &str,
     rtype: &str,
-    rights: PageRights,
-    editor: Option<RecordEditor>,
+    controls: Option<RecordControls>,
 ) -> String {
     let headline = match (rtype, text) {
         ("", "") => count(list.total, "forward record"),
@@ -158,17 +152,18 @@ pub(crate) fn records_page(
     };
     let next = list.next.as_ref();
     render(&RecordsPage {
-        frame: PageLayout::new(host, &headline, true).with_rights(rights),
+        frame: frame.with_title(&headline),
         question: text,
         rows: list.items.iter().map(RecordLine::new).collect(),
         next: next.map_or_else(String::new, |next| {
             link("records", &[("q", text), ("type", rtype), ("after", next)])
         }),
-        editor,
+        controls,
     })
 }
 
-pub(crate) fn render(page: &impl Template) -> String {
+/// Renders a template.
+pub fn render(page: &impl Template) -> String {
     // Neither writing to a string nor these templates can fail.
     page.render().unwrap_or_default()
 }
@@ -178,7 +173,6 @@ pub(crate) const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]
 mod tests {
-    use super::allow::ExplainPageViewer;
     use super::explain::explain_page;
     use super::*;
     use crate::ServerProblemItem;
@@ -226,11 +220,7 @@ mod tests {
             rcode: None,
             records: vec![evil.to_owned()],
             pending: false,
-            blocking: Some(crate::BlockingDetails {
-                allow_name: Some(evil.to_owned()),
-                allow_client: Some(evil.to_owned()),
-                ..Default::default()
-            }),
+            blocking: None,
             cause: String::new(),
             title: evil.to_owned(),
             text: evil.to_owned(),
@@ -240,7 +230,12 @@ mod tests {
                 text: evil.to_owned(),
                 remedy: None,
             }],
-            publications: vec![portolan_publish::NamePublishState::Unwanted.describe(evil, evil)],
+            publications: vec![crate::api::NamePublishExplanation {
+                publisher: evil.to_owned(),
+                state: String::new(),
+                text: evil.to_owned(),
+                remedy: Some(evil.to_owned()),
+            }],
             problems: vec![ServerProblemItem {
                 title: evil.to_owned(),
                 text: evil.to_owned(),
@@ -275,15 +270,14 @@ mod tests {
             host: evil.to_owned(),
             ..ServerStatus::default()
         };
-        let viewer = ExplainPageViewer {
-            rights: PageRights::LoggedIn,
-            client: evil.to_owned(),
-            page: evil.to_owned(),
+        let frame = PageLayout {
+            host: evil.to_owned(),
+            ..PageLayout::default()
         };
         for page in [
-            home_page(&status, &home, viewer.rights),
-            explain_page(evil, &explanation, &viewer),
-            records_page(evil, &list, evil, evil, viewer.rights, None),
+            home_page(frame.clone(), &status, &home),
+            explain_page(frame.clone(), &explanation, &format!("client={evil}"), &[]),
+            records_page(frame, &list, evil, evil, None),
         ] {
             assert!(page.contains("</html>"), "{page}");
             assert!(

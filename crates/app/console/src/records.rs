@@ -1,14 +1,15 @@
 //! The paginated list of all records from all sources.
 
 pub(crate) mod changes;
-mod etcd;
-pub(crate) mod filter;
-pub(crate) mod hidden;
+
+pub mod filter;
+pub mod hidden;
 pub(crate) mod owner;
 pub(crate) mod search;
 pub(crate) mod unreachable;
 mod zones;
 
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_proto::{Name, Rdata};
@@ -22,9 +23,10 @@ use self::search::RecordFilterMatcher;
 use self::zones::ZoneRecords;
 use crate::active::ActiveConfigSnapshot;
 use crate::api::{RecordItem, RecordProvenance};
-use crate::dynamic::zones::ListedDynamicZone;
+use crate::http::error::RequestError;
 use crate::http::list::ListPage;
 use crate::http::{json, parameters};
+use crate::plugin::ConsolePlugin;
 use crate::{Console, scan};
 
 impl Console {
@@ -33,7 +35,7 @@ impl Console {
     pub(crate) async fn tagged_records(&self, request: &AdminRequest) -> AdminResponse {
         let filter = match parameters::record_filter(&request.query) {
             Ok(filter) => filter,
-            Err(error) => return error.into_response(),
+            Err(error) => return RequestError::from(error).into_response(),
         };
         // The tag is never newer than the records, so a client misses no change.
         let (name_counts, _) = self.0.builder.counts().await;
@@ -58,7 +60,10 @@ impl Console {
         let started = millis(Some(self.0.started));
         let layout = self.0.active_config.load();
         let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
-        let zones = zones ^ etcd::digest(&layout);
+        let plugins = self.0.plugins.iter();
+        let zones = plugins.fold(zones, |digest, plugin| {
+            digest ^ plugin.records_digest(&layout)
+        });
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
@@ -70,7 +75,9 @@ impl Console {
             return RecordPageBuilder::new(&filter).finish();
         };
         let snapshot = self.0.server.table().load_full();
-        let page = scan::run(move || build_page(&listing, &snapshot, &filter, &layout, &host));
+        let plugins = self.0.plugins.clone();
+        let page =
+            scan::run(move || build_page(&listing, &snapshot, &filter, &layout, &plugins, &host));
         // The task is not expected to fail.
         let nothing = || RecordPageBuilder::new(&RecordFilter::default()).finish();
         page.await.unwrap_or_else(|_| nothing())
@@ -83,6 +90,7 @@ fn build_page(
     snapshot: &TableSnapshot,
     filter: &RecordFilter,
     layout: &ActiveConfigSnapshot,
+    plugins: &[Arc<dyn ConsolePlugin>],
     host: &str,
 ) -> ListPage<RecordItem> {
     let (mut records, mut search) = (
@@ -121,17 +129,16 @@ fn build_page(
             wanted.collect()
         });
     });
-    // The records of zones, dynamic zones and etcd all belong to this host.
+    // The records of zones and plugins all belong to this host.
     if filter
         .host
         .as_ref()
         .is_none_or(|it| it.eq_ignore_ascii_case(host))
     {
-        ZoneRecords::new(layout).offer(&mut records, filter, host);
-        for zone in ListedDynamicZone::all(layout) {
-            zone.offer(&mut records, filter, host);
+        ZoneRecords::new(layout).offer(&mut records, plugins, host);
+        for plugin in plugins {
+            plugin.list_records(layout, &mut records, host);
         }
-        etcd::offer(layout, &mut records, filter, host);
     }
     records.finish()
 }

@@ -14,7 +14,7 @@ static FILE_SCANS: Semaphore = Semaphore::const_new(MAX_CONCURRENT_SCANS);
 
 /// Runs `work` on a thread of its own, because it takes too long for the thread that all endpoints
 /// share. The work never starts if the client disconnects while it waits for its turn.
-pub(crate) async fn run<T: Send + 'static>(
+pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
     run_in_turn(&SCANS, work).await

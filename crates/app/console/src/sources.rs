@@ -2,7 +2,7 @@
 //! have their own list.
 
 pub(crate) mod kubernetes;
-pub(crate) mod zones;
+pub mod zones;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,6 @@ use crate::api::RecordSourceItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
 use crate::http::parameters::UrlParameterError;
-use crate::status::etcd;
 use crate::text::format_timestamp;
 use crate::{Console, scan};
 
@@ -66,7 +65,12 @@ impl Console {
             });
         }
         items.extend(kubernetes::sources(&layout, name_counts));
-        items.extend(etcd::sources(&layout));
+        items.extend(
+            self.0
+                .plugins
+                .iter()
+                .flat_map(|plugin| plugin.sources(&layout)),
+        );
         // The containers of an engine that is no longer watched are about to be removed.
         names.retain(|(kind, _), _| *kind != DOCKER);
         // Also list files that provide no names.

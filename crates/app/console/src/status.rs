@@ -6,7 +6,7 @@ mod failures;
 pub(crate) mod members;
 pub(crate) mod pools;
 pub(crate) mod problems;
-mod publish;
+
 mod series;
 pub(crate) mod summary;
 mod top_names;
@@ -58,7 +58,10 @@ impl Console {
         ]);
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
-        let etcd = etcd::items(&layout);
+        let mut status = ServerStatus::default();
+        for plugin in &handles.plugins {
+            plugin.fill_status(&mut status, &layout);
+        }
         let overview = ServerStatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
             is_starting: matches!(readiness, Readiness::Unready(_)) && unreachable_since.is_none(),
@@ -85,8 +88,12 @@ impl Console {
                 .count(),
             has_inline_names: name_counts.origins.contains_key(&RecordSourceGroup::Inline),
             zones: layout.blocks.iter().map(|it| it.zones.all().len()).sum(),
-            etcd_keys: etcd.iter().map(|it| it.keys).reduce(usize::saturating_add),
-            is_publishing: !handles.publishers.summaries().is_empty(),
+            etcd_keys: status
+                .etcd
+                .iter()
+                .map(|it| it.keys)
+                .reduce(usize::saturating_add),
+            is_publishing: layout.blocks.iter().any(|block| block.publishes),
             upstreams: upstreams.len(),
             unconfirmed_upstreams: unanswered().count(),
             has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),
@@ -116,26 +123,10 @@ impl Console {
             cache_bytes: sum(bytes),
             memory_bytes: memory.first().map(|(_, bytes)| *bytes),
             loaded: layout.loaded.map(format_timestamp),
-            etcd,
-            ..overview.into_status()
+            ..overview.describe(status)
         };
-        self.fill_blocking_status(&mut status);
-        status.count_dynamic_records(&layout);
         TrafficHistory::fill_status(&minute, span, layout.has_block_lists(), &mut status);
         (status, name_counts, upstreams)
-    }
-
-    fn fill_blocking_status(&self, status: &mut ServerStatus) {
-        let lists = self.0.blocklists.lists();
-        let failing = || lists.iter().filter(|it| it.error.is_some());
-        status.lists = lists.len();
-        status.lists_failing = failing().count();
-        status.lists_missing = failing().filter(|it| it.last_success.is_none()).count();
-        status.list_rules = lists.iter().map(|it| it.rules).sum();
-        let pauses = self.block_pauses();
-        let general = pauses.iter().find(|it| it.client.is_none());
-        status.blocking_paused_s = general.map(|pause| pause.remaining_s);
-        status.client_pauses = pauses.iter().filter(|it| it.client.is_some()).count();
     }
 
     /// Returns the label and value pairs of each metric named in `names`; see [`series()`].

@@ -1,8 +1,8 @@
 //! Helpers for building sentences, and for formatting names and times.
 
-pub(crate) mod age;
-pub(crate) mod columns;
-pub(crate) mod shell;
+pub mod age;
+pub mod columns;
+pub mod shell;
 pub(crate) mod terminal;
 
 use std::time::{Duration, SystemTime};
@@ -23,7 +23,7 @@ pub(crate) fn join_list(parts: &[String]) -> String {
 }
 
 /// Joins the first `max` items into an English list that ends with the number of omitted ones.
-pub(crate) fn join_abridged(parts: &[String], max: usize) -> String {
+pub fn join_abridged(parts: &[String], max: usize) -> String {
     match parts.len().checked_sub(max) {
         None | Some(0) => join_list(parts),
         Some(more) => {
@@ -35,7 +35,7 @@ pub(crate) fn join_abridged(parts: &[String], max: usize) -> String {
 }
 
 /// Returns a number with its unit, such as `1 name` or `2 names`.
-pub(crate) fn count(count: usize, noun: &str) -> String {
+pub fn count(count: usize, noun: &str) -> String {
     match count {
         1 => format!("1 {noun}"),
         _ => format!("{count} {noun}s"),
@@ -43,7 +43,7 @@ pub(crate) fn count(count: usize, noun: &str) -> String {
 }
 
 /// Capitalizes the first character, for the start of a sentence. Paths are unaffected.
-pub(crate) fn capitalize(text: &str) -> String {
+pub fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
     match characters.next() {
         Some(first) => first.to_uppercase().chain(characters).collect(),
@@ -57,22 +57,22 @@ pub(crate) fn file_name(path: &str) -> &str {
 }
 
 /// Formats a time for the API: RFC 3339 in UTC, in whole seconds.
-pub(crate) fn format_timestamp(time: SystemTime) -> String {
+pub fn format_timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
 /// Returns the time elapsed since `time`, or zero if it is in the future.
-pub(crate) fn elapsed_since(time: SystemTime) -> Duration {
+pub fn elapsed_since(time: SystemTime) -> Duration {
     now().duration_since(time).unwrap_or_default()
 }
 
 /// Returns whether `name` is a forward name, that is, neither the root nor a reverse name.
-pub(crate) fn is_forward_name(name: &Name) -> bool {
+pub fn is_forward_name(name: &Name) -> bool {
     !name.is_root() && !is_reverse(name.as_wire())
 }
 
 /// Formats a name for display, without the trailing dot.
-pub(crate) fn display_name(name: &Name) -> String {
+pub fn display_name(name: &Name) -> String {
     if name.is_root() {
         return ".".to_owned();
     }

@@ -24,7 +24,7 @@ pub(crate) fn routes(
         wan_raw_route(services.sources.wan.clone()),
         wan_page_route(services.sources.wan.clone()),
     ];
-    routes.extend(portolan_publish::routes(&services.publishers, readiness));
+
     routes.extend(console::start(services, metrics, readiness).routes());
     routes
 }

@@ -4,16 +4,14 @@
 //! different environment than the service.
 
 mod certificates;
-mod dynupdate;
 mod finding;
 
 use std::collections::BTreeSet;
 
 use anyhow::Context as _;
 use portolan_authority::{dnssec, file};
-use portolan_blocklist::ListLocation;
 use portolan_config::{
-    ConfigWarning, LoadedConfig, ServerBlock, ServerBlockScheme, SourcePosition, ValidatedConfig,
+    ConfigWarning, LoadedConfig, ServerBlockScheme, SourcePosition, ValidatedConfig,
 };
 use portolan_forward::{ForwardConfig, UpstreamConfig};
 use portolan_server::bind;
@@ -53,18 +51,7 @@ pub fn check(loaded: &LoadedConfig) -> Vec<ConfigCheckFinding> {
                 ConfigCheckFinding::from(&ConfigWarning { position, message })
             }));
         }
-        findings.extend(unreadable_lists(block).map(|it| ConfigCheckFinding::from(&it)));
-        findings.extend(
-            dynupdate::warnings(block)
-                .iter()
-                .map(ConfigCheckFinding::from),
-        );
-        for etcd in &block.etcd {
-            findings.extend(etcd.connection.check_files().err().map(|error| {
-                let (position, message) = (etcd.position.clone(), error.to_string());
-                ConfigCheckFinding::from(&ConfigWarning { position, message })
-            }));
-        }
+        findings.extend(block.plugins.check().iter().map(ConfigCheckFinding::from));
         if let Some(tls) = &block.tls {
             findings.extend(certificates::warnings(tls).into_iter().map(|message| {
                 let position = tls.position.clone();
@@ -100,13 +87,6 @@ fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Erro
         {
             refused.push((first.position.clone(), error.into()));
         }
-        for tap in &block.dnstap {
-            refused.extend(
-                portolan_dnstap::check(tap)
-                    .err()
-                    .map(|error| (tap.position.clone(), error)),
-            );
-        }
         for source in directives.sources(block) {
             if let Err(error) = source.check() {
                 refused.push((source.position().clone(), error));
@@ -132,25 +112,6 @@ fn unreadable_upstreams(forward: &ForwardConfig) -> impl Iterator<Item = String>
             "the server would wait for upstreams: {}: {error}",
             path.display()
         ))
-    })
-}
-
-/// Returns a warning for each list file of `blocklist` that cannot be opened.
-fn unreadable_lists(block: &ServerBlock) -> impl Iterator<Item = ConfigWarning> {
-    let lists = block.blocklist.iter().flat_map(|it| it.lists());
-    lists.filter_map(|list| {
-        let ListLocation::File(path) = &list.value else {
-            return None;
-        };
-        let error = portolan_text::file::open(path).err()?;
-        Some(ConfigWarning {
-            position: list.position.clone(),
-            message: format!(
-                "the list {} cannot be read: {error}: create the file, or write a URL that starts \
-                 with https://",
-                path.display()
-            ),
-        })
     })
 }
 

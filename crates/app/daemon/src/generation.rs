@@ -3,7 +3,6 @@
 
 mod build;
 mod clients;
-mod etcd;
 mod listeners;
 mod local;
 mod next;
@@ -22,9 +21,10 @@ use tokio_util::sync::CancellationToken;
 use self::build::ConfigGenerationBuilder;
 pub(crate) use self::next::ListenPlan;
 use self::next::{PendingConfigGeneration, StateKeptAcrossReloads};
+use crate::plugin::LoadDeadlines;
 use crate::services::SharedServices;
 use crate::source::RunningRecordSource;
-use crate::{clusters, dynupdate, pools, wan};
+use crate::{clusters, pools, wan};
 
 /// The minimum time for which a new configuration waits for its files. Until a hosts file is read,
 /// a container or an upstream could answer for a name that the file overrides.
@@ -70,38 +70,9 @@ impl ConfigGeneration {
         load_timeout: Duration,
     ) -> anyhow::Result<PendingConfigGeneration> {
         let mut next = PendingConfigGeneration::new(&services.stop);
-        let builder = ConfigGenerationBuilder::new(&self.retained, &mut next, services);
-        let mut built = builder.build(config).await;
-        let started = Instant::now();
-        if built.is_ok() {
-            let loaded = (services.dynupdate).wait_until_loaded(&next.dynamic_zones, load_timeout);
-            built = loaded.await.map_err(dynupdate::start_error);
-        }
-        match built {
-            Ok(()) => {
-                for source in next.retained.sources.all() {
-                    let limit = if source.is_local() {
-                        load_timeout.max(FILE_LOAD_TIMEOUT)
-                    } else {
-                        load_timeout
-                    };
-                    // A source that misses the timeout is served once it has loaded.
-                    drop(timeout_at(started + limit, source.loaded()).await);
-                }
-                etcd::wait_until_loaded(&next, started + load_timeout).await;
-                let limit = load_timeout.max(FILE_LOAD_TIMEOUT);
-                let remaining = limit.saturating_sub(started.elapsed());
-                services
-                    .blocklists
-                    .wait_until_loaded(&next.blocklists, remaining)
-                    .await;
-                clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters)
-                    .await;
-                for startup in &next.startups {
-                    startup.finish_if_loaded();
-                }
-                Ok(next)
-            }
+        services.plugins.begin();
+        match self.build(config, &mut next, services, load_timeout).await {
+            Ok(()) => Ok(next),
             Err(error) => {
                 self.discard(next, services).await;
                 Err(error)
@@ -109,12 +80,43 @@ impl ConfigGeneration {
         }
     }
 
-    /// Makes `next` the running configuration and stops everything that it does not reuse. Call
-    /// this once its listeners are serving.
+    async fn build(
+        &self,
+        config: &ValidatedConfig,
+        next: &mut PendingConfigGeneration,
+        services: &mut SharedServices,
+        load_timeout: Duration,
+    ) -> anyhow::Result<()> {
+        let builder = ConfigGenerationBuilder::new(&self.retained, next, services);
+        builder.build(config).await?;
+        let started = Instant::now();
+        let deadlines = LoadDeadlines {
+            network: started + load_timeout,
+            files: started + load_timeout.max(FILE_LOAD_TIMEOUT),
+        };
+        services.plugins.ready(deadlines).await?;
+        for source in next.retained.sources.all() {
+            let deadline = match source.is_local() {
+                true => deadlines.files,
+                false => deadlines.network,
+            };
+            // A source that misses the deadline is served once it has loaded.
+            drop(timeout_at(deadline, source.loaded()).await);
+        }
+        clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters).await;
+        for startup in &next.startups {
+            startup.finish_if_loaded();
+        }
+        Ok(())
+    }
+
+    /// Makes `next` the running configuration and stops everything that it does not reuse.
+    /// `commit` routes queries to the blocks of `next`.
     pub(crate) fn hand_over(
         &mut self,
         next: PendingConfigGeneration,
         services: &mut SharedServices,
+        commit: impl FnOnce(&SharedServices),
     ) {
         let PendingConfigGeneration {
             retained,
@@ -128,9 +130,7 @@ impl ConfigGeneration {
             blocks,
             clients,
             enabled,
-            blocklists,
-            dynamic_zones,
-            publishers,
+
             wan,
         } = next;
         let before = std::mem::replace(&mut self.retained, retained);
@@ -145,9 +145,8 @@ impl ConfigGeneration {
         }
         clusters::hand_over(before.clusters, &self.retained.clusters, &services.tasks);
         services.clusters.replace(&self.retained.clusters);
-        services.blocklists.activate(blocklists);
-        services.dynupdate.activate(dynamic_zones);
-        services.publishers.replace(publishers);
+        services.plugins.activate(&stop);
+        commit(services);
         for source in ended {
             source.retire(&services.sources);
         }
@@ -209,16 +208,19 @@ impl ConfigGeneration {
             source.gate_readiness(&services.sources);
         }
         services.zones.gate_readiness(&services.sources.readiness);
-        (next.dynamic_zones).gate_readiness(&services.sources.readiness);
-        etcd::gate_readiness(next, services);
         let (next, before) = (&next.retained.clusters, &self.retained.clusters);
         clusters::gate_readiness(next, before, &services.sources.readiness, &services.stop);
     }
 
     /// Stops everything that was started for the prepared configuration `next`, which will not be
     /// activated.
-    pub(crate) async fn discard(&self, next: PendingConfigGeneration, services: &SharedServices) {
+    pub(crate) async fn discard(
+        &self,
+        next: PendingConfigGeneration,
+        services: &mut SharedServices,
+    ) {
         next.stop.cancel();
+        services.plugins.discard();
         for source in next.retained.sources.into_vec() {
             source.discard(&services.sources).await;
         }

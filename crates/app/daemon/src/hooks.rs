@@ -1,16 +1,12 @@
-//! Connects the server's query and error hooks to the `log`, `querylog`, `dnstap` and `errors`
-//! directives.
+//! Connects the server's query and error hooks to the `log` and `errors` directives.
 
 use std::borrow::Cow;
 use std::fmt::Display;
 use std::sync::{Arc, LazyLock};
 
-use anyhow::Context as _;
 use portolan_clients::ClientDirectory;
 use portolan_config as config;
-use portolan_dnstap::{DnstapLogger, DnstapOutputs};
 use portolan_proto::{Flags, Name, Query, Rcode, Rtype, Section, scan_records};
-use portolan_querylog::QueryHistoryService;
 use portolan_server::{ErrorLog, QueryEvent, QueryLog, Transport};
 use portolan_telemetry::errors::{ConsolidateRule, ErrorLogLevel, QueryErrorLogger, QueryFailure};
 use portolan_telemetry::log::log_query;
@@ -39,14 +35,13 @@ struct CompiledQueryLogRule {
 pub(crate) struct QueryErrorHook(pub(crate) Arc<QueryErrorLogger>);
 
 impl QueryLogs {
-    /// Opens the query loggers of a block, including `clients` if that is to observe the block.
+    /// Combines the query loggers of a block, including `clients` if that is to observe the block.
     /// Returns `None` if there are none.
-    pub(crate) fn open(
+    pub(crate) fn new(
         block: &config::ServerBlock,
-        outputs: &mut DnstapOutputs,
-        history: &QueryHistoryService,
         clients: Option<&ClientDirectory>,
-    ) -> anyhow::Result<Option<Self>> {
+        plugin_logs: Vec<Box<dyn QueryLog>>,
+    ) -> Option<Self> {
         let mut logs: Vec<Box<dyn QueryLog>> = Vec::new();
         if let Some(clients) = clients {
             logs.push(Box::new(clients.clone()));
@@ -54,14 +49,8 @@ impl QueryLogs {
         if !block.log.is_empty() {
             logs.push(Box::new(RuleBasedQueryLogger::new(block)));
         }
-        if let Some(directive) = &block.querylog {
-            let recorder = history.recorder(directive);
-            logs.push(Box::new(recorder.context("cannot start the query log")?));
-        }
-        for directive in &block.dnstap {
-            logs.push(Box::new(DnstapLogger::open(directive, outputs)?));
-        }
-        Ok((!logs.is_empty()).then_some(Self(logs)))
+        logs.extend(plugin_logs);
+        (!logs.is_empty()).then_some(Self(logs))
     }
 }
 

@@ -7,7 +7,9 @@
 //! - [`serve`] runs the server with the given [`ServerOptions`].
 //! - [`ConfigOrigin`] finds and loads the configuration.
 //! - [`check()`] reports what would go wrong with a configuration on this host.
-//! - [`publish_once()`] runs the publishers without a server.
+//! - [`run_without_server`] starts the sources of names for a command.
+//!
+//! Plugins depend on this crate and implement [`Plugin`].
 
 #![forbid(unsafe_code)]
 
@@ -16,7 +18,6 @@ mod bindings;
 mod check;
 mod clusters;
 mod console;
-mod dynupdate;
 mod generation;
 mod hooks;
 mod load;
@@ -25,19 +26,18 @@ mod memory;
 mod network;
 mod options;
 mod pipeline;
+mod plugin;
 mod pools;
 mod port_conflict;
 mod priority;
 mod privileges;
 mod process;
-mod publish;
-mod publish_once;
-mod query_history;
 mod run;
 mod services;
 mod signals;
 mod socket_activation;
 mod source;
+mod standalone;
 mod startup;
 mod tls;
 mod version;
@@ -47,6 +47,10 @@ pub use self::check::{ConfigCheckFinding, WOULD_NOT_START, check};
 pub use self::load::{ConfigLoadError, ConfigOrigin, redact};
 pub use self::location::block_key;
 pub use self::options::{LogFormat, ServerOptions};
-pub use self::publish_once::{PublishOnceOptions, names_to_take_over, publish_once};
+pub use self::plugin::{
+    BlockAdditions, LoadDeadlines, Plugin, PluginBlock, PluginFactory, PluginServices,
+};
 pub use self::run::serve;
+pub use self::source::{RunningRecordSource, SourceLoadProgress};
+pub use self::standalone::{StandaloneServices, run_without_server};
 pub use self::version::lines as version_lines;

@@ -13,7 +13,6 @@ use portolan_basic::{
     CounterRegistry, DirectiveInstallContext, ResponseFilterPhase, ServerBlockHandlers,
 };
 use portolan_config::ServerBlock;
-use portolan_etcd::RunningEtcd;
 use portolan_kubernetes::K8sGatewayQueryStage;
 use portolan_pool::SharedPool;
 use portolan_server::{NotifyHandler, QueryStage, TransferHandler, TsigPolicy, ViewConditions};
@@ -56,8 +55,6 @@ pub(crate) struct ZoneServingContext<'a> {
     /// A signal that is cancelled when the configuration starts serving queries, which wakes the
     /// tasks that wait for that moment.
     pub(crate) activated: &'a CancellationToken,
-    /// The block's `etcd` directives.
-    pub(crate) etcd: &'a [Arc<RunningEtcd>],
 }
 
 impl ServerBlockPipeline {
@@ -79,11 +76,6 @@ impl ServerBlockPipeline {
             context.zones.table(),
             layers,
         );
-        let table = context.zones.table();
-        let etcd = context.etcd.iter();
-        let etcd = etcd
-            .filter_map(|it| it.stage(&table, local.layers))
-            .collect();
         let zones = context
             .zones
             .serve(
@@ -119,7 +111,7 @@ impl ServerBlockPipeline {
                 .as_ref()
                 .map(|zones| zones.active.clone())
                 .unwrap_or_default(),
-            zones: [gateways.wrap(zones.map(|zones| zones.stage)), etcd].concat(),
+            zones: gateways.wrap(zones.map(|zones| zones.stage)),
             tsig: tsig::tsig(block, &context.keys),
             query_timeout: block.cancel.as_ref().map(|cancel| cancel.value),
         })
@@ -137,9 +129,8 @@ fn zone_directives(block: &ServerBlock) -> ZoneDirectives<'_> {
         transfer: &block.transfer,
         dnssec: block.dnssec.as_ref(),
         has_dynamic_names: block.docker_cluster.is_some()
-            || !block.dynupdate.is_empty()
             || !block.pool.is_empty()
-            || block.exact_etcd_zones().next().is_some()
+            || block.plugins.zones().next().is_some()
             || block.answering_gateways().next().is_some(),
         keys: &block.keys,
         view: block.view.as_deref(),

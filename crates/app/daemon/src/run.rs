@@ -18,13 +18,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_config::{LoadedConfig, ValidatedConfig};
 use portolan_problems::ProblemReporter;
-use portolan_server::InheritedSockets;
 use portolan_telemetry::admin::{AdminServer, AdminServices, PreparedEndpoints};
 use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
+use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
-use tokio::runtime::Runtime;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
@@ -33,6 +32,7 @@ use crate::generation::{ConfigGeneration, ListenPlan};
 use crate::load::ConfigOrigin;
 use crate::location::{ListenerConfigLocations, block_key};
 use crate::options::ServerOptions;
+use crate::plugin::{LoadDeadlines, PluginFactory};
 use crate::port_conflict;
 use crate::priority::LowPriorityThreads;
 use crate::privileges::{PrivilegeDrop, PrivilegeDropResult};
@@ -105,7 +105,7 @@ struct Supervisor {
 ///
 /// Fails if the server cannot start, for example because its configuration is invalid or a port is
 /// in use.
-pub fn serve(options: &ServerOptions) -> anyhow::Result<ExitCode> {
+pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Result<ExitCode> {
     let sockets = inherited_sockets()?;
     let origin = ConfigOrigin::find(options)?;
     let loaded = origin.load(options.port)?;
@@ -124,16 +124,23 @@ pub fn serve(options: &ServerOptions) -> anyhow::Result<ExitCode> {
     let code = control.block_on(async {
         // Handle signals from here on: scripts send them as soon as they see the banner.
         let mut signals = SignalListener::listen().context("cannot listen for signals")?;
-        let starting = Supervisor::start(
-            options,
-            origin,
-            loaded,
-            log,
-            privilege_drop,
-            sockets,
-            &queries,
-        );
-        match signals.during(starting).await {
+        let starting = async {
+            let metrics = metrics(&log)?;
+            let readiness = Readiness::default();
+            let services =
+                SharedServices::new(&metrics, &readiness, queries.handle(), sockets, plugins)?;
+            Supervisor::start(
+                options,
+                origin,
+                loaded,
+                log,
+                privilege_drop,
+                &metrics,
+                services,
+            )
+            .await
+        };
+        match signals.during(Box::pin(starting)).await {
             Ok((supervisor, waiting)) => {
                 let (supervisor, pidfile) = (supervisor?, options.pidfile.as_deref());
                 low_priority.lower_priority();
@@ -149,21 +156,19 @@ pub fn serve(options: &ServerOptions) -> anyhow::Result<ExitCode> {
 }
 
 impl Supervisor {
-    /// Builds the services, opens all ports and starts serving.
+    /// Opens all ports and starts serving.
     async fn start(
         options: &ServerOptions,
         origin: ConfigOrigin,
         loaded: LoadedConfig,
         log: LogGuard,
         privilege_drop: Option<PrivilegeDrop>,
-        sockets: InheritedSockets,
-        queries: &Runtime,
+        metrics: &MetricsRegistry,
+        services: SharedServices,
     ) -> anyhow::Result<Self> {
-        let metrics = metrics(&log)?;
         let stacktrace = Arc::new(AtomicBool::new(false));
         hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
-        let readiness = Readiness::default();
-        let services = SharedServices::new(&metrics, &readiness, queries.handle(), sockets)?;
+        let readiness = services.sources.readiness.readiness.clone();
         if privilege_drop.is_some() {
             // The ports are opened as root, but stored rules and records are read as the final user.
             services.state_directory.hold();
@@ -172,7 +177,7 @@ impl Supervisor {
         let admin_services = AdminServices {
             metrics: metrics.clone(),
             readiness: readiness.clone(),
-            routes: crate::admin::routes(&services, &metrics, &readiness),
+            routes: crate::admin::routes(&services, metrics, &readiness),
             access_policy: services.access.policy(&services.server),
         };
         let admin = AdminServer::bind(admin_services, &[])?;
@@ -212,10 +217,12 @@ impl Supervisor {
         let services = &supervisor.services;
         services.sources.has_final_user.send_replace(true);
         services.state_directory.release();
-        services.settings.open_if_requested().await;
-        services.blocklists.apply_settings();
-        let databases = services.dynupdate.wait_for_databases().await;
-        databases.map_err(crate::dynupdate::start_error)?;
+        let now = Instant::now();
+        let deadlines = LoadDeadlines {
+            network: now,
+            files: now,
+        };
+        services.plugins.ready(deadlines).await?;
         services.server.release_queries();
         banner(&zones);
         supervisor.counters.loaded(&supervisor.digests.current);
@@ -293,7 +300,7 @@ impl Supervisor {
         let (dns, mut admin) = match bound {
             Ok(bound) => bound,
             Err(error) => {
-                self.generation.discard(next, &self.services).await;
+                self.generation.discard(next, &mut self.services).await;
                 return Err(error);
             }
         };
@@ -301,12 +308,12 @@ impl Supervisor {
         self.generation.gate_readiness(&next, &self.services);
         let neighbors = self.services.sources.network.neighbors();
         self.services.access.replace(config, neighbors);
-        let history = config.query_history.as_ref();
-        self.services.query_history.configure(history);
-        self.services.server.commit(dns);
-        self.admin.commit(admin);
-        self.readiness.set_monitor(monitor);
-        self.generation.hand_over(next, &mut self.services);
+        self.generation
+            .hand_over(next, &mut self.services, |services| {
+                services.server.commit(dns);
+                self.admin.commit(admin);
+                self.readiness.set_monitor(monitor);
+            });
         self.log.set_debug(debug(config));
         self.stacktrace.store(stacktrace(config), Ordering::Relaxed);
         self.reload = config.reload.as_ref().map(|reload| reload.value);
@@ -457,7 +464,7 @@ impl Supervisor {
             }
             due.set(self.reload_timer());
         };
-        self.services.query_history.shut_down().await;
+        self.services.plugins.shut_down().await;
         if let Some(path) = pidfile {
             drop(fs::remove_file(path));
         }

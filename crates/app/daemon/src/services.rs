@@ -4,20 +4,14 @@ use std::sync::Arc;
 
 use portolan_authority::ZoneServices;
 use portolan_basic::CounterRegistry;
-use portolan_blocklist::{BlocklistDependencies, BlocklistService};
 use portolan_certificates::CertificateWatcher;
 use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
 use portolan_console::{ActiveCaches, ActiveConfig, ConsoleAccess};
-use portolan_dnstap::DnstapOutputs;
-use portolan_dynupdate::DynupdateService;
-use portolan_etcd::EtcdService;
 use portolan_forward as forward;
 use portolan_health::HealthProber;
 use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
-use portolan_publish::PublisherManager;
-use portolan_querylog::{QueryHistoryHandles, QueryHistoryService};
 use portolan_server::{ClientLimits, InheritedSockets, RefusedClientLog, Server};
 use portolan_state::{MemberRequests, SharedSettings, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
@@ -34,7 +28,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::memory;
 use crate::network::NetworkMonitor;
-use crate::query_history::container_lookup;
+use crate::plugin::{PluginFactory, PluginServices, RunningPlugins};
 use crate::source::{RecordSourceDirectives, RecordSourceServices, TableLayerIdAllocator};
 use crate::version::BUILD_TIME;
 
@@ -49,8 +43,6 @@ pub(crate) struct SharedServices {
     pub(crate) server: Arc<Server>,
     /// The watcher that reloads the listeners' TLS certificates.
     pub(crate) certificates: Arc<CertificateWatcher>,
-    /// The open `dnstap` outputs.
-    pub(crate) dnstap: DnstapOutputs,
     /// The counters of small directives such as `acl` and `rewrite`.
     pub(crate) directive_counters: CounterRegistry,
     /// The metrics of server blocks.
@@ -73,12 +65,6 @@ pub(crate) struct SharedServices {
     pub(crate) settings: SharedSettings,
     /// The requests between the members of a cluster.
     pub(crate) member_requests: MemberRequests,
-    /// The block lists, with their run-time rules and pauses.
-    pub(crate) blocklists: BlocklistService,
-    /// The writers of dynamic zones.
-    pub(crate) dynupdate: DynupdateService,
-    /// The searchable history of recent queries.
-    pub(crate) query_history: QueryHistoryService,
     /// The caches of the active configuration.
     pub(crate) caches: ActiveCaches,
     /// The active configuration, as the console sees it.
@@ -95,29 +81,26 @@ pub(crate) struct SharedServices {
     pub(crate) socket_budget: forward::SocketBudget,
     /// The services that load zones and keep them up to date.
     pub(crate) zones: ZoneServices,
-    /// The copies of the keys that `etcd` directives serve.
-    pub(crate) etcd: EtcdService,
     /// Tracks the background tasks of upstreams, caches and logs.
     pub(crate) tasks: TaskTracker,
     /// Cancels the background tasks at shutdown.
     pub(crate) stop: CancellationToken,
     /// The allocator of the IDs of record table layers.
     pub(crate) layers: TableLayerIdAllocator,
-    pub(crate) publishers: PublisherManager,
+    /// The services that plugins may use.
+    pub(crate) for_plugins: PluginServices,
+    pub(crate) plugins: RunningPlugins,
 }
 
 impl SharedServices {
     /// Creates the services, with nothing to serve yet. `queries` is the runtime on which queries
     /// wait for upstreams.
-    #[expect(
-        clippy::too_many_lines,
-        reason = "it only creates each service in turn"
-    )]
     pub(crate) fn new(
         metrics: &MetricsRegistry,
         readiness: &Readiness,
         queries: &Handle,
         sockets: InheritedSockets,
+        plugins: &[PluginFactory],
     ) -> anyhow::Result<Self> {
         let registry = metrics.registry();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
@@ -153,38 +136,35 @@ impl SharedServices {
         let pools = PoolRegistry::new(prober.clone(), wan.public());
         pools.register(registry)?;
         let caches = ActiveCaches::default();
-        let stale = caches.clone();
+
         let state_directory = StateDirectory::from_environment();
         let settings = SharedSettings::new(state_directory.clone());
         let clients = ClientDirectory::default();
-        let blocklists = BlocklistDependencies {
+        let member_requests = MemberRequests::default();
+        let readiness = ReadinessGate {
+            readiness: readiness.clone(),
+            tasks: tasks.clone(),
+        };
+        let for_plugins = PluginServices {
+            registry: registry.clone(),
+            table: Arc::clone(&table),
+            builder: builder.clone(),
             state_directory: state_directory.clone(),
             settings: settings.clone(),
+            member_requests: member_requests.clone(),
             clients: clients.clone(),
+            caches: caches.clone(),
+            wan: wan.clone(),
+            readiness: readiness.clone(),
+            queries: queries.clone(),
+            threads: cores(),
             memory_limit: memory,
             tasks: tasks.clone(),
             stop: stop.clone(),
         };
-        let member_requests = MemberRequests::default();
-        let query_history = QueryHistoryService::new(QueryHistoryHandles {
-            clients: clients.clone(),
-            state: state_directory.clone(),
-            members: member_requests.clone(),
-            containers: container_lookup(builder.clone()),
-            registry: registry.clone(),
-            memory_limit: memory,
-            threads: cores(),
-            tasks: tasks.clone(),
-            stop: stop.clone(),
-        });
         Ok(Self {
-            publishers: PublisherManager::new(
-                registry,
-                move |zone, names| stale.invalidate(zone, names),
-                &wan,
-                &tasks,
-                &stop,
-            ),
+            plugins: RunningPlugins::new(plugins, &for_plugins)?,
+            for_plugins,
             sources: RecordSourceServices {
                 builder,
                 wan,
@@ -192,10 +172,7 @@ impl SharedServices {
                 pools,
                 has_final_user: watch::Sender::new(false),
                 network: NetworkMonitor::spawn(&tasks, stop.clone()),
-                readiness: ReadinessGate {
-                    readiness: readiness.clone(),
-                    tasks: tasks.clone(),
-                },
+                readiness,
                 tasks: tasks.clone(),
                 stop: stop.clone(),
             },
@@ -204,7 +181,6 @@ impl SharedServices {
             server: Arc::new(server),
             certificates: CertificateWatcher::new(registry, &tasks, &stop)?,
             directive_counters: CounterRegistry::new(registry),
-            dnstap: DnstapOutputs::new(registry, &tasks, &stop)?,
             server_families,
             unexported_families: portolan_server::ServerMetrics::register(&Registry::new())?,
             clients,
@@ -212,12 +188,9 @@ impl SharedServices {
             forward_families: portolan_forward::ForwardMetrics::register(registry)?,
             cluster_families: portolan_cluster::ClusterMetrics::new(registry)?,
             clusters: ActiveClusters::default(),
-            blocklists: BlocklistService::new(blocklists, registry)?,
-            dynupdate: DynupdateService::new(state_directory.clone(), registry, &tasks, &stop)?,
             settings,
             state_directory,
             member_requests,
-            query_history,
             caches,
             active_config: ActiveConfig::default(),
             access: ConsoleAccess::default(),
@@ -226,7 +199,6 @@ impl SharedServices {
             pending: limits.pending,
             socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
             zones,
-            etcd: EtcdService::new(registry, &tasks, &stop)?,
             tasks,
             stop,
             layers: TableLayerIdAllocator::default(),

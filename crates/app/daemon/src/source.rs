@@ -19,9 +19,10 @@ use prometheus::Registry;
 pub(crate) use self::context::RecordSourceServices;
 pub(crate) use self::directive::RecordSourceConfig;
 use self::directive::RecordSourceDirective;
+pub use self::directive::SourceLoadProgress;
 pub(crate) use self::identity::RecordSourceIdentity;
 pub(crate) use self::layers::TableLayerIdAllocator;
-pub(crate) use self::running::RunningRecordSource;
+pub use self::running::RunningRecordSource;
 
 /// The directives that supply DNS records, such as `hosts`, in the order in which a server block
 /// searches them.

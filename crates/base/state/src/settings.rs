@@ -1,7 +1,6 @@
 //! The handle through which the settings are read and changed.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -26,8 +25,6 @@ struct SharedSettingsInner {
     snapshot: watch::Sender<Arc<SettingsSnapshot>>,
     /// The writer, or `None` until the settings are opened.
     store: Arc<Mutex<Option<SettingsStore>>>,
-    /// Whether `open` has been called.
-    is_requested: AtomicBool,
     is_open: watch::Sender<bool>,
     member_name: ArcSwap<String>,
 }
@@ -52,7 +49,6 @@ impl SharedSettings {
             directory,
             snapshot: watch::Sender::default(),
             store: Arc::default(),
-            is_requested: AtomicBool::new(false),
             is_open: watch::Sender::new(false),
             member_name: ArcSwap::default(),
         }))
@@ -61,11 +57,9 @@ impl SharedSettings {
     /// Loads the stored settings, unless that has been done. Call it while building each
     /// configuration that uses them. A failure raises a problem.
     ///
-    /// While the directory [is held](StateDirectory::is_held), this returns at once and leaves the
-    /// work to [`open_if_requested`](Self::open_if_requested). Subscribers then get the stored
-    /// settings as a change.
+    /// While the directory [is held](StateDirectory::is_held), this returns at once, and must be
+    /// called again later. Subscribers then get the stored settings as a change.
     pub async fn open(&self) {
-        self.0.is_requested.store(true, Ordering::SeqCst);
         if self.0.directory.is_held() {
             return;
         }
@@ -83,17 +77,9 @@ impl SharedSettings {
         drop(opened.await);
     }
 
-    /// Completes a call of [`open`](Self::open) that was made while the directory was held.
-    pub async fn open_if_requested(&self) {
-        if self.0.is_requested.load(Ordering::SeqCst) {
-            self.open().await;
-        }
-    }
-
     /// Closes the database and ends the sharing, because the configuration no longer uses the
     /// settings. They stay in memory for the next call of [`open`](Self::open).
     pub async fn close(&self) {
-        self.0.is_requested.store(false, Ordering::SeqCst);
         if let Some(store) = self.0.store.lock().await.take() {
             self.0.is_open.send_replace(false);
             drop(tokio::task::spawn_blocking(move || drop(store)).await);

@@ -10,7 +10,7 @@ use tokio_util::task::TaskTracker;
 use crate::readiness::{Readiness, ReadinessLatch};
 
 /// Registers conditions that must hold before the server reports ready.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ReadinessGate {
     /// The state that `/ready` reports.
     pub readiness: Readiness,

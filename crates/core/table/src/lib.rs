@@ -41,7 +41,7 @@ pub use change_log::{MAX_NAME_CHANGES, NameChange};
 pub use counts::{NameCounts, RecordSourceGroup, is_reverse};
 pub use desired::{
     DesiredRecord, DesiredRecordStore, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH,
-    ProviderProperties, PublishPrecedence,
+    ProviderProperties, PublishPrecedence, PublishedRecordSource,
 };
 pub use election::{PeerPublishState, PublishJobLeader, PublishJobOffers, PublisherElection};
 pub use explain::{HiddenRecordReason, RecordServingStatus};

@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_clients::ClientPattern;
-use portolan_corefile::diagnostic::ConfigError;
+use portolan_config::{
+    ArgumentListKind, ConfigWarning, Directive, DirectiveEffects, DirectivePlace, ServerBlock,
+};
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::form::{
     ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, MISPLACED_PROPERTY_HINT, PropertySyntax,
 };
@@ -17,9 +20,10 @@ use portolan_proto::Name;
 use portolan_server::BlockResponseKind;
 
 use crate::location::{ListLocation, ListUrl};
+use crate::validate;
 
 /// The syntax of the `blocklist` directive.
-pub const FORM: DirectiveSyntax = DirectiveSyntax::new("blocklist [SOURCE...]")
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("blocklist [SOURCE...]")
     .shaped(DirectiveTomlShape::Tables)
     .arguments(&[ArgumentSyntax::words("sources")])
     .properties(&[
@@ -72,51 +76,80 @@ pub(crate) const MAX_DIRECTIVES: usize = u64::BITS as usize;
 /// The maximum number of lists in a directive.
 const MAX_LISTS: usize = 100;
 
-/// Parses the `blocklist` directives of a server block.
-pub fn setup(
-    scope: &mut DirectiveParseContext<'_>,
-    written: &[&RawDirective],
-) -> Vec<Located<BlocklistSettings>> {
-    if let Some(excess) = written.get(MAX_DIRECTIVES) {
-        let message = format!(
-            "a server block may have at most {MAX_DIRECTIVES} of these directives: merge those \
-             that are for the same clients"
-        );
-        scope.error_at(&excess.name, message);
-    }
-    let read = |it: &&RawDirective| Located::new(read_directive(scope, it), &it.name.position);
-    written.iter().map(read).collect()
-}
-
-/// Describes the effect of the settings for `portolan check`.
-pub fn note(settings: &BlocklistSettings) -> String {
-    let count = |count: usize, what: &str| match count {
-        0 => None,
-        1 => Some(format!("1 {what}")),
-        _ => Some(format!("{count} {what}s")),
-    };
-    let rebinding = settings.rebind_protection.as_ref();
-    let parts = [
-        count(settings.blocklists.len(), "block list"),
-        count(settings.allowlists.len(), "allow list"),
-        count(settings.deny.len(), "denied name"),
-        count(settings.allow.len(), "allowed name"),
-        rebinding.map(|_| "rebinding protection".to_owned()),
+impl Directive for BlocklistSettings {
+    const SYNTAX: &'static DirectiveSyntax = &FORM;
+    const PLACE: DirectivePlace = DirectivePlace::BeforeCache;
+    const LISTS: &'static [(&'static str, ArgumentListKind)] = &[
+        ("allow", ArgumentListKind::Words),
+        ("clients", ArgumentListKind::Addresses),
+        ("deny", ArgumentListKind::Words),
+        ("except_clients", ArgumentListKind::Addresses),
+        ("rebind_protection", ArgumentListKind::Words),
     ];
-    let mut note = match Vec::from_iter(parts.into_iter().flatten()).join(", ") {
-        parts if parts.is_empty() => "filters forwarded names with run-time rules only".to_owned(),
-        parts => format!("filters forwarded names with {parts}"),
-    };
-    for (words, clients) in [
-        ("only for", &settings.clients),
-        ("not for", &settings.except_clients),
-    ] {
-        if !clients.is_empty() {
-            let clients = Vec::from_iter(clients.iter().map(ToString::to_string));
-            note.push_str(&format!("; {words} {}", clients.join(" ")));
+
+    fn parse(scope: &mut DirectiveParseContext<'_>, raw: &[&RawDirective]) -> Vec<Located<Self>> {
+        if let Some(excess) = raw.get(MAX_DIRECTIVES) {
+            let message = format!(
+                "a server block may have at most {MAX_DIRECTIVES} of these directives: merge those \
+             that are for the same clients"
+            );
+            scope.error_at(&excess.name, message);
+        }
+        let read = |it: &&RawDirective| Located::new(read_directive(scope, it), &it.name.position);
+        raw.iter().map(read).collect()
+    }
+
+    fn note(&self) -> String {
+        let count = |count: usize, what: &str| match count {
+            0 => None,
+            1 => Some(format!("1 {what}")),
+            _ => Some(format!("{count} {what}s")),
+        };
+        let rebinding = self.rebind_protection.as_ref();
+        let parts = [
+            count(self.blocklists.len(), "block list"),
+            count(self.allowlists.len(), "allow list"),
+            count(self.deny.len(), "denied name"),
+            count(self.allow.len(), "allowed name"),
+            rebinding.map(|_| "rebinding protection".to_owned()),
+        ];
+        let mut note = match Vec::from_iter(parts.into_iter().flatten()).join(", ") {
+            parts if parts.is_empty() => {
+                "filters forwarded names with run-time rules only".to_owned()
+            }
+            parts => format!("filters forwarded names with {parts}"),
+        };
+        for (words, clients) in [
+            ("only for", &self.clients),
+            ("not for", &self.except_clients),
+        ] {
+            if !clients.is_empty() {
+                let clients = Vec::from_iter(clients.iter().map(ToString::to_string));
+                note.push_str(&format!("; {words} {}", clients.join(" ")));
+            }
+        }
+        note
+    }
+
+    fn effects(&self) -> DirectiveEffects<'_> {
+        DirectiveEffects {
+            uses_clients: true,
+            uses_shared_settings: true,
+            uses_state_directory: true,
+            ..DirectiveEffects::default()
         }
     }
-    note
+
+    fn validate(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+        for block in blocks {
+            validate::check_forward(block, sink);
+        }
+        validate::check_client_names(blocks, sink);
+    }
+
+    fn check(directive: &Located<Self>) -> Vec<ConfigWarning> {
+        validate::unreadable_lists(directive).collect()
+    }
 }
 
 impl BlocklistSettings {

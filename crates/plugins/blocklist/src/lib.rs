@@ -12,7 +12,8 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `directive`, `location` | The `blocklist` directive and the sources that it names |
-//! | `service` | The handle for the daemon and the console, and the switch on reload |
+//! | `plugin`, `service` | The life cycle, and the switch on reload |
+//! | `console`, `command` | The API, the page, explanations and `portolan block` |
 //! | `status`, `explanation` | What the service reports |
 //! | `policy`, `filter` | The decision about a query or an answer |
 //! | `overrides` | Run-time rules and pauses |
@@ -25,6 +26,8 @@
 
 mod budget;
 mod clock;
+mod command;
+mod console;
 pub mod directive;
 mod explanation;
 mod filter;
@@ -36,6 +39,7 @@ mod load;
 mod location;
 mod metrics;
 mod overrides;
+mod plugin;
 mod policy;
 mod problems;
 mod read_queue;
@@ -47,6 +51,9 @@ mod store;
 mod subject;
 mod update;
 mod upstreams;
+mod validate;
+
+use portolan_cli::{CommandDefinition, PluginDefinition};
 
 pub use self::explanation::{BlockExplainQuery, BlockExplanation, ListLine, MatchedRule};
 #[cfg(any(test, fuzzing))]
@@ -55,3 +62,8 @@ pub use self::location::{ListLocation, ListUrl};
 pub use self::service::{BlockChangeError, BlocklistDependencies, BlocklistPlan, BlocklistService};
 pub use self::status::{BlockingPause, ListStatus, RuleAction, RuntimeRule};
 pub use self::upstreams::BlockUpstreams;
+
+/// The entry for the list of plugins.
+pub const DEFINITION: PluginDefinition = PluginDefinition::of::<plugin::BlocklistPlugin>(&[
+    CommandDefinition::of::<command::BlockArgs>(),
+]);

@@ -87,12 +87,6 @@ impl BlocklistService {
         !self.0.active.load().policies.is_empty()
     }
 
-    /// Makes queries use the current rules and pauses at once, and not only after a task has noticed
-    /// their change.
-    pub fn apply_settings(&self) {
-        self.0.overrides.reload();
-    }
-
     /// Returns the state of each list, in the order of the configuration.
     pub fn lists(&self) -> Vec<ListStatus> {
         let active = self.0.active.load();

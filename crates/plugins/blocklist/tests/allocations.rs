@@ -116,8 +116,8 @@ async fn start(list: ListLocation) -> (BlocklistService, Arc<dyn ForwardPolicy>)
         upstreams,
     );
     service
-        .wait_until_loaded(&plan, Duration::from_mins(1))
+        .wait_until_loaded(&plan, tokio::time::Instant::now() + Duration::from_mins(1))
         .await;
-    service.activate(plan);
+    service.activate(plan, &CancellationToken::new());
     (service, policy)
 }

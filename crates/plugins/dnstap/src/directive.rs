@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use portolan_config::{ConfigWarning, Directive, DirectivePlace};
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
 use portolan_corefile::form::{
@@ -12,21 +13,23 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::{ArgumentCursor, parse_integer};
+use portolan_daemon::WOULD_NOT_START;
 
 /// The syntax of the `dnstap` directive.
-pub const FORM: DirectiveSyntax = DirectiveSyntax::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
-    .shaped(DirectiveTomlShape::Tables)
-    .arguments(&[
-        ArgumentSyntax::word("endpoint"),
-        ArgumentSyntax::flag("full"),
-        ArgumentSyntax::word("buffer").or(TomlArgumentFallback::Default("1")),
-        ArgumentSyntax::word("queue"),
-    ])
-    .properties(&[
-        PropertySyntax::word("identity TEXT"),
-        PropertySyntax::word("version TEXT"),
-        PropertySyntax::word("extra TEXT"),
-    ]);
+pub(crate) const FORM: DirectiveSyntax =
+    DirectiveSyntax::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
+        .shaped(DirectiveTomlShape::Tables)
+        .arguments(&[
+            ArgumentSyntax::word("endpoint"),
+            ArgumentSyntax::flag("full"),
+            ArgumentSyntax::word("buffer").or(TomlArgumentFallback::Default("1")),
+            ArgumentSyntax::word("queue"),
+        ])
+        .properties(&[
+            PropertySyntax::word("identity TEXT"),
+            PropertySyntax::word("version TEXT"),
+            PropertySyntax::word("extra TEXT"),
+        ]);
 
 /// The settings of a `dnstap` directive: the destination and the content of its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,20 +61,29 @@ pub enum DnstapEndpoint {
     File(PathBuf),
 }
 
-/// Parses the `dnstap` directives of a server block.
-pub fn setup(
-    scope: &mut DirectiveParseContext<'_>,
-    written: &[&RawDirective],
-) -> Vec<Located<DnstapSettings>> {
-    written
-        .iter()
-        .filter_map(|directive| read(scope, directive))
-        .collect()
-}
+impl Directive for DnstapSettings {
+    const SYNTAX: &'static DirectiveSyntax = &FORM;
+    const PLACE: DirectivePlace = DirectivePlace::QueryLogs;
 
-/// Returns a one-line description of the `dnstap` directive's effect on queries.
-pub fn note(dnstap: &DnstapSettings) -> String {
-    format!("logs queries to {}", dnstap.endpoint)
+    fn parse(scope: &mut DirectiveParseContext<'_>, raw: &[&RawDirective]) -> Vec<Located<Self>> {
+        raw.iter()
+            .filter_map(|directive| read(scope, directive))
+            .collect()
+    }
+
+    fn note(&self) -> String {
+        format!("logs queries to {}", self.endpoint)
+    }
+
+    fn check(directive: &Located<Self>) -> Vec<ConfigWarning> {
+        let warning = crate::logger::check(directive)
+            .err()
+            .map(|error| ConfigWarning {
+                position: directive.position.clone(),
+                message: format!("{WOULD_NOT_START}: {error:#}"),
+            });
+        Vec::from_iter(warning)
+    }
 }
 
 impl fmt::Display for DnstapEndpoint {

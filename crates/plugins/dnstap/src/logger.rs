@@ -19,7 +19,7 @@ const VERSION: &str = concat!("Portolan-", env!("CARGO_PKG_VERSION"));
 
 /// The query logger of one `dnstap` directive.
 #[derive(Debug)]
-pub struct DnstapLogger {
+pub(crate) struct DnstapLogger {
     format: DnstapEncoder,
     output: Arc<DnstapOutput>,
     /// The maximum number of octets queued in the output.
@@ -32,9 +32,9 @@ impl DnstapLogger {
     /// # Errors
     ///
     /// Fails if the file cannot be opened, or if there are no CA certificates for TLS.
-    pub fn open(
+    pub(crate) fn open(
         directive: &Located<DnstapSettings>,
-        outputs: &mut DnstapOutputs,
+        outputs: &DnstapOutputs,
     ) -> anyhow::Result<Self> {
         let DnstapSettings {
             endpoint,
@@ -45,7 +45,7 @@ impl DnstapLogger {
             extra,
         } = directive.value.clone();
         let output =
-            destination(&endpoint).and_then(|to| Ok(outputs.open(&endpoint.to_string(), to)?));
+            destination(&endpoint).and_then(|to| Ok(outputs.open(endpoint.to_string(), to)?));
         Ok(Self {
             format: DnstapEncoder {
                 identity: identity.unwrap_or_else(portolan_server::host_name),
@@ -89,7 +89,7 @@ impl QueryLog for DnstapLogger {
 /// # Errors
 ///
 /// Fails if the directory of the file is missing, or if there are no CA certificates for TLS.
-pub fn check(directive: &DnstapSettings) -> anyhow::Result<()> {
+pub(crate) fn check(directive: &DnstapSettings) -> anyhow::Result<()> {
     if let DnstapDestination::File(path) = destination(&directive.endpoint)? {
         let has_directory = std::path::absolute(&path)?
             .parent()

@@ -1,34 +1,38 @@
 //! Buffered dnstap outputs: a bounded buffer for each destination, and the task that drains it.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{io, mem};
 
 use parking_lot::Mutex;
 use portolan_client::{Backoff, ServerEndpoint};
+use portolan_config::Located;
+use portolan_daemon::{Plugin, PluginBlock, PluginServices};
 use portolan_metrics::Metric as _;
 use portolan_problems::ProblemReporter;
-use prometheus::{IntCounter, Registry};
+use portolan_state::UsagePool;
+use prometheus::IntCounter;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
+use crate::directive::DnstapSettings;
 use crate::file::DnstapFile;
 use crate::frame::ControlFrame;
+use crate::logger::DnstapLogger;
 use crate::problems::{DNSTAP_FAILS, dnstap_fails};
 use crate::socket::CollectorConnection;
 
 /// The registry of the process's dnstap outputs. Server blocks and reloads that name the same
 /// destination share one output.
 #[derive(Debug)]
-pub struct DnstapOutputs {
+pub(crate) struct DnstapOutputs {
     /// The outputs in use, by destination name.
-    open: BTreeMap<String, Weak<DnstapOutput>>,
+    open: UsagePool<String, DnstapOutput>,
     /// The counter `portolan_dnstap_dropped_total`, of queries that could not be logged.
     dropped: IntCounter,
     tasks: TaskTracker,
@@ -81,27 +85,41 @@ struct DnstapWriter {
     stop: CancellationToken,
 }
 
-impl DnstapOutputs {
-    /// Creates an empty registry.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the metric is already registered.
-    pub fn new(
-        registry: &Registry,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> prometheus::Result<Self> {
+impl Plugin for DnstapOutputs {
+    type Directive = DnstapSettings;
+    // The blocks hold the outputs.
+    type Plan = ();
+
+    fn new(services: &PluginServices) -> anyhow::Result<Self> {
         let help = "Queries that were not written to a dnstap destination.";
-        let dropped = IntCounter::declare(registry, ("portolan_dnstap_dropped_total", help))?;
         Ok(Self {
-            open: BTreeMap::new(),
-            dropped,
-            tasks: tasks.clone(),
-            stop: stop.clone(),
+            open: UsagePool::default(),
+            dropped: IntCounter::declare(
+                &services.registry,
+                ("portolan_dnstap_dropped_total", help),
+            )?,
+            tasks: services.tasks.clone(),
+            stop: services.stop.clone(),
         })
     }
 
+    async fn prepare(
+        &mut self,
+        (): &mut Self::Plan,
+        directives: &[Located<DnstapSettings>],
+        block: &mut PluginBlock<'_>,
+    ) -> anyhow::Result<()> {
+        for directive in directives {
+            block
+                .additions
+                .logs
+                .push(Box::new(DnstapLogger::open(directive, self)?));
+        }
+        Ok(())
+    }
+}
+
+impl DnstapOutputs {
     /// Returns the output for the destination `name`, starting it if needed. A file is opened
     /// immediately, while the process may still be root; a collector is connected in the
     /// background.
@@ -110,12 +128,11 @@ impl DnstapOutputs {
     ///
     /// Fails if the file cannot be opened.
     pub(crate) fn open(
-        &mut self,
-        name: &str,
+        &self,
+        name: String,
         destination: DnstapDestination,
     ) -> io::Result<Arc<DnstapOutput>> {
-        self.open.retain(|_, output| output.strong_count() > 0);
-        if let Some(output) = self.open.get(name).and_then(Weak::upgrade) {
+        if let Some(output) = self.open.get(&name) {
             return Ok(output);
         }
         let buffer = Arc::new(DnstapFrameQueue {
@@ -125,7 +142,7 @@ impl DnstapOutputs {
         });
         let stop = self.stop.child_token();
         let writer = DnstapWriter {
-            name: name.to_owned(),
+            name: name.clone(),
             buffer: Arc::clone(&buffer),
             is_failing: false,
             reporter: ProblemReporter::new(),
@@ -137,12 +154,11 @@ impl DnstapOutputs {
             }
             DnstapDestination::Socket(address) => self.tasks.spawn(writer.run_socket(address)),
         };
-        let output = Arc::new(DnstapOutput {
+        let output = DnstapOutput {
             buffer,
             _stop: stop.drop_guard(),
-        });
-        self.open.insert(name.to_owned(), Arc::downgrade(&output));
-        Ok(output)
+        };
+        Ok(self.open.insert(name, output))
     }
 }
 

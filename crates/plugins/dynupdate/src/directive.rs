@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use portolan_corefile::diagnostic::ConfigError;
+use portolan_config::{ConfigWarning, Directive, DirectiveEffects, DirectivePlace, ServerBlock};
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::form::{
     ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
 };
@@ -19,9 +20,10 @@ use crate::limits::ZoneLimits;
 pub use crate::rights::AllowRule;
 use crate::rights::{AllowedNames, relative};
 use crate::update::types::{is_dnssec, is_meta};
+use crate::validate;
 
 /// The syntax of `dynupdate`.
-pub const FORM: DirectiveSyntax = DirectiveSyntax::new("dynupdate [ZONE]")
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("dynupdate [ZONE]")
     .shaped(DirectiveTomlShape::Tables)
     .arguments(&[ArgumentSyntax::word("zone")])
     .properties(&[
@@ -86,29 +88,52 @@ const DEFAULT_ETCD_PATH: &str = "/portolan";
 /// The maximum number of records in one section of a message.
 const MAX_UPDATE_RECORDS: usize = 65_535;
 
-/// Parses the `dynupdate` directives of a server block.
-pub fn setup(
-    scope: &mut DirectiveParseContext<'_>,
-    written: &[&RawDirective],
-) -> Vec<Located<DynupdateSettings>> {
-    let mut directives: Vec<Located<DynupdateSettings>> = Vec::new();
-    for directive in written {
-        let zones = read_zones(scope, directive);
-        let Some(zones) = scope.sink.ok_or_record(zones) else {
-            continue;
-        };
-        let repeated = directives.iter().find_map(|earlier| {
-            let zone = zones.iter().find(|zone| earlier.zones.contains(zone))?;
-            Some((zone, &earlier.position))
-        });
-        if let Some((zone, position)) = repeated {
-            let message = format!("{zone} is already dynamic at {position}: merge the directives");
-            scope.error_at(&directive.name, message);
+impl Directive for DynupdateSettings {
+    const SYNTAX: &'static DirectiveSyntax = &FORM;
+    const PLACE: DirectivePlace = DirectivePlace::AfterLocalNames;
+
+    fn parse(scope: &mut DirectiveParseContext<'_>, raw: &[&RawDirective]) -> Vec<Located<Self>> {
+        let mut directives: Vec<Located<Self>> = Vec::new();
+        for directive in raw {
+            let zones = read_zones(scope, directive);
+            let Some(zones) = scope.sink.ok_or_record(zones) else {
+                continue;
+            };
+            let repeated = directives.iter().find_map(|earlier| {
+                let zone = zones.iter().find(|zone| earlier.zones.contains(zone))?;
+                Some((zone, &earlier.position))
+            });
+            if let Some((zone, position)) = repeated {
+                let message =
+                    format!("{zone} is already dynamic at {position}: merge the directives");
+                scope.error_at(&directive.name, message);
+            }
+            let settings = read_properties(scope, directive, zones);
+            directives.push(Located::new(settings, &directive.name.position));
         }
-        let settings = read_properties(scope, directive, zones);
-        directives.push(Located::new(settings, &directive.name.position));
+        directives
     }
-    directives
+
+    fn effects(&self) -> DirectiveEffects<'_> {
+        DirectiveEffects {
+            zones: &self.zones,
+            provides_zones: true,
+            tsig_keys: self.rules.iter().map(|rule| ("allow", &rule.key)).collect(),
+            uses_state_directory: self.store == StoreSettings::StateDirectory,
+            ..DirectiveEffects::default()
+        }
+    }
+
+    fn validate(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+        for block in blocks {
+            validate::validate(block, sink);
+        }
+        validate::check_together(blocks, sink);
+    }
+
+    fn check(directive: &Located<Self>) -> Vec<ConfigWarning> {
+        crate::check::warnings(directive)
+    }
 }
 
 fn read_zones(

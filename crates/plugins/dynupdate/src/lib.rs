@@ -8,12 +8,16 @@
 
 #![forbid(unsafe_code)]
 
+mod check;
+mod command;
+mod console;
 pub mod directive;
 mod edit;
 mod handler;
 mod history;
 mod limits;
 mod metrics;
+mod plugin;
 mod problems;
 mod queue;
 mod records;
@@ -27,8 +31,11 @@ mod store;
 #[cfg(test)]
 mod testing;
 mod update;
+mod validate;
 mod writer;
 mod zone;
+
+use portolan_cli::{CommandDefinition, PluginDefinition};
 
 pub use self::edit::{EditAction, EditOutcome, RecordEdit, VersionCondition};
 pub use self::handler::DynamicZones;
@@ -44,3 +51,8 @@ pub use self::zone::{DynamicZone, DynamicZoneStatus};
 
 /// The name of the directive.
 pub const PLUGIN: &str = "dynupdate";
+
+/// The entry for the list of plugins.
+pub const DEFINITION: PluginDefinition = PluginDefinition::of::<plugin::DynupdatePlugin>(&[
+    CommandDefinition::of::<command::RecordArgs>(),
+]);

@@ -2,7 +2,6 @@
 
 use std::path::{self, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use portolan_corefile::position::{Located, SourcePosition};
@@ -39,8 +38,6 @@ pub struct DynupdateService {
     metrics: DynupdateMetrics,
     /// The writers that are running or stopping.
     writers: Vec<WriterEntry>,
-    /// The zones of the active configuration.
-    active: DynupdatePlan,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -107,7 +104,7 @@ impl DynupdateService {
             files: DatabaseFiles::default(),
             metrics: DynupdateMetrics::register(registry)?,
             writers: Vec::new(),
-            active: DynupdatePlan::default(),
+
             tasks: tasks.clone(),
             stop: stop.clone(),
         })
@@ -131,8 +128,8 @@ impl DynupdateService {
         PlannedZones(zones)
     }
 
-    /// Waits until the zones of `plan` have loaded. The wait for zones in etcd ends after
-    /// `etcd_timeout`. No file is opened before the process has switched users, so until then this
+    /// Waits until the zones of `plan` have loaded. The wait for zones in etcd ends at
+    /// `deadline`. No file is opened before the process has switched users, so until then this
     /// does not wait for databases.
     ///
     /// # Errors
@@ -141,9 +138,8 @@ impl DynupdateService {
     pub async fn wait_until_loaded(
         &self,
         plan: &DynupdatePlan,
-        etcd_timeout: Duration,
+        deadline: Instant,
     ) -> Result<(), StartError> {
-        let deadline = Instant::now() + etcd_timeout;
         for planned in &plan.0 {
             let zone = &planned.writer.zone;
             if matches!(planned.settings.store, StoreSettings::Etcd(_)) {
@@ -156,32 +152,17 @@ impl DynupdateService {
         Ok(())
     }
 
-    /// Waits until the databases of the active configuration have loaded. Call this once the
-    /// process has its final user.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a database or its seed file cannot be read.
-    pub async fn wait_for_databases(&self) -> Result<(), StartError> {
-        self.wait_until_loaded(&self.active, Duration::ZERO).await
-    }
-
-    /// Makes `plan` the active configuration, and stops the zones that it does not use.
-    pub fn activate(&mut self, plan: DynupdatePlan) {
+    /// Makes `plan` the active configuration.
+    pub fn activate(&mut self, plan: &DynupdatePlan) {
         for PlannedZone { writer, .. } in &plan.0 {
             let mut users = plan.0.iter().filter(|it| Arc::ptr_eq(&it.writer, writer));
             let path = users.find_map(|it| seed_path(&it.settings));
             let replace = |seed: &mut _| std::mem::replace(seed, path.clone()) != path;
             writer.zone.seed.send_if_modified(replace);
         }
-        self.active = plan;
+
         for WriterEntry { key, .. } in &self.writers {
-            if self
-                .active
-                .0
-                .iter()
-                .all(|it| it.writer.zone.apex != key.apex)
-            {
+            if plan.0.iter().all(|it| it.writer.zone.apex != key.apex) {
                 self.metrics.remove_zone(&key.apex);
             }
         }

@@ -1,6 +1,7 @@
 //! Parses the `etcd` directive.
 
-use portolan_corefile::diagnostic::ConfigError;
+use portolan_config::{ConfigWarning, Directive, DirectiveEffects, DirectivePlace, ServerBlock};
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::form::{
     ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
@@ -18,7 +19,7 @@ use crate::value::MAX_TTL;
 pub const PLUGIN: &str = "etcd";
 
 /// The syntax of `etcd`.
-pub const FORM: DirectiveSyntax = DirectiveSyntax::new("etcd [ZONES...]")
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("etcd [ZONES...]")
     .shaped(DirectiveTomlShape::Tables)
     .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
@@ -55,17 +56,44 @@ pub(crate) struct LeaseTtlLimits {
     pub(crate) max: u32,
 }
 
-/// Parses the `etcd` directives of a server block.
-pub fn setup(
-    scope: &mut DirectiveParseContext<'_>,
-    written: &[&RawDirective],
-) -> Vec<Located<EtcdDirective>> {
-    let directives = written.iter().map(|directive| {
-        let etcd = read(scope, directive);
-        check(scope, directive, &etcd);
-        Located::new(etcd, &directive.name.position)
-    });
-    directives.collect()
+impl Directive for EtcdDirective {
+    const SYNTAX: &'static DirectiveSyntax = &FORM;
+    const PLACE: DirectivePlace = DirectivePlace::AfterZones;
+
+    fn parse(scope: &mut DirectiveParseContext<'_>, raw: &[&RawDirective]) -> Vec<Located<Self>> {
+        let directives = raw.iter().map(|directive| {
+            let etcd = read(scope, directive);
+            check(scope, directive, &etcd);
+            Located::new(etcd, &directive.name.position)
+        });
+        directives.collect()
+    }
+
+    fn effects(&self) -> DirectiveEffects<'_> {
+        let advice = "add 'exact' to 'etcd', which makes a zone of its keys";
+        DirectiveEffects {
+            zones: &self.zones,
+            provides_zones: self.is_exact,
+            zone_advice: (!self.is_exact).then_some(advice),
+            fallthrough: self.fallthrough.as_ref(),
+            etcd_prefix: Some(&self.prefix),
+            ..DirectiveEffects::default()
+        }
+    }
+
+    fn validate(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+        for block in blocks {
+            crate::validate::validate(block, sink);
+        }
+    }
+
+    fn check(directive: &Located<Self>) -> Vec<ConfigWarning> {
+        let error = directive.connection.check_files().err();
+        Vec::from_iter(error.map(|error| ConfigWarning {
+            position: directive.position.clone(),
+            message: error.to_string(),
+        }))
+    }
 }
 
 impl EtcdDirective {

@@ -11,7 +11,8 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `directive` | The syntax and the settings |
-//! | `service` | The sources of all directives, which reloads keep |
+//! | `service` | The life cycle, and the sources that reloads keep |
+//! | `console` | The status, the records and explanations |
 //! | `source` | The watch of one path, and the lookup of its leases |
 //! | `key`, `value`, `entry` | The format of keys and values |
 //! | `copy`, `select` | The keys in memory, and the selection of those for a name |
@@ -22,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 mod answer;
+mod console;
 mod copy;
 pub mod directive;
 mod entry;
@@ -37,7 +39,13 @@ mod source;
 mod stage;
 #[cfg(test)]
 mod testing;
+mod validate;
 mod value;
+
+use portolan_cli::PluginDefinition;
 
 pub use self::inspect::{EtcdExplanation, EtcdKey, EtcdRecord, EtcdStatus};
 pub use self::service::{EtcdService, RunningEtcd};
+
+/// The entry for the list of plugins.
+pub const DEFINITION: PluginDefinition = PluginDefinition::of::<EtcdService>(&[]);

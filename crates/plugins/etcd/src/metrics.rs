@@ -1,11 +1,16 @@
 //! The Prometheus metrics of the copies.
 
+use portolan_etcd_client::ConnectionSettings;
 use portolan_metrics::{ScrapedGauges, gauge_value};
+use portolan_state::UsagePool;
 use prometheus::Registry;
 
-use crate::service::EtcdService;
+use crate::source::EtcdSource;
 
-pub(crate) fn register(service: EtcdService, registry: &Registry) -> prometheus::Result<()> {
+pub(crate) fn register(
+    sources: UsagePool<(String, ConnectionSettings), EtcdSource>,
+    registry: &Registry,
+) -> prometheus::Result<()> {
     const LABELS: &[&str] = &["source"];
     let gauges = [
         (
@@ -30,7 +35,7 @@ pub(crate) fn register(service: EtcdService, registry: &Registry) -> prometheus:
         ),
     ];
     ScrapedGauges::register(registry, gauges, move |gauges| {
-        for source in service.sources() {
+        for source in sources.values() {
             let status = source.status();
             let values = [
                 status.is_current().into(),

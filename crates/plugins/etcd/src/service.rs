@@ -1,18 +1,23 @@
 //! Starts `etcd` directives, and shares their copies between server blocks and across reloads.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use anyhow::Context as _;
-use parking_lot::Mutex;
+use portolan_console::ConsolePlugin;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
-use portolan_server::{LocalRecordLayer, QueryStage, ZoneFeed};
+use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
+use portolan_etcd_client::ConnectionSettings;
+use portolan_server::{LocalRecordLayer, QueryStage};
+use portolan_state::UsagePool;
 use portolan_table::RecordTable;
-use prometheus::Registry;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 use tokio::sync::watch;
+use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::console::EtcdConsole;
 use crate::directive::{EtcdDirective, PLUGIN};
 use crate::exact::{ExactZone, ExactZoneSettings};
 use crate::metrics;
@@ -23,9 +28,11 @@ use crate::stage::EtcdStage;
 const EARLIER_DIRECTIVES: [&str; 3] = ["hosts", "pool", "k8s_gateway"];
 
 /// The process-wide list of copies. A copy lives as long as a configuration uses it.
-#[derive(Clone, Debug)]
 pub struct EtcdService {
-    sources: Arc<Mutex<Vec<Weak<EtcdSource>>>>,
+    /// The copies, by their path and connection.
+    sources: UsagePool<(String, ConnectionSettings), EtcdSource>,
+    table: Arc<RecordTable>,
+    readiness: ReadinessGate,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -41,41 +48,79 @@ pub struct RunningEtcd {
     has_new_source: bool,
 }
 
-impl EtcdService {
-    /// Creates the service, whose tasks run until `stop` is cancelled.
-    ///
-    /// # Errors
-    ///
-    /// Fails if its metrics are already registered.
-    pub fn new(
-        registry: &Registry,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> prometheus::Result<Self> {
-        let service = Self {
-            sources: Arc::default(),
-            tasks: tasks.clone(),
-            stop: stop.clone(),
-        };
-        metrics::register(service.clone(), registry)?;
-        Ok(service)
+impl Plugin for EtcdService {
+    type Directive = EtcdDirective;
+    type Plan = Vec<Arc<RunningEtcd>>;
+
+    fn new(services: &PluginServices) -> anyhow::Result<Self> {
+        let sources = UsagePool::default();
+        metrics::register(sources.clone(), &services.registry)?;
+        Ok(Self {
+            sources,
+            table: Arc::clone(&services.table),
+            readiness: services.readiness.clone(),
+            tasks: services.tasks.clone(),
+            stop: services.stop.clone(),
+        })
     }
 
+    async fn prepare(
+        &mut self,
+        plan: &mut Self::Plan,
+        directives: &[Located<EtcdDirective>],
+        block: &mut PluginBlock<'_>,
+    ) -> anyhow::Result<()> {
+        let added = &mut block.additions;
+        for directive in directives {
+            let etcd = self.start(directive).await?;
+            added
+                .feeds
+                .extend(etcd.zones.iter().map(|zone| Arc::clone(&zone.feed)));
+            added
+                .stages_after_zones
+                .extend(etcd.stage(&self.table, block.layers));
+            added.states.push(Arc::clone(&etcd));
+            plan.push(etcd);
+        }
+        Ok(())
+    }
+
+    async fn ready(&self, plan: &Self::Plan, deadlines: LoadDeadlines) -> anyhow::Result<()> {
+        for etcd in plan.iter().filter(|etcd| etcd.has_new_source) {
+            let mut loaded = etcd.source.loaded.clone();
+            drop(timeout_at(deadlines.network, loaded.wait_for(|is_loaded| *is_loaded)).await);
+        }
+        Ok(())
+    }
+
+    fn activate(&mut self, plan: &mut Self::Plan, stop: &CancellationToken) {
+        for etcd in plan {
+            // A later outage does not affect readiness, because the copy is still served.
+            let (_, reachable) = watch::channel(true);
+            self.readiness
+                .hold(PLUGIN, &etcd.source.loaded, reachable, stop.clone());
+        }
+    }
+
+    fn console(&self) -> Option<Arc<dyn ConsolePlugin>> {
+        Some(Arc::new(EtcdConsole))
+    }
+}
+
+impl EtcdService {
     /// Starts a directive without waiting for etcd. It uses the copy of a running directive that has
     /// the same path and connection, if there is one.
     ///
     /// # Errors
     ///
     /// Fails if the files of `tls` cannot be loaded.
-    pub async fn start(
-        &self,
-        directive: &Located<EtcdDirective>,
-    ) -> anyhow::Result<Arc<RunningEtcd>> {
+    async fn start(&self, directive: &Located<EtcdDirective>) -> anyhow::Result<Arc<RunningEtcd>> {
         let location = || ConfigLocation::directive(PLUGIN, directive).to_string();
         directive.connection.check_files().with_context(location)?;
-        let running = self.sources().into_iter().find(|it| it.serves(directive));
-        let has_new_source = running.is_none();
-        let source = running.unwrap_or_else(|| self.start_source(directive));
+        let key = (directive.prefix.clone(), directive.connection.clone());
+        let has_new_source = self.sources.get(&key).is_none();
+        let start = || EtcdSource::start(directive, &self.tasks, self.stop.child_token());
+        let source = self.sources.get_or_start(key, start);
         let mut zones = Vec::new();
         for apex in directive.zones.iter().filter(|_| directive.is_exact) {
             let settings = ExactZoneSettings::new(directive, apex);
@@ -88,45 +133,12 @@ impl EtcdService {
             has_new_source,
         }))
     }
-
-    pub(crate) fn sources(&self) -> Vec<Arc<EtcdSource>> {
-        self.sources
-            .lock()
-            .iter()
-            .filter_map(Weak::upgrade)
-            .collect()
-    }
-
-    fn start_source(&self, directive: &EtcdDirective) -> Arc<EtcdSource> {
-        let stop = self.stop.child_token();
-        let source = Arc::new(EtcdSource::start(directive, &self.tasks, stop));
-        let mut sources = self.sources.lock();
-        sources.retain(|source| source.strong_count() > 0);
-        sources.push(Arc::downgrade(&source));
-        source
-    }
 }
 
 impl RunningEtcd {
     /// Returns the directive's settings and position.
     pub fn directive(&self) -> &Located<EtcdDirective> {
         &self.directive
-    }
-
-    /// Returns whether the copy was started for this directive, rather than shared with an earlier
-    /// one or kept from the previous configuration.
-    pub fn has_new_source(&self) -> bool {
-        self.has_new_source
-    }
-
-    /// Returns a channel that turns true once all keys have been read for the first time.
-    pub fn loaded(&self) -> watch::Receiver<bool> {
-        self.source.loaded.clone()
-    }
-
-    /// Iterates over the records that `exact` adds to zones, with one feed for each zone.
-    pub fn feeds(&self) -> impl Iterator<Item = Arc<ZoneFeed>> {
-        self.zones.iter().map(|zone| Arc::clone(&zone.feed))
     }
 
     /// Returns the stage for a server block that also answers from `layers` of the record table.

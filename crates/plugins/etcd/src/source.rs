@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use arc_swap::Guard;
 use portolan_etcd_client::{
-    ConnectionSettings, EtcdClient, EtcdError, KeyChange, KeyValue, Mirror, MirrorConsumer,
-    MirrorHandle, MirrorLimits, MirrorStatus,
+    EtcdClient, EtcdError, KeyChange, KeyValue, Mirror, MirrorConsumer, MirrorHandle, MirrorLimits,
+    MirrorStatus,
 };
 use tokio::sync::{Notify, watch};
 use tokio::task::{JoinError, spawn_blocking};
@@ -37,7 +37,6 @@ const LEASE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The copy of one path of one etcd cluster. Its tasks stop when it is dropped.
 pub(crate) struct EtcdSource {
-    connection: ConnectionSettings,
     writer: Arc<CopyWriter>,
     pub(crate) mirror: MirrorHandle,
     /// Whether the first load has finished.
@@ -73,7 +72,6 @@ impl EtcdSource {
             changed: Arc::default(),
         };
         let source = Self {
-            connection,
             writer: Arc::clone(&writer),
             mirror: mirror.handle(),
             loaded: updater.loaded.subscribe(),
@@ -83,11 +81,6 @@ impl EtcdSource {
         tasks.spawn(stop.clone().run_until_cancelled_owned(leases));
         tasks.spawn(stop.run_until_cancelled_owned(mirror.run(updater)));
         source
-    }
-
-    /// Returns whether this source reads the keys that `directive` needs.
-    pub(crate) fn serves(&self, directive: &EtcdDirective) -> bool {
-        self.writer.prefix == directive.prefix && self.connection == directive.connection
     }
 
     /// Returns the path and the endpoints, such as `/skydns/ at http://localhost:2379`.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rtype};
 use portolan_table::{
-    DesiredRecord, DesiredRecordStore, DesiredRecordsBySource, PublishPrecedence, RecordChangeFeed,
+    DesiredRecord, DesiredRecordsBySource, PublishPrecedence, PublishedRecordSource,
     RecordFeedSubscription, RecordRow, RecordSource as Origin,
 };
 use tokio::sync::{Notify, watch};
@@ -33,25 +33,6 @@ pub struct DesiredRecordCollector {
     pub publishers: Vec<(Arc<str>, Vec<Name>)>,
     /// Whether the names in Traefik's files point to `wan`.
     pub traefik_is_wan: bool,
-}
-
-/// The records and loading state of one source, as input to the task that merges a server block's
-/// names for publishing.
-#[derive(Clone, Default)]
-pub struct PublishedRecordSource {
-    /// The subscription to the source's rows in the record table, for sources that do not produce
-    /// records to publish themselves.
-    pub feed: RecordChangeFeed,
-    /// Whether all the source's files have been read or all its Kubernetes kinds listed. `None` for
-    /// other sources.
-    pub is_complete: Option<watch::Receiver<bool>>,
-    /// The records that this source alone requests to publish.
-    pub own: DesiredRecordStore,
-    /// The merged records to publish for the whole server block, if this is its primary source.
-    /// They survive a reload as long as the source does.
-    pub collected: DesiredRecordStore,
-    /// Whether `collected` has been filled for the active configuration.
-    pub is_collected: watch::Sender<bool>,
 }
 
 /// The delay that batches changes into one merge.

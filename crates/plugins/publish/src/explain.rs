@@ -1,19 +1,6 @@
 //! Describes whether a name is published to external DNS servers, and if not, why.
 
-use serde::{Deserialize, Serialize};
-
-/// The description of a name's state at one publisher, for the output of `portolan explain`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NamePublishExplanation {
-    /// The name of the publisher.
-    pub publisher: String,
-    /// The identifier of the state, such as `published`.
-    pub state: String,
-    /// A sentence that describes the state.
-    pub text: String,
-    /// The suggested fix, if any.
-    pub remedy: Option<String>,
-}
+use portolan_console::api::NamePublishExplanation;
 
 /// The state of one name at one publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]

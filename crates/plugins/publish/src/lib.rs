@@ -13,18 +13,22 @@
 //! HTTP, at Cloudflare, Gandi and webhooks. [`Publisher`] is the loop that drives them.
 //!
 //! [`setup`] parses the directive into a [`PublisherConfig`], and [`PublisherManager`] runs one loop for each.
-//! The crate does not know where desired records come from, and answers no queries.
+//! `command` is `portolan publish`, and `import` converts the settings of external-dns.
 
 #![forbid(unsafe_code)]
 
 mod collect;
+mod command;
+mod console;
 mod error;
 mod explain;
 mod history;
+mod import;
 mod manager;
 mod metrics;
 pub mod ownership;
 pub mod plan;
+mod plugin;
 mod provider;
 mod publisher;
 mod report;
@@ -34,18 +38,20 @@ mod secret;
 mod settings;
 pub mod setup;
 mod tls;
+mod validate;
 pub mod web;
 
 #[cfg(test)]
 mod model;
 
-pub use collect::{DesiredRecordCollector, PublishedRecordSource};
+pub use collect::DesiredRecordCollector;
 pub use error::PublishError;
-pub use explain::{NamePublishExplanation, NamePublishState, PublishFailure, PublisherZoneStatus};
+pub use explain::{NamePublishState, PublishFailure, PublisherZoneStatus};
 pub use manager::{
     PlannedPublisher, PublishedNameReport, PublishedZoneReport, PublisherManager, routes,
 };
 pub use metrics::PublishMetrics;
+use portolan_cli::{CommandDefinition, PluginDefinition};
 pub use provider::{ApplyChangesResult, DnsProvider, FallbackNameLookups, RecordChangeOutcome};
 pub use publisher::{PublishRunResult, Publisher, RecordTakeoverHandle};
 pub use report::{
@@ -54,3 +60,9 @@ pub use report::{
 pub use schedule::ZoneSyncTiming;
 pub use secret::{ApiToken, PublisherTsigKey};
 pub use settings::{ApiEndpoint, PublishProviderKind, PublisherConfig};
+
+/// The entry for the list of plugins.
+pub const DEFINITION: PluginDefinition = PluginDefinition::of::<PublisherManager>(&[
+    CommandDefinition::of::<command::PublishArgs>(),
+    CommandDefinition::of::<import::ImportExternalDnsArgs>(),
+]);

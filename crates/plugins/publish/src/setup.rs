@@ -1,13 +1,17 @@
 //! Parses the `publish` directive.
 
 mod environment;
+mod process;
 mod provider;
 mod values;
 
 use std::time::Duration;
 
 pub use environment::from_environment;
-use portolan_corefile::diagnostic::ConfigError;
+use portolan_config::{
+    Directive, DirectiveEffects, DirectivePlace, Env, ServerBlock, ValidatedConfig,
+};
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::form::{
     ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
 };
@@ -23,13 +27,13 @@ use regex::Regex;
 use crate::ownership::OwnershipNameScheme;
 use crate::plan::AddressRange;
 use crate::schedule::ZoneSyncTiming;
-use crate::secret;
 use crate::settings::{
     DEFAULT_TXT_LABEL, DEFAULT_TXT_WILDCARD, PublishProviderKind, PublisherConfig,
 };
+use crate::{secret, validate};
 
 /// The syntax of `publish`.
-pub const FORM: DirectiveSyntax =
+pub(crate) const FORM: DirectiveSyntax =
     DirectiveSyntax::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")
         .shaped(DirectiveTomlShape::Tables)
         .arguments(&[
@@ -96,90 +100,117 @@ struct DeferredPublishProperties {
     txt_wildcard: Option<String>,
 }
 
-/// Parses the `publish` directives of a server block.
-pub fn setup(
-    scope: &mut DirectiveParseContext<'_>,
-    written: &[&RawDirective],
-) -> Vec<Located<PublisherConfig>> {
-    let mut publishers = Vec::with_capacity(written.len());
-    for directive in written {
-        let mut publish = PublisherConfig::default();
-        let mut arguments = ArgumentCursor::arguments(scope.plugin, directive);
-        let Some(provider) = scope
-            .sink
-            .ok_or_record(read(&mut arguments, PublishProviderKind::parse))
-        else {
-            continue;
-        };
-        provider.apply_to(&mut publish);
-        let mut pending = DeferredPublishProperties::default();
-        scope.properties(directive, |words, scope| {
-            read_property(words, scope, &mut publish, &mut pending)
-        });
-        let addresses = provider::read_addresses(&mut arguments, &mut publish);
-        scope.sink.ok_or_record(addresses);
-        if !pending.has_owner {
-            let message = "no owner: write 'owner NAME' into the braces, with a name that no other \
+impl Directive for PublisherConfig {
+    const SYNTAX: &'static DirectiveSyntax = &FORM;
+    const PLACE: DirectivePlace = DirectivePlace::Settings;
+
+    fn parse(scope: &mut DirectiveParseContext<'_>, raw: &[&RawDirective]) -> Vec<Located<Self>> {
+        let mut publishers = Vec::with_capacity(raw.len());
+        for directive in raw {
+            let mut publish = Self::default();
+            let mut arguments = ArgumentCursor::arguments(scope.plugin, directive);
+            let Some(provider) = scope
+                .sink
+                .ok_or_record(read(&mut arguments, PublishProviderKind::parse))
+            else {
+                continue;
+            };
+            provider.apply_to(&mut publish);
+            let mut pending = DeferredPublishProperties::default();
+            scope.properties(directive, |words, scope| {
+                read_property(words, scope, &mut publish, &mut pending)
+            });
+            let addresses = provider::read_addresses(&mut arguments, &mut publish);
+            scope.sink.ok_or_record(addresses);
+            if !pending.has_owner {
+                let message = "no owner: write 'owner NAME' into the braces, with a name that no other \
                  publisher uses in these zones";
-            scope.error_at(&directive.name, message);
-        }
-        if !pending.has_zone && provider == PublishProviderKind::Rfc2136 {
-            let message = "no zone: write 'zone ZONE' into the braces";
-            scope.error_at(&directive.name, message);
-        }
-        let label = pending.txt_label.as_deref().unwrap_or(DEFAULT_TXT_LABEL);
-        let wildcard = pending
-            .txt_wildcard
-            .as_deref()
-            .unwrap_or(DEFAULT_TXT_WILDCARD);
-        publish.plan.ownership_names = match &pending.txt_suffix {
-            Some(suffix) => OwnershipNameScheme::with_suffix(suffix, wildcard),
-            None => OwnershipNameScheme::new(label, wildcard),
-        };
-        if pending.txt_suffix.is_some() && label != DEFAULT_TXT_LABEL {
-            scope.error_at(
-                &directive.name,
-                "write 'txt_prefix' or 'txt_suffix', not both",
-            );
-        }
-        publish
-            .plan
-            .types
-            .retain(|it| !pending.excluded_types.contains(it));
-        if publish.plan.types.is_empty() {
-            let message = "'exclude_types' leaves no type to publish: remove a type from it, or \
-                           add one to 'types'";
-            scope.error_at(&directive.name, message);
-        }
-        // `min_ttl` can only raise the provider's own minimum.
-        publish.plan.min_ttl = publish.plan.min_ttl.max(pending.min_ttl);
-        publish.zones.sort();
-        publish.zones.dedup();
-        if let Some(variable) = provider.token_variable() {
-            let token = secret::publisher_token(
-                scope,
-                directive,
-                &publish.name,
-                variable,
-                pending.token_file,
-            );
-            publish.token = scope.sink.ok_or_record(token);
-            if publish.plan.networks.allowed.is_empty() {
-                publish.plan.networks.allowed.push(AddressRange::Public);
+                scope.error_at(&directive.name, message);
             }
-        } else if provider == PublishProviderKind::Rfc2136 {
-            let key = secret::publisher_key(
-                scope,
-                directive,
-                &publish.name,
-                pending.key,
-                pending.key_file,
-            );
-            publish.key = scope.sink.ok_or_record(key).flatten();
+            if !pending.has_zone && provider == PublishProviderKind::Rfc2136 {
+                let message = "no zone: write 'zone ZONE' into the braces";
+                scope.error_at(&directive.name, message);
+            }
+            let label = pending.txt_label.as_deref().unwrap_or(DEFAULT_TXT_LABEL);
+            let wildcard = pending
+                .txt_wildcard
+                .as_deref()
+                .unwrap_or(DEFAULT_TXT_WILDCARD);
+            publish.plan.ownership_names = match &pending.txt_suffix {
+                Some(suffix) => OwnershipNameScheme::with_suffix(suffix, wildcard),
+                None => OwnershipNameScheme::new(label, wildcard),
+            };
+            if pending.txt_suffix.is_some() && label != DEFAULT_TXT_LABEL {
+                scope.error_at(
+                    &directive.name,
+                    "write 'txt_prefix' or 'txt_suffix', not both",
+                );
+            }
+            publish
+                .plan
+                .types
+                .retain(|it| !pending.excluded_types.contains(it));
+            if publish.plan.types.is_empty() {
+                let message = "'exclude_types' leaves no type to publish: remove a type from it, or \
+                           add one to 'types'";
+                scope.error_at(&directive.name, message);
+            }
+            // `min_ttl` can only raise the provider's own minimum.
+            publish.plan.min_ttl = publish.plan.min_ttl.max(pending.min_ttl);
+            publish.zones.sort();
+            publish.zones.dedup();
+            if let Some(variable) = provider.token_variable() {
+                let token = secret::publisher_token(
+                    scope,
+                    directive,
+                    &publish.name,
+                    variable,
+                    pending.token_file,
+                );
+                publish.token = scope.sink.ok_or_record(token);
+                if publish.plan.networks.allowed.is_empty() {
+                    publish.plan.networks.allowed.push(AddressRange::Public);
+                }
+            } else if provider == PublishProviderKind::Rfc2136 {
+                let key = secret::publisher_key(
+                    scope,
+                    directive,
+                    &publish.name,
+                    pending.key,
+                    pending.key_file,
+                );
+                publish.key = scope.sink.ok_or_record(key).flatten();
+            }
+            publishers.push(Located::new(publish, &directive.name.position));
         }
-        publishers.push(Located::new(publish, &directive.name.position));
+        publishers
     }
-    publishers
+
+    fn effects(&self) -> DirectiveEffects<'_> {
+        let secrets = (
+            self.key.as_ref().map(|key| &key.key),
+            &self.plan.ownership_key,
+            &self.token,
+        );
+        DirectiveEffects {
+            publisher: Some(&self.name),
+            publishes_all_names: self.all_names,
+            admin_port: self.health_port,
+            secret_hash: (!matches!(secrets, (None, None, None)))
+                .then(|| portolan_config::hash_secret(secrets)),
+            uses_public_address: !self.public_targets.is_empty(),
+            ..DirectiveEffects::default()
+        }
+    }
+
+    fn complete(config: &mut ValidatedConfig, env: Env<'_>, sink: &mut Diagnostics) {
+        validate::add_from_environment(&mut config.blocks, env, sink);
+        process::read_settings(config, env, sink);
+    }
+
+    fn validate(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+        validate::check_together(blocks, sink);
+    }
 }
 
 fn read_property(

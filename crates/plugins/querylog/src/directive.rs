@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_clients::ClientPattern;
+use portolan_config::{ArgumentListKind, Directive, DirectiveEffects, DirectivePlace, ServerBlock};
 use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
@@ -13,7 +14,7 @@ use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
 /// The syntax of `querylog`.
-pub const FORM: DirectiveSyntax = DirectiveSyntax::new("querylog [ZONES...]")
+pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("querylog [ZONES...]")
     .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
         PropertySyntax::word("max_size SIZE"),
@@ -68,49 +69,70 @@ const MAX_SIZE: u64 = 1 << 30;
 const MIN_AGE: Duration = Duration::from_secs(60);
 const DEFAULT_AGE: Duration = Duration::from_secs(168 * 3_600);
 
-/// Parses the `querylog` directive of a server block, if it has one.
-pub fn setup(
-    scope: &mut DirectiveParseContext<'_>,
-    written: &[&RawDirective],
-) -> Option<Located<QueryLogDirective>> {
-    let directive = scope.once(written)?;
-    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
-    let tokens = words.rest();
-    let zones = scope.zones_or_own(&words, tokens);
-    let mut querylog = QueryLogDirective {
-        zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
-        ..QueryLogDirective::default()
-    };
-    scope.properties(directive, |words, scope| {
-        let position = words.current().position.clone();
-        match words.current().text.as_str() {
-            "max_size" => querylog.max_size = Some(Located::new(read_size(words)?, &position)),
-            "max_age" => querylog.max_age = Some(Located::new(read_age(words)?, &position)),
-            "except" => querylog.except.extend(read_names(words)?),
-            "except_clients" => {
-                let patterns = ClientPattern::read_all(words)?;
-                querylog.except_clients.extend(patterns);
-            }
-            "store" => {
-                let store = match words.expect()?.text.as_str() {
-                    "off" => HistoryStorage::Off,
-                    "" => return Err(words.error("store needs a directory, or 'off'")),
-                    directory => HistoryStorage::Directory(scope.path(directory)),
-                };
-                querylog.store = Some(Located::new(store, &position));
-            }
-            _ => return Err(words.unknown_property()),
-        }
-        words.end()
-    });
-    Some(Located::new(querylog, &directive.name.position))
-}
+impl Directive for QueryLogDirective {
+    const SYNTAX: &'static DirectiveSyntax = &FORM;
+    const PLACE: DirectivePlace = DirectivePlace::QueryLogs;
+    const LISTS: &'static [(&'static str, ArgumentListKind)] = &[
+        ("", ArgumentListKind::Zones),
+        ("except", ArgumentListKind::Zones),
+        ("except_clients", ArgumentListKind::Words),
+    ];
 
-/// Describes the effect of the directive, for `portolan check`.
-pub fn note(querylog: &QueryLogDirective) -> String {
-    match querylog.except.is_empty() && querylog.except_clients.is_empty() {
-        true => "records queries for portolan queries".to_owned(),
-        false => "records queries for portolan queries, with exceptions".to_owned(),
+    fn parse(scope: &mut DirectiveParseContext<'_>, raw: &[&RawDirective]) -> Vec<Located<Self>> {
+        let Some(directive) = scope.once(raw) else {
+            return Vec::new();
+        };
+        let mut words = ArgumentCursor::arguments(scope.plugin, directive);
+        let tokens = words.rest();
+        let zones = scope.zones_or_own(&words, tokens);
+        let mut querylog = Self {
+            zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
+            ..Self::default()
+        };
+        scope.properties(directive, |words, scope| {
+            let position = words.current().position.clone();
+            match words.current().text.as_str() {
+                "max_size" => querylog.max_size = Some(Located::new(read_size(words)?, &position)),
+                "max_age" => querylog.max_age = Some(Located::new(read_age(words)?, &position)),
+                "except" => querylog.except.extend(read_names(words)?),
+                "except_clients" => {
+                    let patterns = ClientPattern::read_all(words)?;
+                    querylog.except_clients.extend(patterns);
+                }
+                "store" => {
+                    let store = match words.expect()?.text.as_str() {
+                        "off" => HistoryStorage::Off,
+                        "" => return Err(words.error("store needs a directory, or 'off'")),
+                        directory => HistoryStorage::Directory(scope.path(directory)),
+                    };
+                    querylog.store = Some(Located::new(store, &position));
+                }
+                _ => return Err(words.unknown_property()),
+            }
+            words.end()
+        });
+        vec![Located::new(querylog, &directive.name.position)]
+    }
+
+    fn note(&self) -> String {
+        match self.except.is_empty() && self.except_clients.is_empty() {
+            true => "records queries for portolan queries".to_owned(),
+            false => "records queries for portolan queries, with exceptions".to_owned(),
+        }
+    }
+
+    fn effects(&self) -> DirectiveEffects<'_> {
+        let store = self.store.as_deref();
+        DirectiveEffects {
+            uses_clients: true,
+            uses_state_directory: store.is_none_or(|it| *it == HistoryStorage::StateDirectory),
+            ..DirectiveEffects::default()
+        }
+    }
+
+    fn validate(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+        let directives = blocks.iter().flat_map(|block| block.plugins.get::<Self>());
+        HistorySettings::combine(&Vec::from_iter(directives.map(|it| &it.value)), sink);
     }
 }
 

@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `directive` | The syntax, and the settings that all server blocks share |
 //! | `service` | The handle that the rest of the server uses, its tasks, and cluster requests |
+//! | `plugin`, `console`, `command` | The life cycle; the API and the page; `portolan queries` |
 //! | `recording` | The path from a finished query to the history |
 //! | `history` | The entries in memory: repeats, compact chunks, and eviction |
 //! | `store` | The segment files |
@@ -22,12 +23,15 @@
 #![forbid(unsafe_code)]
 
 mod clock;
+mod command;
+mod console;
 pub mod directive;
 mod encoding;
 mod entry;
 mod history;
 mod limits;
 mod outcome;
+mod plugin;
 mod problems;
 mod recording;
 mod search;
@@ -35,6 +39,8 @@ mod service;
 mod store;
 #[cfg(test)]
 mod testing;
+
+use portolan_cli::{CommandDefinition, PluginDefinition};
 
 pub use self::outcome::RecordedOutcome;
 pub use self::recording::recorder::QueryRecorder;
@@ -46,3 +52,7 @@ pub use self::search::top::QueryCount;
 pub use self::service::clear::HistoryClearReport;
 pub use self::service::searches::{HistoryFollower, HistorySearchError};
 pub use self::service::{ContainerLookup, QueryHistoryHandles, QueryHistoryService};
+
+/// The entry for the list of plugins.
+pub const DEFINITION: PluginDefinition =
+    PluginDefinition::of::<QueryHistoryService>(&[CommandDefinition::of::<command::QueriesArgs>()]);

@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, ValueEnum};
+use clap::ValueEnum;
 use clap_complete::generate;
 
-use super::Cli;
+use super::all_commands;
+use crate::plugin::PluginDefinition;
 use crate::terminal::print;
 
 /// The arguments of `portolan completions`.
@@ -27,19 +28,19 @@ pub enum Shell {
 }
 
 /// Runs `portolan completions`.
-pub(super) fn run(args: &CompletionsArgs) -> ExitCode {
-    print(script(args.shell).trim_end());
+pub(super) fn run(args: &CompletionsArgs, plugins: &[PluginDefinition]) -> ExitCode {
+    print(script(args.shell, plugins).trim_end());
     ExitCode::SUCCESS
 }
 
 /// Returns the completion script for `shell`.
-pub fn script(shell: Shell) -> String {
+pub fn script(shell: Shell, plugins: &[PluginDefinition]) -> String {
     let shell = match shell {
         Shell::Bash => clap_complete::Shell::Bash,
         Shell::Zsh => clap_complete::Shell::Zsh,
         Shell::Fish => clap_complete::Shell::Fish,
     };
     let mut script = Vec::new();
-    generate(shell, &mut Cli::command(), "portolan", &mut script);
+    generate(shell, &mut all_commands(plugins), "portolan", &mut script);
     String::from_utf8_lossy(&script).into_owned()
 }

@@ -14,12 +14,12 @@ use portolan_basic::template::Template;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::zone::{ancestors, list};
-use portolan_dynupdate::directive::DynupdateSettings;
 use portolan_forward::ForwardConfig;
 use portolan_proto::{Class, Name};
 
 use super::{StageReachability, has_traefik, reached};
 use crate::directive::{DirectiveOccurrence, ServerBlock};
+use crate::plugin::{DirectivePlace, PluginDirective};
 
 /// The number of zones and directives above which a server block is too large to check reachability
 /// with sample query names.
@@ -436,13 +436,12 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
         fallthrough: None,
         passes: ImplicitFallthrough::Chase,
     }));
-    locals.extend(block.etcd.iter().map(|etcd| LocalDataStage {
-        name: "etcd",
-        position: &etcd.position,
-        zones: &etcd.zones,
-        fallthrough: etcd.fallthrough.as_ref(),
-        passes: ImplicitFallthrough::Chase,
-    }));
+    locals.extend(
+        block
+            .plugins
+            .at(DirectivePlace::AfterZones)
+            .map(plugin_stage),
+    );
     if let Some(directive) = &block.docker_cluster {
         locals.push(LocalDataStage {
             name: "docker-cluster",
@@ -463,27 +462,25 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
             passes: ImplicitFallthrough::Nothing,
         });
     }
-    for directive in &block.dynupdate {
-        locals.push(dynupdate_stage(directive, &locals));
+    for directive in block.plugins.at(DirectivePlace::AfterLocalNames) {
+        let mut stage = plugin_stage(directive);
+        // If an earlier stage provides the zones, its `fallthrough` applies.
+        let provider = locals.iter().find(|earlier| {
+            matches!(earlier.name, "file" | "k8s_gateway")
+                && stage.zones.iter().all(|zone| earlier.zones.contains(zone))
+        });
+        stage.fallthrough = provider.map_or(stage.fallthrough, |it| it.fallthrough);
+        locals.push(stage);
     }
     locals
 }
 
-/// Describes a `dynupdate` directive. If one of the `earlier` stages provides its zones, the
-/// `fallthrough` of that stage applies.
-fn dynupdate_stage<'a>(
-    directive: &'a Located<DynupdateSettings>,
-    earlier: &[LocalDataStage<'a>],
-) -> LocalDataStage<'a> {
-    let provider = earlier.iter().find(|stage| {
-        matches!(stage.name, "file" | "k8s_gateway")
-            && directive.zones.iter().all(|it| stage.zones.contains(it))
-    });
+fn plugin_stage(directive: PluginDirective<'_>) -> LocalDataStage<'_> {
     LocalDataStage {
-        name: "dynupdate",
-        position: &directive.position,
-        zones: &directive.zones,
-        fallthrough: provider.and_then(|stage| stage.fallthrough),
+        name: directive.name,
+        position: directive.position,
+        zones: directive.effects.zones,
+        fallthrough: directive.effects.fallthrough,
         passes: ImplicitFallthrough::Chase,
     }
 }

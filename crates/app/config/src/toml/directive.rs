@@ -44,7 +44,7 @@ pub(super) fn translate<'d>(
 }
 
 /// Returns the keys that are valid in a directive's table. A dot selects a nested table.
-fn keys(form: &DirectiveSyntax) -> Vec<String> {
+pub(super) fn keys(form: &DirectiveSyntax) -> Vec<String> {
     let mut keys: Vec<String> = form
         .arguments
         .iter()
@@ -306,37 +306,5 @@ impl DirectiveBuilder<'_, '_, '_> {
         };
         let line = Line { name, arguments };
         self.directive.block.get_or_insert_default().push(line);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use portolan_corefile::form::DirectiveTomlShape;
-
-    use super::*;
-    use crate::directive::FORMS;
-
-    #[test]
-    fn every_key_is_documented_in_the_toml_reference() {
-        // Tests run in the directory of their crate.
-        let page = std::fs::read_to_string("../../../docs/reference/toml.md").expect("the page");
-        for form in FORMS.iter() {
-            let parts = form
-                .properties
-                .iter()
-                .flat_map(|property| match property.value {
-                    TomlValueKind::Table(parts) | TomlValueKind::Tables(parts) => parts,
-                    _ => &[],
-                });
-            let parts = parts.map(|part| part.key.to_owned());
-            let keys = match form.shape {
-                DirectiveTomlShape::Arguments => crate::toml::shape::keys(),
-                _ => keys(form),
-            };
-            for key in keys.into_iter().chain(parts) {
-                let key = key.split('.').next_back().unwrap_or_default().to_owned();
-                assert!(page.contains(&format!("`{key}`")), "{}: {key}", form.name());
-            }
-        }
     }
 }

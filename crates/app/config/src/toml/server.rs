@@ -6,7 +6,7 @@ use portolan_corefile::zone::ZoneSpec;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::directive::FORMS;
+use crate::directive::catalog;
 use crate::lint;
 use crate::toml::source::{TomlNode, TomlSource};
 use crate::toml::{directive, shape};
@@ -19,7 +19,7 @@ pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<
     };
     directive::check_keys(&shape::keys(), server, source);
     let mut directives = Vec::new();
-    for form in FORMS.iter() {
+    for form in catalog().forms.iter() {
         if form.shape == DirectiveTomlShape::Arguments {
             directives.extend(arguments(form, server, source));
         } else if let Some((key, node)) = server.get_key_value(form.name())

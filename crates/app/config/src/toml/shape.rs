@@ -5,7 +5,7 @@ use portolan_corefile::form::{
 };
 use toml::de::DeValue;
 
-use crate::directive::{FORMS, form_of};
+use crate::directive::{catalog, form_of};
 use crate::toml::source::{TomlNode, TomlSource};
 
 /// Reports a directive that should be a table, with the correct syntax.
@@ -79,7 +79,8 @@ pub(super) fn explain_key(name: &str, node: &TomlNode<'_>, at: usize, source: &m
 /// Returns the keys that are valid in a `[[server]]` table.
 pub(super) fn keys() -> Vec<String> {
     let mut keys = vec!["zones".to_owned(), "port".to_owned()];
-    for form in FORMS
+    for form in catalog()
+        .forms
         .iter()
         .filter(|form| form.shape != DirectiveTomlShape::Process)
     {

@@ -12,8 +12,8 @@ impl ServerBlock {
         self.configured_zones().any(|zone| zone == apex) || found.any(|zone| apex.is_within(zone))
     }
 
-    /// Returns the zones configured by `file`, `auto`, `secondary`, `zone` and `k8s_gateway`.
-    pub(crate) fn configured_zones(&self) -> impl Iterator<Item = &Name> {
+    /// Returns the zones of `file`, `auto`, `secondary`, `zone`, `k8s_gateway` and plugins.
+    pub fn configured_zones(&self) -> impl Iterator<Item = &Name> {
         let files = self.file.iter().map(|it| &it.zones);
         let found = self.auto.iter().map(|it| &it.zones);
         let secondaries = self.secondary.iter().map(|it| &it.zones);
@@ -23,9 +23,8 @@ impl ServerBlock {
             .chain(secondaries)
             .chain(synthesized)
             .flatten()
-            .chain(self.dynamic_zones())
             .chain(self.gateway_zones())
-            .chain(self.exact_etcd_zones())
+            .chain(self.plugins.zones())
     }
 }
 
@@ -36,13 +35,12 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     };
     for zone in &dnssec.zones {
         if !block.may_have_zone(zone) && !block.configured_zones().any(|it| it.is_within(zone)) {
-            let fix = match block.etcd.iter().any(|it| it.zone_of(zone).is_some()) {
-                true => "add 'exact' to 'etcd', which makes a zone of its keys",
-                false => {
-                    "write 'zone' for local names, 'file' for a zone file, or 'secondary' in \
-                     place of 'forward'"
-                }
-            };
+            let effects = block.plugins.iter().map(|directive| directive.effects);
+            let mut covering = effects.filter(|it| it.zones.iter().any(|own| zone.is_within(own)));
+            let fix = covering.find_map(|effects| effects.zone_advice).unwrap_or(
+                "write 'zone' for local names, 'file' for a zone file, or 'secondary' in place of \
+                 'forward'",
+            );
             let message = format!("this block has no zone {zone} to sign: {fix}");
             sink.error(ConfigError::plugin("dnssec", &dnssec.position, message));
         }

@@ -15,20 +15,16 @@ pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
     let served: Vec<&Name> = files
         .chain(synthesized)
         .chain(secondaries)
-        .chain(block.dynamic_zones())
         .chain(block.gateway_zones())
-        .chain(block.exact_etcd_zones())
+        .chain(block.plugins.zones())
         .collect();
     for transfer in &block.transfer {
         let is_within = |apex: &&Name| transfer.zones.iter().any(|zone| apex.is_within(zone));
         // The zones of `auto` are unknown until its directory is scanned.
         if block.auto.is_empty() && !served.iter().any(is_within) {
-            let fix = match block.etcd.iter().any(|it| !it.is_exact) {
-                true => "add 'exact' to 'etcd', which makes a zone of its keys",
-                false => {
-                    "add 'zone' to build a zone from the local names, or 'file' to load a zone file"
-                }
-            };
+            let fix = block.plugins.iter().find_map(|it| it.effects.zone_advice).unwrap_or(
+                "add 'zone' to build a zone from the local names, or 'file' to load a zone file",
+            );
             let message = format!(
                 "this block serves no zone within {}, so there is nothing to transfer: {fix}",
                 list(&transfer.zones)

@@ -15,16 +15,20 @@ impl ServerBlock {
         self.tsig_key_references().next().is_some()
     }
 
-    /// Returns the TSIG key names that the block refers to, each with the name of the referring
-    /// directive.
-    fn tsig_key_references(&self) -> impl Iterator<Item = (&'static str, &Located<Name>)> {
+    /// Returns the TSIG key names that the block refers to, each with the names of the referring
+    /// directive and property.
+    fn tsig_key_references(
+        &self,
+    ) -> impl Iterator<Item = (&'static str, &'static str, &Located<Name>)> {
         let to = self.transfer.iter().flat_map(|transfer| &transfer.to);
-        let to = to.filter_map(|to| Some(("transfer", to.key.as_ref()?)));
+        let to = to.filter_map(|to| Some(("transfer", "key", to.key.as_ref()?)));
         let primaries = self.secondary.iter().flat_map(|copied| &copied.primaries);
-        let from = primaries.filter_map(|from| Some(("secondary", from.key.as_ref()?)));
-        let rules = self.dynupdate.iter().flat_map(|it| &it.rules);
-        to.chain(from)
-            .chain(rules.map(|rule| ("dynupdate", &rule.key)))
+        let from = primaries.filter_map(|from| Some(("secondary", "key", from.key.as_ref()?)));
+        let plugins = self.plugins.iter().flat_map(|directive| {
+            let keys = directive.effects.tsig_keys.into_iter();
+            keys.map(move |(property, key)| (directive.name, property, key))
+        });
+        to.chain(from).chain(plugins)
     }
 }
 
@@ -44,12 +48,7 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
         }
     }
     let named = blocks.iter().flat_map(|block| block.tsig_key_references());
-    for (plugin, name) in named.filter(|(_, name)| !known.contains_key(&name.value)) {
-        let property = if plugin == "dynupdate" {
-            "allow"
-        } else {
-            "key"
-        };
+    for (plugin, property, name) in named.filter(|(.., name)| !known.contains_key(&name.value)) {
         let message = format!(
             "no TSIG key is named '{}': '{property}' takes the name of a key, not its secret; \
              define the key with 'tsig {{ secret NAME SECRET }}'",

@@ -22,11 +22,10 @@ pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagno
         .iter()
         .filter(|it| !it.host.public.is_empty())
         .map(|it| &it.position);
-    let publishers = block
-        .publish
-        .iter()
-        .filter(|it| !it.public_targets.is_empty())
-        .map(|it| &it.position);
+    let plugins = block.plugins.iter();
+    let plugins = plugins
+        .filter(|it| it.effects.uses_public_address)
+        .map(|it| it.position);
     let gateways = block
         .k8s_gateway
         .iter()
@@ -36,7 +35,7 @@ pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagno
         .chain(docker)
         .chain(gateways)
         .chain(traefik)
-        .chain(publishers)
+        .chain(plugins)
         .next()
     {
         sink.warn(

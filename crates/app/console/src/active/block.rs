@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_authority::active_zones::{ActiveZone, ActiveZones};
-use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_dynupdate::DynamicZone;
-use portolan_etcd::RunningEtcd;
+use portolan_config::{Located, PluginDirectives, ServerBlock, SourcePosition};
 use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
 use portolan_proto::{Name, Opcode, Rtype};
@@ -16,6 +14,7 @@ use portolan_table::TableLayerId;
 
 use super::problems;
 use super::rewrites::NameRewrites;
+use crate::plugin::PluginStates;
 
 /// A server block of the active configuration, with the details and configuration locations that
 /// the console shows.
@@ -44,11 +43,12 @@ pub struct ActiveServerBlock {
     pub(crate) stages: Vec<(&'static str, String)>,
     /// The record table layers that the server block answers from, in lookup order.
     pub layers: Vec<LocalRecordLayer>,
-    pub(crate) zones: ActiveZones,
-    /// The zones of the block's `dynupdate` directives.
-    pub dynamic_zones: Vec<DynamicZone>,
-    /// The `etcd` directives, whose watches run for as long as a configuration refers to them.
-    pub etcd: Vec<Arc<RunningEtcd>>,
+    /// The zones that it serves.
+    pub zones: ActiveZones,
+    /// The directives of plugins.
+    pub(crate) plugins: PluginDirectives,
+    /// The values that plugins keep with the block.
+    pub states: PluginStates,
     /// The directive, apex and location of each zone that the configuration names.
     zone_locations: Vec<(&'static str, Name, String)>,
     /// The first name and the location of each pool.
@@ -76,6 +76,7 @@ impl ActiveServerBlock {
         zones: ActiveZones,
         resolver: Option<Resolver>,
         instances: Vec<Arc<RuntimeServerBlock>>,
+        states: PluginStates,
     ) -> Self {
         let stages = block.stages();
         let rewrites = NameRewrites::from_block(block);
@@ -92,7 +93,8 @@ impl ActiveServerBlock {
         let forwards = block.forward.iter().enumerate();
         Self {
             instances,
-            dynamic_zones: Vec::new(),
+            plugins: block.plugins.clone(),
+            states,
             resolver,
             merged_forwards: forwards
                 .filter(|(_, it)| !it.value.merged.is_empty())
@@ -105,7 +107,7 @@ impl ActiveServerBlock {
             problems: problems::for_block(block, &stages),
             zone: zone.cloned().unwrap_or_else(Name::root),
             key_zones: block.zones().cloned().collect(),
-            publishes: !block.publish.is_empty(),
+            publishes: block.publishes(),
             shares: block.docker_cluster.iter().any(|it| it.cluster.enabled),
             written: first.map_or_else(String::new, |key: &Located<_>| {
                 format_location(&key.position)
@@ -116,7 +118,7 @@ impl ActiveServerBlock {
                 .collect(),
             layers: layers.to_vec(),
             zones,
-            etcd: Vec::new(),
+
             zone_locations: zone_locations(block),
             pool_locations: block
                 .pool
@@ -139,15 +141,9 @@ impl ActiveServerBlock {
         }
     }
 
-    /// Adds the block's `etcd` directives.
-    #[must_use]
-    pub fn with_etcd(self, etcd: Vec<Arc<RunningEtcd>>) -> Self {
-        Self { etcd, ..self }
-    }
-
     /// Returns the server block's running instance on one listener, or `None` if it has none. The
     /// instances on other listeners run the same directives.
-    pub(crate) fn running(&self) -> Option<&RuntimeServerBlock> {
+    pub fn running(&self) -> Option<&RuntimeServerBlock> {
         self.instances.first().map(|block| &**block)
     }
 
@@ -263,13 +259,12 @@ fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
     let gateways = block
         .answering_gateways()
         .map(|it| ("k8s_gateway", &it.zones, &it.position));
-    let dynamic = block
-        .dynupdate
-        .iter()
-        .map(|it| ("dynupdate", &it.zones, &it.position));
+    let plugins = block.plugins.iter().filter(|it| it.effects.provides_zones);
+    let plugins = plugins.map(|it| (it.name, it.effects.zones, it.position));
     let all = files.chain(secondaries).chain(synthesized).chain(gateways);
+    let all = all.map(|(name, zones, position)| (name, zones.as_slice(), position));
     let mut locations = Vec::new();
-    for (plugin, zones, position) in all.chain(dynamic) {
+    for (plugin, zones, position) in all.chain(plugins) {
         locations.extend(
             zones
                 .iter()
@@ -280,7 +275,7 @@ fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
 }
 
 /// Formats a position in the configuration as `file:line`, without the directory.
-pub(crate) fn format_location(position: &SourcePosition) -> String {
+pub fn format_location(position: &SourcePosition) -> String {
     let file = position.file.rsplit('/').next().unwrap_or(&position.file);
     format!("{file}:{}", position.line)
 }

@@ -1,6 +1,6 @@
 //! The facts that are gathered about a query in order to explain its answer.
 
-pub(crate) mod collect;
+pub mod collect;
 mod kubernetes;
 mod matches;
 pub(crate) mod rows;
@@ -14,7 +14,7 @@ use crate::text::capitalize;
 /// Everything known about a query and about the sources that could have affected its answer. Names
 /// have no trailing dot.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct QueryFacts {
+pub struct QueryFacts {
     /// The queried name.
     pub(crate) name: String,
     /// The queried type.
@@ -33,15 +33,15 @@ pub(crate) struct QueryFacts {
     /// The result that the client gets.
     pub(crate) result: ClientQueryOutcome,
     /// The local records of the name.
-    pub(crate) known: LocalRecordPresence,
+    pub known: LocalRecordPresence,
     /// The targets of the CNAME chain, in order.
     pub(crate) aliases: Vec<String>,
     /// The sources of the records in the answer.
-    pub(crate) owners: Vec<RecordProvenance>,
+    pub owners: Vec<RecordProvenance>,
     /// A source whose records for the name are shadowed, and the directive that shadows them.
     pub(crate) shadowed: Option<(RecordProvenance, String)>,
     /// The zone that answers, if one does.
-    pub(crate) zone: Option<ZoneFacts>,
+    pub zone: Option<ZoneFacts>,
     /// A source whose records for the name the zone ignores.
     pub(crate) hidden_by_zone: Option<RecordProvenance>,
     /// The wildcard that answers for the name, if any.
@@ -86,7 +86,7 @@ pub(crate) struct QueryFacts {
     /// A local name in the upstream's CNAME chain whose local records differ.
     pub(crate) bypassed: Option<BypassedLocalName>,
     /// Another name in the zone whose existence causes the negative answer (RFC 4592 §2.2), if any.
-    pub(crate) deeper_name: Option<BlockingZoneName>,
+    pub deeper_name: Option<BlockingZoneName>,
 }
 
 /// Details of a directive that has only addresses for a name but answers all query types for it,
@@ -109,11 +109,11 @@ pub(crate) struct BypassedLocalName {
 
 /// A name in a zone whose existence changes the answer for another (RFC 4592 §2.2).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BlockingZoneName {
+pub struct BlockingZoneName {
     /// The existing name in the zone that causes the negative answer for the queried name.
-    pub(crate) name: String,
+    pub name: String,
     /// The wildcard that would answer otherwise.
-    pub(crate) wildcard: Option<String>,
+    pub wildcard: Option<String>,
 }
 
 /// The reason why the objects of a Kubernetes cluster cannot be watched.
@@ -138,7 +138,7 @@ pub(crate) struct ConfigDirectiveRef {
 
 /// The facts about the zone that contains a queried name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ZoneFacts {
+pub struct ZoneFacts {
     /// The name of the zone.
     pub(crate) apex: String,
     /// The directive that serves the zone.
@@ -184,7 +184,7 @@ pub(crate) enum SigningError {
 
 /// The state of a zone with respect to one name in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ZoneState {
+pub enum ZoneState {
     /// The zone answers, and includes names from other directives.
     Open,
     /// The zone was signed elsewhere, so it includes no names from other directives.
@@ -216,7 +216,7 @@ pub(crate) enum ClientQueryOutcome {
 
 /// The kind of local data that this server has for a queried name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum LocalRecordPresence {
+pub enum LocalRecordPresence {
     /// The name is not local.
     #[default]
     Nothing,

@@ -1,6 +1,7 @@
 //! Summarizes what each directive of the server block does with a query.
 
 use portolan_authority::active_zones::has_zones;
+use portolan_config::DirectivePlace;
 use portolan_forward::UpstreamStatus;
 use portolan_proto::Rtype;
 use portolan_server::{QueryTrace, TraceStepOutcome};
@@ -24,7 +25,7 @@ enum QueryStepKind {
     Layers,
     Zones,
     Signing,
-    Blocklist,
+    ForwardFilter,
     Cache,
     Forward,
     Dns64,
@@ -70,8 +71,8 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
             }
             QueryStepKind::Zones => zone(collected, trace, written, is_answered),
             QueryStepKind::Signing => ("passes", collected.facts.signing_step()),
-            // `explain::blocking` fills this in if the query gets that far.
-            QueryStepKind::Blocklist if !is_repeated => not_reached(),
+            // The plugin fills this in if the query gets that far.
+            QueryStepKind::ForwardFilter if !is_repeated => not_reached(),
             QueryStepKind::Cache => cache_summary(trace, is_over),
             QueryStepKind::Forward => {
                 stanza += 1;
@@ -120,13 +121,14 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
 
 impl QueryStepKind {
     fn classify(block: &ActiveServerBlock, directive: &str) -> Self {
+        let mut filters = block.plugins.at(DirectivePlace::BeforeCache);
         match directive {
             // This directive has no layer if the environment disables it.
             "traefik-externals" => Self::Layers,
             _ if layers(block, directive).next().is_some() => Self::Layers,
             _ if has_zones(directive) => Self::Zones,
             "dnssec" => Self::Signing,
-            "blocklist" => Self::Blocklist,
+            _ if filters.any(|filter| filter.name == directive) => Self::ForwardFilter,
             "cache" => Self::Cache,
             "forward" => Self::Forward,
             "dns64" => Self::Dns64,

@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use portolan_querylog::HistoryFollower;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, ServerSentEvent};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
+use super::error::RequestError;
 use super::{json, parameters};
 use crate::Console;
-use crate::queries::QueryLogRequestError;
 use crate::records::changes::change_item;
 
 /// The interval between `status` events.
@@ -35,28 +34,22 @@ struct SubscriberDisconnected;
 
 impl Console {
     /// Starts an event stream, which resumes after the client's `Last-Event-ID` if it sent one.
-    pub(crate) async fn events(&self, request: &AdminRequest) -> AdminResponse {
-        let kinds = match parameters::event_kinds(&request.query) {
-            Ok(kinds) => kinds,
-            Err(error) => return error.into_response(),
-        };
-        let mut queries = None;
-        if kinds.contains("query") {
-            if request.identity.author().is_none() {
-                let detail = "query events need the token in the console's token_file".to_owned();
-                return AdminResponse::Problem {
-                    status: 401,
-                    detail,
-                };
-            }
-            match self.0.query_history.follow().await {
-                Ok(follower) => queries = Some(follower),
-                Err(error) => return QueryLogRequestError::from(error).into_response(),
+    pub(crate) async fn events(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<AdminResponse, RequestError> {
+        let plugins = self.0.plugins.iter();
+        let plugin_kinds: Vec<_> = plugins.clone().filter_map(|it| it.event_kind()).collect();
+        let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;
+        let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
+        let mut streams = Vec::new();
+        for plugin in plugins {
+            if plugin.event_kind().is_some_and(|kind| kinds.contains(kind)) {
+                streams.push(plugin.follow_events(request, events.clone()).await?);
             }
         }
         let count = *self.0.builder.change_log().count().borrow();
         let last = request.last_event.as_ref().and_then(|id| id.parse().ok());
-        let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
         let subscriber = EventSubscriber {
             console: self.clone(),
             kinds,
@@ -64,22 +57,24 @@ impl Console {
         };
         // An ID that has not been assigned yet comes from an earlier process.
         let last_change_id = last.filter(|last| *last <= count).unwrap_or(count);
-        let stream = subscriber.run(queries, last_change_id);
-        let stream = self.0.stop.clone().run_until_cancelled_owned(stream);
-        self.0.tasks.spawn(stream);
-        AdminResponse::Events(receiver)
+        streams.push(Box::pin(subscriber.run(last_change_id)));
+        for stream in streams {
+            self.0
+                .tasks
+                .spawn(self.0.stop.clone().run_until_cancelled_owned(stream));
+        }
+        Ok(AdminResponse::Events(receiver))
     }
 }
 
 impl EventSubscriber {
     /// Sends events until the client disconnects.
-    async fn run(self, queries: Option<HistoryFollower>, last_change_id: u64) {
+    async fn run(self, last_change_id: u64) {
         // Each kind has its own loop, so that frequent events of one do not interrupt another.
         tokio::select! {
             () = self.events.closed() => {}
             _ = self.send_statuses(), if self.kinds.contains("status") => {}
             _ = self.send_changes(last_change_id), if self.kinds.contains("change") => {}
-            _ = self.send_queries(queries) => {}
         }
     }
 
@@ -105,21 +100,6 @@ impl EventSubscriber {
                 last_id = entry.id;
             }
             count.changed().await.map_err(|_| SubscriberDisconnected)?;
-        }
-    }
-
-    /// Sends an event for each new entry of the query log, if the client has subscribed to them.
-    async fn send_queries(
-        &self,
-        follower: Option<HistoryFollower>,
-    ) -> Result<Infallible, SubscriberDisconnected> {
-        let Some(mut follower) = follower else {
-            return std::future::pending().await;
-        };
-        loop {
-            for entry in follower.next_entries().await {
-                self.send("query", None, &entry).await?;
-            }
         }
     }
 

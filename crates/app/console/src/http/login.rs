@@ -1,43 +1,40 @@
 //! The routes for logging in to the console and out of it.
 
-use std::future::ready;
-
 use portolan_telemetry::admin::{
     AdminRequest, AdminResponse, AdminRoute, RouteMethod, TokenRejection,
 };
 
-use super::route;
+use super::get;
 use super::url::{form_field, local_page};
 use crate::Console;
-use crate::page::login::{PageRights, login_page};
+use crate::page::login::login_page;
 
 impl Console {
     pub(super) fn login_routes(&self) -> [AdminRoute; 3] {
-        let post = |path, handle| AdminRoute {
+        let post = |route| AdminRoute {
             method: RouteMethod::Post,
-            ..route(path, self.handler(handle))
+            ..route
         };
-        let form = self.handler(|console, request| {
-            let next = form_field(&request.query, "next").unwrap_or_default();
-            Box::pin(ready(match request.identity.author() {
-                Some(_) => redirect(&next, None),
-                None => AdminResponse::Page(console.login_form(&request, &next, "")),
-            }))
-        });
         [
-            route("/login", form),
-            post("/login", |console, request| {
-                Box::pin(ready(console.log_in(&request)))
+            get("/login", self, async |console, request| {
+                let next = form_field(&request.query, "next").unwrap_or_default();
+                match request.identity.author() {
+                    Some(_) => redirect(&next, None),
+                    None => AdminResponse::Page(console.login_form(&request, &next, "")),
+                }
             }),
-            post("/logout", |_, request| {
-                Box::pin(ready(redirect("", Some(request.identity.log_out()))))
-            }),
+            post(get("/login", self, async |console, request| {
+                console.log_in(&request)
+            })),
+            post(get("/logout", &(), async |(), request| {
+                redirect("", Some(request.identity.log_out()))
+            })),
         ]
     }
 
     /// Responds to an unauthorized request for the page at `path` with the login form. A submitted
     /// form is not repeated after the login; the user returns to the page that contained it.
-    pub(crate) fn require_login(&self, path: &str, request: &AdminRequest) -> AdminResponse {
+    pub fn require_login(&self, path: &str, request: &AdminRequest) -> AdminResponse {
         let next = form_field(&request.body, "next").unwrap_or_else(|| match &*request.query {
             "" => path.to_owned(),
             query => format!("{path}?{query}"),
@@ -69,7 +66,7 @@ impl Console {
     }
 
     fn login_form(&self, request: &AdminRequest, next: &str, notice: &str) -> String {
-        login_page(&self.host(), PageRights::of(request), next, notice)
+        login_page(self.page_layout(request), next, notice)
     }
 }
 

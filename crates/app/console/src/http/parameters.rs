@@ -7,17 +7,17 @@ use portolan_clients::{ClientName, ClientPattern};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
 
-use super::list::PageRequest;
+use super::list::{ListPage, PageRequest};
 use super::url::unescaped;
 use crate::records::filter::RecordFilter;
 
 /// An invalid or missing parameter in a query string.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UrlParameterError {
+pub struct UrlParameterError {
     /// The name of the offending parameter, or `None` if no given parameter is at fault.
-    pub(crate) parameter: Option<String>,
+    pub parameter: Option<String>,
     /// The error message for the client.
-    pub(crate) detail: String,
+    pub detail: String,
 }
 
 /// The parameters of an `explain` request.
@@ -41,7 +41,7 @@ pub(crate) enum ExplainClientParam {
 }
 
 /// The default page size of a list.
-pub(crate) const DEFAULT_LIMIT: usize = 100;
+pub const DEFAULT_LIMIT: usize = 100;
 
 /// The maximum page size of a list.
 const MAX_LIMIT: usize = 1_000;
@@ -50,11 +50,9 @@ const MAX_LIMIT: usize = 1_000;
 /// escaped.
 const MAX_VALUE_LEN: usize = 1_100;
 
-/// The event kinds that a client can subscribe to.
-const EVENT_KINDS: [&str; 3] = ["status", "change", "query"];
-
 impl UrlParameterError {
-    pub(crate) fn new(parameter: &str, detail: impl Into<String>) -> Self {
+    /// Creates the error for an invalid value of `parameter`.
+    pub fn new(parameter: &str, detail: impl Into<String>) -> Self {
         Self {
             parameter: Some(parameter.to_owned()),
             detail: format!("{parameter}: {}", detail.into()),
@@ -63,18 +61,8 @@ impl UrlParameterError {
 }
 
 /// Rejects any parameter, for endpoints that accept none.
-pub(crate) fn expect_none(query: &str) -> Result<(), UrlParameterError> {
+pub fn expect_none(query: &str) -> Result<(), UrlParameterError> {
     for_each_parameter(query, &[], |_, _| Ok(()))
-}
-
-/// Parses the `name` parameter that selects a publisher.
-pub(crate) fn publisher(query: &str) -> Result<String, UrlParameterError> {
-    let mut name = String::new();
-    for_each_parameter(query, &["name"], |_, value| {
-        name = value;
-        Ok(())
-    })?;
-    Ok(name)
 }
 
 /// Parses the pagination parameters `limit` and `after`.
@@ -95,12 +83,16 @@ pub(crate) fn pagination(query: &str) -> Result<PageRequest, UrlParameterError> 
 
 /// Parses the `only` parameter, which selects event kinds. The default is all kinds that anyone
 /// may read.
-pub(crate) fn event_kinds(query: &str) -> Result<BTreeSet<&'static str>, UrlParameterError> {
-    let mut kinds = BTreeSet::from(["status", "change"]);
+pub(crate) fn event_kinds(
+    query: &str,
+    of_plugins: &[&'static str],
+) -> Result<BTreeSet<&'static str>, UrlParameterError> {
+    let public = ["status", "change"];
+    let (mut kinds, all) = (BTreeSet::from(public), [&public, of_plugins].concat());
     for_each_parameter(query, &["only"], |_, value| {
         let named = value.split(',').map(|name| {
-            let known = EVENT_KINDS.iter().find(|kind| **kind == name).copied();
-            known.ok_or_else(|| format!("{name:?} is not one of {}", EVENT_KINDS.join(", ")))
+            let known = all.iter().find(|kind| **kind == name).copied();
+            known.ok_or_else(|| format!("{name:?} is not one of {}", all.join(", ")))
         });
         kinds = named.collect::<Result<_, _>>()?;
         Ok(())
@@ -185,7 +177,7 @@ fn explain_client(text: &str) -> Result<ExplainClientParam, String> {
 
 /// Parses a name and returns it with its default query type. An IP address yields its reverse name,
 /// and a URL yields its host.
-pub(crate) fn name(text: &str) -> Result<(Name, Rtype), String> {
+pub fn name(text: &str) -> Result<(Name, Rtype), String> {
     let text = text.trim();
     let rest = text.split_once("://").map_or(text, |(_, rest)| rest);
     let host = rest.split(['/', '?', '#']).next().unwrap_or(rest);
@@ -202,19 +194,20 @@ pub(crate) fn name(text: &str) -> Result<(Name, Rtype), String> {
 }
 
 /// Parses a page size between 1 and `MAX_LIMIT`.
-pub(crate) fn limit(text: &str) -> Result<usize, String> {
+pub fn limit(text: &str) -> Result<usize, String> {
     let limit = text.parse().ok();
     let limit = limit.filter(|limit| (1..=MAX_LIMIT).contains(limit));
     limit.ok_or_else(|| format!("{text:?} is not a number from 1 to {MAX_LIMIT}"))
 }
 
-pub(crate) fn rtype(text: &str) -> Result<Rtype, String> {
+/// Parses a record type.
+pub fn rtype(text: &str) -> Result<Rtype, String> {
     rtype_of(text).ok_or_else(|| format!("{text:?} is not a record type, such as A or TYPE65"))
 }
 
 /// Decodes each parameter and passes it to `visit`, which may reject it with a message. Fails on a
 /// parameter that is repeated or not in `known`.
-pub(crate) fn for_each_parameter(
+pub fn for_each_parameter(
     query: &str,
     known: &[&str],
     mut visit: impl FnMut(&str, String) -> Result<(), String>,
@@ -241,6 +234,15 @@ pub(crate) fn for_each_parameter(
         visit(key, value).map_err(|detail| UrlParameterError::new(key, detail))?;
     }
     Ok(())
+}
+
+/// Returns the page of `items` that a query string selects. Each item must have a unique `key`.
+pub fn paginated<T>(
+    query: &str,
+    items: Vec<T>,
+    key: impl Fn(&T) -> String,
+) -> Result<ListPage<T>, UrlParameterError> {
+    ListPage::paginate(items, &pagination(query)?, key).ok_or_else(stale_cursor)
 }
 
 #[cfg(test)]
@@ -310,7 +312,7 @@ mod tests {
             "state: \"x\" is neither served nor hidden"
         );
         assert_eq!(
-            event_kinds("only=status,news").unwrap_err().detail,
+            event_kinds("only=status,news", &[]).unwrap_err().detail,
             "only: \"news\" is not one of status, change, query"
         );
         assert_eq!(

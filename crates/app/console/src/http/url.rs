@@ -8,7 +8,7 @@ pub fn escaped(text: &str) -> String {
 }
 
 /// Decodes a percent-encoded text. Returns `None` for an invalid escape or invalid UTF-8.
-pub(crate) fn unescaped(text: &str) -> Option<String> {
+pub fn unescaped(text: &str) -> Option<String> {
     let mut octets = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((&octet, tail)) = rest.split_first() {
@@ -28,7 +28,7 @@ pub(crate) fn unescaped(text: &str) -> Option<String> {
 }
 
 /// Returns the decoded value of one field of a form or a query string.
-pub(crate) fn form_field(form: &str, name: &str) -> Option<String> {
+pub fn form_field(form: &str, name: &str) -> Option<String> {
     let mut fields = form.split('&').filter_map(|field| field.split_once('='));
     let (_, value) = fields.find(|(key, _)| *key == name)?;
     // HTML forms encode a space as `+`.
@@ -38,7 +38,7 @@ pub(crate) fn form_field(form: &str, name: &str) -> Option<String> {
 /// Converts the `next` field of a form, such as `explain?name=a` or `/block`, to a relative URL.
 /// Anything but a page of the console yields the overview, so that no link can make the console
 /// redirect to another site.
-pub(crate) fn local_page(next: &str) -> String {
+pub fn local_page(next: &str) -> String {
     let next = next.strip_prefix('/').unwrap_or(next);
     let page = next.split('?').next().unwrap_or_default();
     let is_page = page.bytes().all(|byte| byte.is_ascii_lowercase());

@@ -3,7 +3,6 @@
 use askama::Template;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
-use super::login::PageRights;
 use super::render;
 use super::view::{PageLayout, link};
 use crate::Console;
@@ -50,7 +49,7 @@ impl Console {
         };
         let next = |next: &String| link("clients", &[("q", &params.text), ("after", next)]);
         Ok(render(&ClientsPage {
-            frame: PageLayout::new(&self.host(), &title, true).with_rights(PageRights::of(request)),
+            frame: self.page_layout(request).with_title(&title),
             question: &params.text,
             is_recorded: self.0.clients.is_maintained(),
             rows: list.items.iter().map(ClientLine::new).collect(),

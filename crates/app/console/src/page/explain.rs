@@ -3,12 +3,10 @@
 use std::net::IpAddr;
 
 use askama::Template;
-use portolan_publish::NamePublishExplanation;
 
-use super::allow::{AllowControls, ExplainPageViewer};
 use super::render;
 use super::view::{ExplanationStepLine, PageHeadline, PageLayout, link};
-use crate::api::{ExplainedQuery, QueryExplanation};
+use crate::api::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
 use crate::http::url::form_field;
 use crate::text::shell::shell_word;
 
@@ -23,8 +21,8 @@ struct ExplainPage<'a> {
     question: &'a str,
     /// The client that prefills the query form.
     client: &'a str,
-    /// The buttons that allow a blocked name.
-    allow: Option<AllowControls>,
+    /// The HTML of the buttons that plugins add.
+    actions: &'a [String],
     /// The effect of each directive on the query, in execution order.
     steps: Vec<ExplanationStepLine>,
     /// The publishing state of the queried name for each `publish` directive.
@@ -40,15 +38,16 @@ struct ExplainPage<'a> {
     command: String,
 }
 
-/// Renders the page that explains a query as HTML.
+/// Renders the page that explains a query as HTML. `query` is the query string of the request.
 pub(super) fn explain_page(
-    host: &str,
+    frame: PageLayout,
     explanation: &QueryExplanation,
-    viewer: &ExplainPageViewer,
+    query: &str,
+    actions: &[String],
 ) -> String {
     let name = explanation.question.name.trim_end_matches('.');
     let rtype = &explanation.question.rtype;
-    let client = &*viewer.client;
+    let client = &*form_field(query, "client").unwrap_or_default();
     let of = |rtype: &str| {
         link(
             "explain",
@@ -95,7 +94,7 @@ pub(super) fn explain_page(
         (records, _) => records.to_vec(),
     };
     render(&ExplainPage {
-        frame: PageLayout::new(host, &explanation.title, true).with_rights(viewer.rights),
+        frame: frame.with_title(&explanation.title),
         headline: PageHeadline::new(
             &explanation.title,
             &explanation.text,
@@ -104,7 +103,7 @@ pub(super) fn explain_page(
         .with_problems(&explanation.problems),
         question: name,
         client,
-        allow: AllowControls::new(explanation, viewer),
+        actions,
         steps: explanation
             .steps
             .iter()
@@ -125,19 +124,20 @@ pub(super) fn explain_page(
             false => String::new(),
         },
         links,
-        command: command(&explanation.question, viewer),
+        command: command(&explanation.question, query),
     })
 }
 
 /// Returns the `portolan explain` command for the same query.
-fn command(question: &ExplainedQuery, viewer: &ExplainPageViewer) -> String {
+fn command(question: &ExplainedQuery, query: &str) -> String {
     let (name, rtype) = (question.name.trim_end_matches('.'), question.rtype.as_str());
     // By default, the page simulates the viewer's device, but the command simulates its own host.
     let is_host = question
         .client
         .parse::<IpAddr>()
         .is_ok_and(|it| it.is_loopback());
-    let client = match viewer.client.trim() {
+    let typed = form_field(query, "client").unwrap_or_default();
+    let client = match typed.trim() {
         "" if !is_host => question.client.as_str(),
         typed => typed,
     };
@@ -146,7 +146,6 @@ fn command(question: &ExplainedQuery, viewer: &ExplainPageViewer) -> String {
     if !client.is_empty() {
         words.extend(["--client", client]);
     }
-    let query = viewer.page.split_once('?').unwrap_or_default().1;
     if form_field(query, "resolve").is_some_and(|value| value == "true") {
         words.push("--resolve");
     }
@@ -156,7 +155,6 @@ fn command(question: &ExplainedQuery, viewer: &ExplainPageViewer) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::page::login::PageRights;
 
     #[test]
     fn the_command_simulates_the_same_client_as_the_page() {
@@ -171,13 +169,9 @@ mod tests {
                 client: simulated.to_owned(),
                 to: ":53".to_owned(),
             };
-            let viewer = ExplainPageViewer {
-                rights: PageRights::LoggedIn,
-                client: typed.to_owned(),
-                page: format!("explain?{query}"),
-            };
+            let query = format!("client={typed}&{query}");
             let expected = format!("portolan explain a.example{options}");
-            assert_eq!(command(&question, &viewer), expected);
+            assert_eq!(command(&question, &query), expected);
         }
     }
 }

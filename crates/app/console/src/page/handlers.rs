@@ -6,21 +6,19 @@ use portolan_forward::UpstreamStatus;
 use portolan_table::{NameCounts, RecordSourceGroup};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
-use super::allow::ExplainPageViewer;
 use super::chart::ChartMarker;
 use super::explain::explain_page;
-use super::login::PageRights;
 use super::{
     HomePageData, MAX_CHANGES, NameChangeLine, UpstreamStatusLine, home_page, records_page,
 };
 use crate::Console;
 use crate::api::RecordProvenance;
-use crate::dynamic::form::RecordEditor;
 use crate::http::parameters;
 use crate::http::parameters::{ExplainClientParam, UrlParameterError};
 use crate::records::owner::owner;
 use crate::sources::zones;
 use crate::status::members::is_member_unreachable;
+use crate::status::summary::ServerStatus;
 use crate::status::traffic::CHART_SPAN;
 use crate::status::upstreams::describe_state;
 use crate::text::age::age;
@@ -44,7 +42,7 @@ impl Console {
         let mut home = HomePageData {
             label: self.0.active_config.load().label(),
             samples: self.0.traffic.samples(),
-            sources: self.source_lines(&name_counts),
+            sources: self.source_lines(&status, &name_counts),
             names_by_source: name_counts.origins.values().sum(),
             has_zones: self
                 .0
@@ -54,7 +52,12 @@ impl Console {
                 .iter()
                 .any(|it| !it.zones.all().is_empty()),
             upstreams: upstreams.iter().map(upstream_line).collect(),
-            publishing: self.0.publishers.summaries(),
+            sections: self
+                .0
+                .plugins
+                .iter()
+                .filter_map(|it| it.home_section(&status))
+                .collect(),
             ..HomePageData::default()
         };
         for entry in changes {
@@ -85,7 +88,7 @@ impl Console {
             home.changes
                 .push(NameChangeLine::new(&name, is_added, who, age(ago)));
         }
-        AdminResponse::Page(home_page(&status, &home, PageRights::of(request)))
+        AdminResponse::Page(home_page(self.page_layout(request), &status, &home))
     }
 
     /// Renders the explanation page, or a "bad request" response if the parameters are invalid.
@@ -96,11 +99,18 @@ impl Console {
             return self.require_login("/explain", request);
         }
         match self.explain(request).await {
-            Ok(explanation) => AdminResponse::Page(explain_page(
-                &self.host(),
-                &explanation,
-                &ExplainPageViewer::new(request),
-            )),
+            Ok(explanation) => {
+                let plugins = self.0.plugins.iter();
+                let actions: Vec<_> = plugins
+                    .filter_map(|it| it.explain_actions(&explanation, request))
+                    .collect();
+                AdminResponse::Page(explain_page(
+                    self.page_layout(request),
+                    &explanation,
+                    &request.query,
+                    &actions,
+                ))
+            }
             Err(UrlParameterError { detail, .. }) => AdminResponse::BadRequest(detail),
         }
     }
@@ -116,15 +126,19 @@ impl Console {
         let text = filter.text.clone().unwrap_or_default();
         let rtype = filter.rtype.clone().unwrap_or_default();
         let list = self.records(filter).await;
-        let rights = PageRights::of(request);
-        let editor = RecordEditor::new(&self.0.active_config.load(), request);
-        let page = records_page(&self.host(), &list, &text, &rtype, rights, editor);
+        let (config, mut plugins) = (self.0.active_config.load(), self.0.plugins.iter());
+        let controls = plugins.find_map(|it| it.record_controls(&config, request, &list.items));
+        let page = records_page(self.page_layout(request), &list, &text, &rtype, controls);
         AdminResponse::Page(page)
     }
 
     /// Returns a label and a summary for each source of names: this host first, then other members,
     /// then files and zones.
-    fn source_lines(&self, name_counts: &NameCounts) -> Vec<(String, String)> {
+    fn source_lines(
+        &self,
+        status: &ServerStatus,
+        name_counts: &NameCounts,
+    ) -> Vec<(String, String)> {
         let mut here = 0;
         let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
         let mut others = Vec::new();
@@ -151,7 +165,7 @@ impl Console {
                 .map_or_else(|| count(zone.records, "record"), str::to_owned);
             (format!("Zone {}", zone.apex), summary)
         }));
-        let copies = crate::status::etcd::items(&layout).into_iter();
+        let copies = status.etcd.iter();
         others.extend(copies.map(|it| (format!("etcd {}", it.name), it.brief())));
         if others.len() > MAX_SOURCE_LINES {
             let more = others.split_off(MAX_SOURCE_LINES - 1).len();

@@ -9,7 +9,7 @@ use super::view::PageLayout;
 /// The rights of a page's viewer, which decide between a button, a link to the login page and
 /// a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum PageRights {
+pub enum PageRights {
     /// The server has no token, so changes need the command line.
     #[default]
     ReadOnly,
@@ -34,7 +34,7 @@ struct LoginPage<'a> {
 
 impl PageRights {
     /// Returns the rights of the sender of `request`.
-    pub(crate) fn of(request: &AdminRequest) -> Self {
+    pub fn of(request: &AdminRequest) -> Self {
         match request.identity.author() {
             Some(ChangeAuthor::Login) => Self::LoggedIn,
             Some(ChangeAuthor::Token | ChangeAuthor::User(_)) => Self::Token,
@@ -44,32 +44,30 @@ impl PageRights {
     }
 
     /// Returns whether the viewer may change settings and see data about clients.
-    pub(crate) fn is_authorized(self) -> bool {
+    pub fn is_authorized(self) -> bool {
         matches!(self, Self::LoggedIn | Self::Token)
     }
 
+    /// Returns whether the viewer has a login to end.
+    pub fn can_log_out(self) -> bool {
+        self == Self::LoggedIn
+    }
+
     /// Returns whether the viewer is not authorized yet, but can log in.
-    pub(crate) fn can_log_in(self) -> bool {
+    pub fn can_log_in(self) -> bool {
         self == Self::LoggedOut
     }
 }
 
-impl PageLayout {
-    /// Adds the button for logging out if the viewer has logged in.
-    pub(crate) fn with_rights(mut self, rights: PageRights) -> Self {
-        self.is_logged_in = rights == PageRights::LoggedIn;
-        self
-    }
-}
-
 /// Renders the login form or, if the server has no token, the instructions for setting one.
-pub(crate) fn login_page(host: &str, rights: PageRights, next: &str, notice: &str) -> String {
+pub(crate) fn login_page(frame: PageLayout, next: &str, notice: &str) -> String {
+    let rights = frame.rights;
     let title = match rights {
         PageRights::ReadOnly => "This page needs a token",
         _ => "Log in",
     };
     render(&LoginPage {
-        frame: PageLayout::new(host, title, true).with_rights(rights),
+        frame: frame.with_title(title),
         rights,
         next,
         notice,

@@ -1,21 +1,28 @@
 //! View models for the templates, which contain no logic of their own.
 
+use portolan_telemetry::admin::AdminRequest;
 use portolan_text::percent_encoded;
 
+use super::login::PageRights;
+use crate::Console;
 use crate::api::{ExplanationStep, RecordItem};
-use crate::dynamic::items::value_id;
+use crate::plugin::PageLink;
 use crate::status::problems::item::ServerProblemItem;
 use crate::status::summary::ServerStatus;
 
 /// The values for the layout that all console pages share.
-pub(crate) struct PageLayout {
-    pub(crate) host: String,
+#[derive(Clone, Default)]
+pub struct PageLayout {
+    /// The name of this host.
+    pub host: String,
     /// The page title.
-    pub(crate) title: String,
-    /// The file name of the icon.
-    pub(crate) icon: &'static str,
-    /// Whether the header has the button for logging out.
-    pub(crate) is_logged_in: bool,
+    pub title: String,
+    /// Whether the icon shows that something is wrong.
+    pub has_problem: bool,
+    /// The rights of the viewer.
+    pub rights: PageRights,
+    /// The links to the pages of plugins.
+    pub links: Vec<PageLink>,
 }
 
 /// The large first sentence of a console page, with the text and remedies below it.
@@ -95,23 +102,31 @@ pub(super) struct RecordLine {
     pub(super) owner: String,
     /// Whether the record is served, and if not, why.
     pub(super) state: String,
-    /// The identifier of the value of a dynamic record; empty for other records.
-    pub(super) id: String,
-    /// The link to the page that edits a dynamic record.
-    pub(super) edit: String,
-    /// The place in which a record that is not dynamic is changed.
-    pub(super) place: &'static str,
+}
+
+impl Console {
+    /// Returns the layout of a page for the sender of `request`, without a title yet.
+    pub fn page_layout(&self, request: &AdminRequest) -> PageLayout {
+        PageLayout {
+            host: self.host(),
+            rights: PageRights::of(request),
+            links: self
+                .0
+                .plugins
+                .iter()
+                .filter_map(|plugin| plugin.link())
+                .collect(),
+            ..PageLayout::default()
+        }
+    }
 }
 
 impl PageLayout {
-    /// Creates the layout for a page. `is_healthy` selects the icon.
-    pub(crate) fn new(host: &str, title: &str, is_healthy: bool) -> Self {
-        Self {
-            host: host.to_owned(),
-            title: title.trim_end_matches('.').to_owned(),
-            icon: if is_healthy { "well.svg" } else { "unwell.svg" },
-            is_logged_in: false,
-        }
+    /// Sets the title.
+    #[must_use]
+    pub fn with_title(self, title: &str) -> Self {
+        let title = title.trim_end_matches('.').to_owned();
+        Self { title, ..self }
     }
 }
 
@@ -249,17 +264,7 @@ impl ExplanationStepLine {
 impl RecordLine {
     pub(super) fn new(row: &RecordItem) -> Self {
         let name = row.name.trim_end_matches('.');
-        let id = match &*row.owner.kind {
-            "dynamic" => value_id(&row.value),
-            _ => String::new(),
-        };
         Self {
-            edit: link(
-                "record",
-                &[("name", &row.name), ("type", &row.rtype), ("id", &id)],
-            ),
-            id,
-            place: row.place_of_change(),
             href: link("explain", &[("name", name), ("type", &row.rtype)]),
             name: name.to_owned(),
             rtype: row.rtype.clone(),
@@ -292,7 +297,7 @@ fn wrap_points(word: &str) -> Vec<String> {
 }
 
 /// Builds the URL of a page with those `parameters` that are not empty.
-pub(crate) fn link(page: &str, parameters: &[(&str, &str)]) -> String {
+pub fn link(page: &str, parameters: &[(&str, &str)]) -> String {
     let mut link = page.to_owned();
     for (key, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
         link.push(if link.contains('?') { '&' } else { '?' });

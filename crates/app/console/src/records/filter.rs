@@ -9,17 +9,17 @@ use crate::http::list::ListPage;
 
 /// The filter and page position for a listing of records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RecordFilter {
+pub struct RecordFilter {
     /// Lower-case search text that a record's name, value or source description must contain.
-    pub(crate) text: Option<String>,
+    pub text: Option<String>,
     /// The record type to match.
-    pub(crate) rtype: Option<String>,
+    pub rtype: Option<String>,
     /// The host that a record's source must be on, or `None` for any host.
     pub(crate) host: Option<String>,
     /// The state to match: `served` or `hidden`.
-    pub(crate) state: Option<String>,
+    pub state: Option<String>,
     /// Whether reverse names are omitted.
-    pub(crate) is_forward_only: bool,
+    pub is_forward_only: bool,
     /// The name after which the page starts.
     pub(crate) after: Option<Name>,
     /// The maximum number of names on a page.
@@ -29,8 +29,9 @@ pub(crate) struct RecordFilter {
 /// Collects one page of records in a single pass over all names, in any order. It stores only that
 /// page.
 #[derive(Debug)]
-pub(crate) struct RecordPageBuilder<'f> {
-    filter: &'f RecordFilter,
+pub struct RecordPageBuilder<'f> {
+    /// The conditions that records must meet.
+    pub filter: &'f RecordFilter,
     /// The sort key of the name after which the page starts.
     after: Option<Vec<u8>>,
     /// A reusable buffer for the sort key of the current name.
@@ -63,12 +64,7 @@ impl<'f> RecordPageBuilder<'f> {
 
     /// Considers a name in wire form, with `count` matching records, for the page. `rows` is called
     /// only if the name belongs on the page. A name may be offered again with further records.
-    pub(crate) fn offer(
-        &mut self,
-        name: &[u8],
-        count: usize,
-        rows: impl FnOnce() -> Vec<RecordItem>,
-    ) {
+    pub fn offer(&mut self, name: &[u8], count: usize, rows: impl FnOnce() -> Vec<RecordItem>) {
         if count == 0 {
             return;
         }

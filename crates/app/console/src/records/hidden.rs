@@ -1,7 +1,7 @@
 //! Determines why a record is not served, using the same routing and stages that serve queries.
 
 use portolan_authority::active_zones::ActiveZone;
-use portolan_etcd::{EtcdRecord, RunningEtcd};
+use portolan_config::DirectivePlace;
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
 use portolan_table::{HiddenRecordReason, RecordServingStatus, TableSnapshot};
 use portolan_zone::Zone;
@@ -12,7 +12,8 @@ use crate::explain::facts::ZoneState;
 use crate::sources::zones::state_at;
 
 pub(crate) const NOT_ASKED: &str = "not_asked";
-pub(crate) const EARLIER_STAGE: &str = "earlier_stage";
+/// The reason for a record whose queries another directive answers first.
+pub const EARLIER_STAGE: &str = "earlier_stage";
 
 /// The rows of one name in the record table.
 #[derive(Clone, Copy)]
@@ -68,7 +69,13 @@ impl TableRecordsOfName<'_> {
         {
             return self.in_zone(block, &zone, row);
         }
-        if !block.etcd.is_empty() && running.answers_from_zone(qname, rtype) {
+        if block
+            .plugins
+            .at(DirectivePlace::AfterZones)
+            .next()
+            .is_some()
+            && running.answers_from_zone(qname, rtype)
+        {
             return Some(EARLIER_STAGE);
         }
         let is_served = match running.local_answer(self.snapshot, qname, rtype) {
@@ -106,7 +113,7 @@ impl TableRecordsOfName<'_> {
 }
 
 /// Returns why none of `blocks` answers with an RRset that their zone at `apex` contains.
-pub(crate) fn of_zone_record(
+pub fn of_zone_record(
     blocks: &[&ActiveServerBlock],
     apex: &Name,
     owner: &Name,
@@ -126,39 +133,9 @@ pub(crate) fn of_zone_record(
     }))
 }
 
-/// Returns why none of `blocks` answers with a record from the given `etcd` directive.
-pub(crate) fn of_etcd_record(
-    blocks: &[&ActiveServerBlock],
-    etcd: &RunningEtcd,
-    record: &EtcdRecord<'_>,
-) -> Option<&'static str> {
-    let EtcdRecord { name, rtype, .. } = *record;
-    combined(blocks.iter().map(|block| {
-        for_any_query(block, name, rtype, |qname| {
-            let running = block.running()?;
-            if running.intercepts(qname, rtype) {
-                return Some(EARLIER_STAGE);
-            }
-            if !etcd.directive().is_exact {
-                // A zone answers for its own names, and `etcd` passes on those of `hosts`.
-                let zone = block.zones.enclosing(qname).and_then(|it| it.content.ok());
-                let is_in_zone = zone.is_some_and(|zone| zone.rrset(qname, rtype).is_some());
-                let is_served = !is_in_zone && running.answers_from_zone(qname, rtype);
-                return (!is_served).then_some(EARLIER_STAGE);
-            }
-            let Ok(zone) = block.zones.enclosing(name)?.content else {
-                return Some("zone_missing");
-            };
-            let set = zone.rrset(name, rtype);
-            let is_served = set.is_some_and(|set| set.rdata().any(|it| it == record.rdata));
-            (!is_served).then_some("zone_data")
-        })
-    }))
-}
-
 /// Returns why a server block answers no query at all with a record, given the reason for each
 /// single query name. Returns `None` if some query gets the record.
-fn for_any_query(
+pub fn for_any_query(
     block: &ActiveServerBlock,
     owner: &Name,
     rtype: Rtype,
@@ -178,7 +155,7 @@ fn for_any_query(
 
 /// Combines the reasons why a record is hidden. Returns `None` (served) if any of them is `None`,
 /// and otherwise the most specific reason.
-fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'static str> {
+pub fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'static str> {
     let mut combined = NOT_ASKED;
     for reason in reasons {
         let reason = reason?;

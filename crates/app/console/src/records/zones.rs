@@ -8,12 +8,13 @@ use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_table::is_reverse;
 use portolan_zone::{Zone, value_text};
 
-use super::filter::{RecordFilter, RecordPageBuilder};
+use super::filter::RecordPageBuilder;
 use super::hidden;
 use super::hidden::EARLIER_STAGE;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::api::{RecordItem, RecordProvenance};
+use crate::plugin::ConsolePlugin;
 use crate::text::display_name;
 
 /// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears
@@ -64,24 +65,20 @@ impl<'l> ZoneRecords<'l> {
         let mut hasher = DefaultHasher::new();
         for zone in &self.0 {
             (zone.identity(), zone.served.soa().serial).hash(&mut hasher);
-            // The deletion of a hidden dynamic record does not change the served zone.
-            for dynamic in zone.blocks.iter().flat_map(|block| &block.dynamic_zones) {
-                dynamic.status().records.hash(&mut hasher);
-            }
         }
         hasher.finish()
     }
 
-    /// Passes the records of all zones that match `filter` to the page builder `page`. `host` is
+    /// Passes the records of all zones that match its filter to `page`. `host` is
     /// the name of this host.
     pub(crate) fn offer(
         &self,
         page: &mut RecordPageBuilder<'_>,
-        filter: &RecordFilter,
+        plugins: &[Arc<dyn ConsolePlugin>],
         host: &str,
     ) {
         for zone in &self.0 {
-            zone.offer(page, filter, host);
+            zone.offer(page, plugins, host);
         }
     }
 }
@@ -96,8 +93,14 @@ impl ListedZone<'_> {
         )
     }
 
-    /// Passes the zone's records that match `filter` to the page builder `page`.
-    fn offer(&self, page: &mut RecordPageBuilder<'_>, filter: &RecordFilter, host: &str) {
+    /// Passes the zone's records that match its filter to `page`.
+    fn offer(
+        &self,
+        page: &mut RecordPageBuilder<'_>,
+        plugins: &[Arc<dyn ConsolePlugin>],
+        host: &str,
+    ) {
+        let filter = page.filter;
         let owner = RecordProvenance {
             kind: "zone".to_owned(),
             name: Some(display_name(self.own.apex())),
@@ -118,7 +121,11 @@ impl ListedZone<'_> {
             {
                 continue;
             }
-            let is_dynamic = |block: &&ActiveServerBlock| block.has_dynamic_apex(&name, rtype);
+            let is_dynamic = |block: &&ActiveServerBlock| {
+                plugins
+                    .iter()
+                    .any(|plugin| plugin.replaces_apex_rrset(block, &name, rtype))
+            };
             if name == *self.own.apex() && self.blocks.iter().any(is_dynamic) {
                 continue;
             }

@@ -52,8 +52,8 @@ pub(crate) fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
 
 /// Returns the facts of the zone that answered the traced query, if any.
 pub(crate) fn answering(block: &ActiveServerBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
-    let has_exact_etcd = block.etcd.iter().any(|it| it.directive().is_exact);
-    let has_zones = |plugin| has_zones(plugin) || has_exact_etcd && plugin == "etcd";
+    let providers = || block.plugins.iter().filter(|it| it.effects.provides_zones);
+    let has_zones = |plugin| has_zones(plugin) || providers().any(|it| it.name == plugin);
     let note = trace.steps.iter().find(|note| has_zones(note.plugin))?;
     let answers = matches!(
         note.outcome,
@@ -68,7 +68,7 @@ pub(crate) fn answering(block: &ActiveServerBlock, trace: &QueryTrace) -> Option
 
 /// Returns the state of a zone at `name`: unavailable, delegated, signed elsewhere, or answering
 /// normally.
-pub(crate) fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
+pub fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
     let content = match &zone.content {
         Ok(content) => content,
         Err(ZoneUnavailable::NotReady) => return ZoneState::NotLoaded,

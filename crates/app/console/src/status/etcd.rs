@@ -1,11 +1,8 @@
-//! The state of the copies that `etcd` directives serve.
+//! The field `etcd` of the status.
 
-use portolan_etcd::EtcdStatus;
 use serde::{Deserialize, Serialize};
 
-use crate::active::ActiveConfigSnapshot;
-use crate::api::RecordSourceItem;
-use crate::text::{count, format_timestamp};
+use crate::text::count;
 
 /// The state of the copy of one path in etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,46 +53,4 @@ impl EtcdSourceItem {
         }
         text
     }
-}
-
-/// Returns the state of each copy, for the server's status.
-pub(crate) fn items(layout: &ActiveConfigSnapshot) -> Vec<EtcdSourceItem> {
-    let items = statuses(layout).into_iter().map(|status| EtcdSourceItem {
-        current: status.is_current(),
-        name: status.name,
-        endpoint: status.endpoint,
-        revision: status.revision,
-        keys: status.keys,
-        skipped_keys: status.skipped_keys,
-        last_contact: status.last_contact.map(format_timestamp),
-        last_error: status.last_error,
-    });
-    items.collect()
-}
-
-/// Returns a source list entry for each copy. Each valid key counts as a name.
-pub(crate) fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
-    let items = statuses(layout).into_iter().map(|status| RecordSourceItem {
-        kind: "etcd".to_owned(),
-        state: if status.is_current() {
-            "connected"
-        } else {
-            "away"
-        }
-        .to_owned(),
-        names: status.keys - status.skipped_keys,
-        since: status.failing_since.map(format_timestamp),
-        problem: status.failing_since.and(status.last_error),
-        name: status.name,
-    });
-    items.collect()
-}
-
-/// Returns the states of all copies. One that several directives share appears once.
-pub(crate) fn statuses(layout: &ActiveConfigSnapshot) -> Vec<EtcdStatus> {
-    let directives = layout.blocks.iter().flat_map(|block| &block.etcd);
-    let mut statuses: Vec<EtcdStatus> = directives.map(|etcd| etcd.status()).collect();
-    statuses.sort_by(|a, b| (&a.name, a.is_current()).cmp(&(&b.name, b.is_current())));
-    statuses.dedup_by(|later, first| later.name == first.name);
-    statuses
 }

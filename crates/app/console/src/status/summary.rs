@@ -175,7 +175,7 @@ impl ServerStatus {
     }
 
     /// Returns sentences about the lists and the pauses, if there are any.
-    pub(crate) fn blocking_summary(&self) -> Option<String> {
+    pub fn blocking_summary(&self) -> Option<String> {
         let mut sentences = Vec::new();
         if self.lists > 0 {
             let (rules, lists) = (count(self.list_rules, "rule"), count(self.lists, "list"));
@@ -207,8 +207,8 @@ impl ServerStatus {
 }
 
 impl ServerStatusOverview {
-    /// Returns a status with the state, the headline and the problems filled in.
-    pub(crate) fn into_status(self) -> ServerStatus {
+    /// Returns `status` with the state, the headline and the problems filled in.
+    pub(crate) fn describe(self, status: ServerStatus) -> ServerStatus {
         let malfunctions = self
             .problems
             .iter()
@@ -227,7 +227,7 @@ impl ServerStatusOverview {
             text,
             problem_count: self.problems.len(),
             problems: ServerProblemItem::abridged(self.problems),
-            ..ServerStatus::default()
+            ..status
         }
     }
 
@@ -365,14 +365,14 @@ mod tests {
             has_inline_names: true,
             ..overview(&[])
         };
-        let text = overview.into_status().text;
+        let text = overview.describe(ServerStatus::default()).text;
         let sources = "2 hosts, 3 files, 1 Kubernetes cluster and the configuration.";
         assert!(text.contains(sources), "{text}");
     }
 
     #[test]
     fn all_is_well_without_problems() {
-        let status = overview(&[]).into_status();
+        let status = overview(&[]).describe(ServerStatus::default());
         assert_eq!(
             (&*status.state, &*status.title),
             ("healthy", "All is well.")
@@ -381,7 +381,9 @@ mod tests {
         assert_eq!(status.text, text);
         assert_eq!(status.problem_count, 0);
         assert_eq!(
-            ServerStatusOverview::default().into_status().title,
+            ServerStatusOverview::default()
+                .describe(ServerStatus::default())
+                .title,
             "No names yet."
         );
     }
@@ -402,7 +404,7 @@ mod tests {
                 has_unanswered_queries,
                 ..overview(&[])
             };
-            let text = overview.into_status().text;
+            let text = overview.describe(ServerStatus::default()).text;
             assert!(text.ends_with(end), "{text}");
         }
     }
@@ -420,7 +422,7 @@ mod tests {
             (&["notice", "notice", "info"], "degraded", notices),
             (&["info"], "healthy", "All is well."),
         ] {
-            let status = overview(severities).into_status();
+            let status = overview(severities).describe(ServerStatus::default());
             assert_eq!((&*status.state, &*status.title), (state, title));
             let (headline, others) = status.split_headline();
             assert_eq!(headline.is_some(), title.ends_with("problem."));
@@ -432,7 +434,7 @@ mod tests {
     fn many_problems_of_one_code_are_counted_and_do_not_hide_others() {
         let mut severities = vec!["notice"; 25];
         severities.push("info");
-        let status = overview(&severities).into_status();
+        let status = overview(&severities).describe(ServerStatus::default());
         assert_eq!((status.problem_count, status.problems.len()), (26, 11));
         assert_eq!(status.problems[10].code, "info");
         let unlisted = "The log lists 15 more of these problems.";

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Formats a time span in one unit, such as `3 s`, `5 min`, `2 h` or `4 d`. Unlike a timestamp, it
 /// needs no time zone.
-pub(crate) fn age(span: Duration) -> String {
+pub fn age(span: Duration) -> String {
     let seconds = span.as_secs();
     match seconds {
         0..=99 => format!("{seconds} s"),

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_authority::LocalNameSources;
-use portolan_blocklist::BlockUpstreams;
 use portolan_config as config;
 use portolan_config::{ServerBlock, ServerBlockScheme, ValidatedConfig};
 use portolan_console::ActiveServerBlock;
@@ -13,8 +12,8 @@ use portolan_forward::{PreviousForwardStanzas, Resolver};
 use portolan_proto::Name;
 use portolan_server::bind::listeners_among;
 use portolan_server::{
-    ForwardPolicy, ListenAddr, ListenerRouting, RuntimeServerBlock, ServerBlockComponents,
-    ServerBlockMetrics, ServerBlockTelemetry,
+    ListenAddr, ListenerRouting, QueryLog, RuntimeServerBlock, ServerBlockComponents,
+    ServerBlockId, ServerBlockMetrics, ServerBlockTelemetry,
 };
 use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 use portolan_telemetry::errors::QueryErrorLogger;
@@ -25,11 +24,12 @@ use super::clients::ClientDirectoryPlan;
 use super::listeners::ListenerSetup;
 use super::local::ServerBlockSources;
 use super::next::{PendingConfigGeneration, StateKeptAcrossReloads};
-use super::{etcd, upstreams};
+use super::upstreams;
 use crate::hooks::{QueryErrorHook, QueryLogs};
 use crate::pipeline::{ServerBlockPipeline, ZoneServingContext};
+use crate::plugin::{BlockAdditions, PluginBlock};
 use crate::services::SharedServices;
-use crate::{clusters, dynupdate, hooks, pipeline, publish};
+use crate::{clusters, hooks, pipeline};
 
 /// A builder for a generation: the sources, caches and listener routes that run for one
 /// configuration.
@@ -118,45 +118,80 @@ impl<'a> ConfigGenerationBuilder<'a> {
         };
         clusters::add_member(block, &before.clusters, clusters, families, shared).await?;
         let local = ServerBlockSources::build(block, before, self.next, self.services).await?;
+        let resolver = self.resolver(block).await?;
         let sources = local.running(&before.sources, &self.next.retained.sources);
         let gateways = sources.iter().filter_map(|it| it.kubernetes().cloned());
         let gateways = gateways.filter(|it| !it.config().publish_only).collect();
         let pools = sources
             .iter()
             .find_map(|it| it.info().inspector.pools().cloned());
-        let publishers = publish::plan(block, &sources);
-        self.next.publishers.extend(publishers);
-        let resolver = self.resolver(block).await?;
-        let forward_policy = self.forward_policy(block, resolver.as_ref());
-        let etcd = etcd::start(block, self.services).await?;
-        let dynamic_zones = &mut self.next.dynamic_zones;
-        let planned = (self.services.dynupdate).add_block(dynamic_zones, &block.dynupdate);
+        let mut for_plugins = PluginBlock {
+            config: block,
+            id: ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref()),
+            index: self.next.blocks.len(),
+            sources: &sources,
+            layers: &local.layers,
+            startup: &local.startup,
+            resolver: resolver.as_ref(),
+            additions: BlockAdditions::default(),
+        };
+        self.services.plugins.prepare(&mut for_plugins).await?;
         let counters = &self.services.directive_counters;
         let zone_context = ZoneServingContext {
             zones: &self.services.zones,
             keys: Arc::clone(&self.keys),
             pools: pools.map(|it| it.resolved()).unwrap_or_default(),
             activated: &self.next.activated,
-            etcd: &etcd,
         };
         let directive = block.docker_cluster.as_deref();
         let member =
             directive.and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
         let names = LocalNameSources {
             gateways,
-            feeds: (etcd.iter().flat_map(|it| it.feeds()))
-                .chain(planned.feeds())
-                .collect(),
+            feeds: for_plugins.additions.feeds.clone(),
             layers: &local.layers,
             startup: local.startup.clone(),
             versions: member.map(|member| member.versions()),
         };
         let (tasks, stop) = (&self.services.tasks, &self.next.stop);
-        let pipeline =
+        let mut pipeline =
             ServerBlockPipeline::new(block, counters, &zone_context, names, tasks, stop).await?;
-        let updates = dynupdate::connect(planned, &pipeline.active_zones, &local.startup);
-        let hooks = self.hooks(block, &local)?;
+        (self.services.plugins).connect(&mut for_plugins, &pipeline.active_zones);
+        let mut added = for_plugins.additions;
+        pipeline
+            .handlers
+            .early_stages
+            .append(&mut added.early_stages);
+        pipeline.zones.append(&mut added.stages_after_zones);
+        let hooks = self.hooks(block, &local, std::mem::take(&mut added.logs));
         self.add_endpoints(block);
+        let built_blocks =
+            self.add_instances(block, &local, &pipeline, &added, resolver.as_ref(), &hooks)?;
+        let clients = &mut self.next.clients;
+        clients.add_block(block, &built_blocks, &pipeline.zones, resolver.as_ref());
+        let zones = pipeline.active_zones;
+        let active = ActiveServerBlock::new(
+            block,
+            &local.layers,
+            zones,
+            resolver,
+            built_blocks,
+            added.states,
+        );
+        self.next.blocks.push(active);
+        Ok(())
+    }
+
+    /// Creates a running instance of a block for each of its listeners.
+    fn add_instances(
+        &mut self,
+        block: &ServerBlock,
+        local: &ServerBlockSources,
+        pipeline: &ServerBlockPipeline,
+        added: &BlockAdditions,
+        resolver: Option<&Resolver>,
+        hooks: &ServerBlockTelemetry,
+    ) -> anyhow::Result<Vec<Arc<RuntimeServerBlock>>> {
         let mut built_blocks = Vec::new();
         for ((scheme, port), (key, names)) in by_port(block) {
             let interfaces = &self.listeners.interfaces;
@@ -173,15 +208,15 @@ impl<'a> ConfigGenerationBuilder<'a> {
                         .with_discovery(&names, &pipeline.handlers.early_stages),
                     local: local.layers.clone(),
                     zones: pipeline.zones.clone(),
-                    forward_policy: forward_policy.clone(),
-                    resolver: resolver.clone(),
+                    forward_policy: added.forward_policy.clone(),
+                    resolver: resolver.cloned(),
                     late_stages: pipeline.handlers.late_stages.clone(),
                     response_filters: pipeline.handlers.response_filters(&label),
                     query_timeout: pipeline.query_timeout,
                     tsig: pipeline.tsig.clone(),
                     transfers: pipeline.transfers.clone(),
                     notify_handler: pipeline.notified.clone(),
-                    update_handler: updates.clone().map(|it| it as Arc<_>),
+                    update_handler: added.update_handler.clone(),
                     startup: local.startup.clone(),
                     hooks: ServerBlockTelemetry {
                         metrics,
@@ -193,14 +228,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
                 route.extend(names.iter().map(|name| (name.clone(), Arc::clone(&built))));
             }
         }
-        let clients = &mut self.next.clients;
-        clients.add_block(block, &built_blocks, &pipeline.zones, resolver.as_ref());
-        let zones = pipeline.active_zones;
-        let mut active =
-            ActiveServerBlock::new(block, &local.layers, zones, resolver, built_blocks);
-        active.dynamic_zones = updates.map(|it| it.all().to_vec()).unwrap_or_default();
-        self.next.blocks.push(active.with_etcd(etcd));
-        Ok(())
+        Ok(built_blocks)
     }
 
     /// Returns the metrics of a block on one listener, and records its directives as enabled there.
@@ -226,18 +254,18 @@ impl<'a> ConfigGenerationBuilder<'a> {
         &mut self,
         block: &ServerBlock,
         local: &ServerBlockSources,
-    ) -> anyhow::Result<ServerBlockTelemetry> {
+        plugin_logs: Vec<Box<dyn QueryLog>>,
+    ) -> ServerBlockTelemetry {
         let errors = block.errors.as_ref().map(|it| self.error_reporter(it));
         let clients = Some(&self.services.clients).filter(|_| self.next.clients.observes(block));
-        let history = &self.services.query_history;
-        let log = QueryLogs::open(block, &mut self.services.dnstap, history, clients)?;
-        Ok(ServerBlockTelemetry {
+        let log = QueryLogs::new(block, clients, plugin_logs);
+        ServerBlockTelemetry {
             log: log.map(|log| Arc::new(log) as Arc<_>),
             errors: errors.map(|errors| Arc::new(QueryErrorHook(errors)) as Arc<_>),
             metrics: None,
             lookups: local.lookups.clone(),
             refused_clients: Arc::clone(&self.services.refused_clients),
-        })
+        }
     }
 
     async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
@@ -252,21 +280,6 @@ impl<'a> ConfigGenerationBuilder<'a> {
             &self.next.stop,
         )
         .await
-    }
-
-    /// Starts to load the lists of the block that is being added, and returns its filter.
-    fn forward_policy(
-        &mut self,
-        block: &ServerBlock,
-        resolver: Option<&Resolver>,
-    ) -> Option<Arc<dyn ForwardPolicy>> {
-        let upstreams = BlockUpstreams {
-            resolver: resolver.filter(|_| !block.blocklist.is_empty())?.clone(),
-            runtime: self.services.queries.clone(),
-        };
-        let (plan, index) = (&mut self.next.blocklists, self.next.blocks.len());
-        let service = &self.services.blocklists;
-        Some(service.add_block(plan, index, &block.blocklist, upstreams))
     }
 
     /// Adds the admin endpoints of a block.
@@ -296,8 +309,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
             let location = ConfigLocation::directive("prometheus", prometheus);
             add(&prometheus.value.address, EndpointKind::Metrics, location);
         }
-        let publisher = block.publish.first();
-        if let Some((publish, port)) = publisher.and_then(|it| Some((it, it.health_port?))) {
+        let mut plugins = block.plugins.iter();
+        if let Some((port, directive)) = plugins.find_map(|it| Some((it.effects.admin_port?, it))) {
             let address = config::ListenAddress::any(port);
             for serves in [
                 EndpointKind::Health,
@@ -307,7 +320,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
                 add(
                     &address,
                     serves,
-                    ConfigLocation::directive("publish", publish),
+                    ConfigLocation::at(directive.name, directive.position),
                 );
             }
         }

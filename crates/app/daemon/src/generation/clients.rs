@@ -96,5 +96,5 @@ impl ClientDirectoryPlan {
 
 /// Returns whether a block has a directive that identifies clients.
 fn uses_clients(block: &ServerBlock) -> bool {
-    block.clients.is_some() || !block.blocklist.is_empty() || block.querylog.is_some()
+    block.clients.is_some() || block.plugins.any(|effects| effects.uses_clients)
 }

@@ -4,11 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_blocklist::BlocklistPlan;
 use portolan_console::ActiveServerBlock;
-use portolan_dynupdate::DynupdatePlan;
 use portolan_proto::Name;
-use portolan_publish::PlannedPublisher;
 use portolan_server::{ListenAddr, ListenerRouting};
 use portolan_target::WanDiscoverySettings;
 use portolan_telemetry::admin::AdminEndpoint;
@@ -58,11 +55,6 @@ pub(crate) struct PendingConfigGeneration {
     pub(super) clients: ClientDirectoryPlan,
     /// The labels of the "plugin enabled" metric: server, zone and view, and the directive name.
     pub(super) enabled: BTreeSet<([String; 3], &'static str)>,
-    /// The block lists. Those that no other configuration uses stop when this is dropped.
-    pub(super) blocklists: BlocklistPlan,
-    /// The dynamic zones. Those that no other configuration uses stop when this is dropped.
-    pub(super) dynamic_zones: DynupdatePlan,
-    pub(super) publishers: Vec<PlannedPublisher>,
     /// The settings of public address discovery, if it is enabled.
     pub(super) wan: Option<WanDiscoverySettings>,
 }
@@ -96,9 +88,6 @@ impl PendingConfigGeneration {
             blocks: Vec::new(),
             clients: ClientDirectoryPlan::default(),
             enabled: BTreeSet::new(),
-            blocklists: BlocklistPlan::default(),
-            dynamic_zones: DynupdatePlan::default(),
-            publishers: Vec::new(),
             wan: None,
         }
     }

@@ -8,10 +8,10 @@ impl Supervisor {
     /// Closes the rules and pauses, and clears the problems of the state directory, unless the
     /// active `config` needs them.
     pub(super) async fn release_unused_state(&self, config: &ValidatedConfig) {
-        if config.blocks.iter().all(|it| it.value.blocklist.is_empty()) {
+        if !config.any_plugin(|effects| effects.uses_shared_settings) {
             self.services.settings.close().await;
         }
-        if !config.uses_state_directory() {
+        if !config.any_plugin(|effects| effects.uses_state_directory) {
             self.services.state_directory.clear_problems();
         }
     }

@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use portolan_config::{ServerBlock, SourcePosition};
 use portolan_console::RecordSourceInspector;
-use portolan_publish::PublishedRecordSource;
 use portolan_server::{LocalRecordLayer, LookupLog};
-use portolan_table::{DesiredRecordStore, PublisherElection, TableLayerId};
+use portolan_table::{DesiredRecordStore, PublishedRecordSource, PublisherElection, TableLayerId};
 use tokio::sync::watch;
 
 use super::context::RecordSourceContext;
@@ -109,12 +108,12 @@ pub(crate) struct RecordSourceHandles {
 
 /// The loading progress of one input of a source, such as an engine or a directive's files.
 #[derive(Clone, Debug)]
-pub(crate) struct SourceLoadProgress {
+pub struct SourceLoadProgress {
     /// Whether the input's initial load has ended: its records are served, or its failure has been
     /// reported.
     pub(crate) is_finished: watch::Receiver<bool>,
     /// Whether all of the input's names are served.
-    pub(crate) is_complete: watch::Receiver<bool>,
+    pub is_complete: watch::Receiver<bool>,
     /// Whether the input is reachable, or `None` if `/ready` does not depend on it.
     pub(crate) reachable: Option<watch::Receiver<bool>>,
 }

@@ -13,10 +13,10 @@ use portolan_docker as docker;
 use portolan_docker::directive::DockerSettings;
 use portolan_docker::{HostAddressConsumer, HostAddressReporter};
 use portolan_proto::Name;
-use portolan_publish::PublishedRecordSource;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{
-    DesiredRecordStore, RecordChangeFeed, TableLayerId, TableLayerOptions, WildcardDepth,
+    DesiredRecordStore, PublishedRecordSource, RecordChangeFeed, TableLayerId, TableLayerOptions,
+    WildcardDepth,
 };
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -88,7 +88,7 @@ impl SingleSourceDirective for DockerClusterDirective {
         Some(Box::new(DockerSourceConfig {
             directive: block.docker_cluster.clone()?,
             servers: block.zone.iter().flat_map(|it| it.own_servers()).collect(),
-            publishes: !block.publish.is_empty(),
+            publishes: block.publishes(),
             all_names: collecting_publishers(block),
             families: self.families.clone(),
         }))

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_console::RecordSourceInspector;
 use portolan_files as files;
-use portolan_publish::PublishedRecordSource;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::RecordSourceContext;

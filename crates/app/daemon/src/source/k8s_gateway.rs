@@ -8,9 +8,8 @@ use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_kubernetes::{
     ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink, PLUGIN,
 };
-use portolan_publish::PublishedRecordSource;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::RecordSourceContext;
@@ -43,7 +42,7 @@ impl K8sGatewayDirective {
 
 impl RecordSourceDirective for K8sGatewayDirective {
     fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn RecordSourceConfig>> {
-        let takes_all = block.publish.iter().any(|it| it.all_names);
+        let takes_all = block.plugins.any(|effects| effects.publishes_all_names);
         let source = |directive: &Located<K8sGateway>| {
             Box::new(K8sGatewaySourceConfig {
                 directive: directive.clone(),

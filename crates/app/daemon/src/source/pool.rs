@@ -8,9 +8,8 @@ use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_pool::PoolRecordSink;
 use portolan_proto::Name;
-use portolan_publish::PublishedRecordSource;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
 use portolan_target::{PoolDefinition, SHORT_TTL};
 use tokio::sync::watch;
 

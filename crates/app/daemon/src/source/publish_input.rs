@@ -6,10 +6,9 @@ use portolan_config::ServerBlock;
 /// those with `names all`, or all of them if the block has `publish_only`. They are part of the
 /// sources' identity, so that no other block shares those sources.
 pub(crate) fn collecting_publishers(block: &ServerBlock) -> Vec<String> {
-    block
-        .publish
-        .iter()
-        .filter(|it| it.all_names || block.has_publish_only())
-        .map(|it| it.name.clone())
+    let effects = block.plugins.iter().map(|directive| directive.effects);
+    effects
+        .filter(|effects| effects.publishes_all_names || block.has_publish_only())
+        .filter_map(|effects| effects.publisher.map(str::to_owned))
         .collect()
 }

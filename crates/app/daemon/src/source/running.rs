@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use portolan_console::{RecordSourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
-use portolan_publish::PublishedRecordSource;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{DesiredRecordStore, PublisherElection, TableLayerId};
+use portolan_table::{DesiredRecordStore, PublishedRecordSource, PublisherElection, TableLayerId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -18,11 +17,12 @@ use super::identity::RecordSourceIdentity;
 use crate::clusters::RunningClusterMember;
 
 /// A running source of DNS records, with the record table layer that holds them.
-pub(crate) struct RunningRecordSource {
+pub struct RunningRecordSource {
     /// The name of the source's directive.
     plugin: &'static str,
     identity: RecordSourceIdentity,
-    pub(crate) layer: TableLayerId,
+    /// The record table layer that holds its records.
+    pub layer: TableLayerId,
     /// The time at which the source was started.
     pub(crate) began: Instant,
     handles: RecordSourceHandles,
@@ -71,7 +71,7 @@ impl RunningRecordSource {
     }
 
     /// Returns the Kubernetes handle, if this is a Kubernetes source.
-    pub(crate) fn kubernetes(&self) -> Option<&Arc<KubernetesHandle>> {
+    pub fn kubernetes(&self) -> Option<&Arc<KubernetesHandle>> {
         self.handles.inspector.kubernetes()
     }
 
@@ -81,7 +81,7 @@ impl RunningRecordSource {
     }
 
     /// Returns the loading progress of each of the source's inputs.
-    pub(crate) fn loads(&self) -> &[SourceLoadProgress] {
+    pub fn loads(&self) -> &[SourceLoadProgress] {
         &self.handles.loads
     }
 
@@ -94,25 +94,25 @@ impl RunningRecordSource {
     /// Returns the records to publish to external DNS servers: those collected from all of the
     /// server block's sources if there is such a collection, otherwise this source's own. Returns
     /// `None` if the block publishes nothing.
-    pub(crate) fn desired(&self) -> Option<&DesiredRecordStore> {
+    pub fn desired(&self) -> Option<&DesiredRecordStore> {
         let collected = self.publish_input().map(|it| &it.collected);
         collected.or(self.handles.desired.as_ref())
     }
 
     /// Returns the source's records as input for publishing to external DNS servers, or `None`
     /// unless the server block publishes all its names.
-    pub(crate) fn publish_input(&self) -> Option<&PublishedRecordSource> {
+    pub fn publish_input(&self) -> Option<&PublishedRecordSource> {
         self.handles.publish_input.as_ref()
     }
 
     /// Returns the election that decides which cluster member publishes to external DNS servers, or
     /// `None` unless the source belongs to a cluster.
-    pub(crate) fn election(&self) -> Option<&PublisherElection> {
+    pub fn election(&self) -> Option<&PublisherElection> {
         self.handles.election.as_ref()
     }
 
     /// Waits until the source's initial records are served, or loading them has failed.
-    pub(crate) async fn loaded(&self) {
+    pub async fn loaded(&self) {
         for load in self.loads() {
             // An error means that the task has ended, so there is nothing to wait for.
             drop(load.is_finished.clone().wait_for(|is| *is).await);

@@ -10,9 +10,8 @@ use portolan_files::traefik::{
     PLUGIN, TraefikExternals, TraefikMetrics, TraefikTask, TraefikTaskInputs, process_variables,
 };
 use portolan_proto::{Name, Rtype};
-use portolan_publish::PublishedRecordSource;
 use portolan_server::{LocalRecordLayer, LookupLog};
-use portolan_table::{TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::RecordSourceContext;

@@ -71,14 +71,13 @@ async fn nothing_is_written_until_the_final_user_opens_the_settings() {
     let path = parent.path().join("state");
     let directory = StateDirectory::new(Some(path.clone()));
     let settings = SharedSettings::new(directory.clone());
-    settings.open_if_requested().await;
     directory.hold();
     settings.open().await;
     assert_eq!(settings.set(rule("a")).await, Err(SettingsError::NotOpen));
     assert!(!path.exists());
 
     directory.release();
-    settings.open_if_requested().await;
+    settings.open().await;
     assert!(*settings.opened().borrow() && path.join("settings.redb").exists());
 }
 

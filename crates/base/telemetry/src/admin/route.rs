@@ -200,7 +200,8 @@ impl RouteHandler {
         Self(Arc::new(move |request| Box::pin(respond(request))))
     }
 
-    pub(super) async fn respond(&self, request: AdminRequest) -> AdminResponse {
+    /// Returns the response to a request.
+    pub async fn respond(&self, request: AdminRequest) -> AdminResponse {
         (self.0)(request).await
     }
 }

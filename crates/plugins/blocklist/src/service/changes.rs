@@ -101,7 +101,7 @@ impl BlocklistService {
             Some(client) => vec![pause_key(Some(&client))],
             None => {
                 // A pause may have arrived from another member a moment ago.
-                self.apply_settings();
+                self.0.overrides.reload();
                 let overrides = self.0.overrides.current.load();
                 let pauses = overrides.pauses.iter();
                 pauses.map(|it| pause_key(it.client.as_ref())).collect()

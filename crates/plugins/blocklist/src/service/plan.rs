@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use portolan_corefile::position::Located;
 use portolan_server::ForwardPolicy;
-use tokio_util::sync::DropGuard;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::BlocklistService;
 use crate::directive::BlocklistSettings;
@@ -20,16 +20,14 @@ use crate::upstreams::{BlockUpstreams, ListHostLookup};
 
 /// The lists and policies of one configuration. A list's task runs as long as a plan contains it,
 /// so dropping a plan that was never activated stops only the lists that it added.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct BlocklistPlan {
     /// The policies by the index of their server block.
     pub(super) policies: BTreeMap<usize, BlocklistPolicy>,
     pub(super) lists: Vec<PlannedList>,
-    /// Stops the task that follows the run-time rules and pauses.
-    overrides_task: Option<DropGuard>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct PlannedList {
     running: Arc<RunningList>,
     /// Whether any directive uses it as a block list.
@@ -74,8 +72,8 @@ impl BlocklistService {
         Arc::new(policy)
     }
 
-    /// Loads the run-time rules, and waits up to `timeout` for the files and stored copies of `plan`.
-    pub async fn wait_until_loaded(&self, plan: &BlocklistPlan, timeout: Duration) {
+    /// Loads the run-time rules, and waits until `deadline` for the files and stored copies of `plan`.
+    pub async fn wait_until_loaded(&self, plan: &BlocklistPlan, deadline: Instant) {
         if plan.policies.is_empty() {
             return;
         }
@@ -86,19 +84,23 @@ impl BlocklistService {
                 planned.list().local_read_done.cancelled().await;
             }
         };
-        // A list that misses the timeout applies once it has loaded.
-        drop(tokio::time::timeout(timeout, loaded).await);
+        // A list that misses the deadline applies once it has loaded.
+        drop(timeout_at(deadline, loaded).await);
     }
 
-    /// Makes `plan` the active configuration, and stops the lists that it does not use.
-    pub fn activate(&self, mut plan: BlocklistPlan) {
+    /// Makes `plan` the active configuration until `stop` is cancelled.
+    pub fn activate(&self, plan: BlocklistPlan, stop: &CancellationToken) {
         for planned in &plan.lists {
             let settings = Some(planned.settings.clone());
             planned.list().download_settings.send_replace(settings);
         }
         if !plan.policies.is_empty() {
             let overrides = Arc::clone(&self.0.overrides);
-            plan.overrides_task = Some(self.spawn(async move { overrides.follow().await }));
+            let follow = async move { overrides.follow().await };
+            self.0
+                .updates
+                .tasks
+                .spawn(stop.clone().run_until_cancelled_owned(follow));
         }
         self.0.active.store(Arc::new(plan));
     }

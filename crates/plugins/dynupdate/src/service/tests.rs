@@ -1,5 +1,6 @@
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use portolan_proto::{Rcode, Rtype};
 use portolan_server::{SourceStartupProgress, UpdateHandler as _, UpdateRequest};
@@ -16,6 +17,7 @@ const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/records-v1.redb
 /// The service with one active server block.
 struct TestService {
     service: DynupdateService,
+    active: DynupdatePlan,
     zones: Arc<DynamicZones>,
 }
 
@@ -25,7 +27,11 @@ impl TestService {
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let service = DynupdateService::new(state, &Registry::new(), &tasks, &stop).unwrap();
         let zones = Arc::new(DynamicZones::new(Vec::new()));
-        let mut started = Self { service, zones };
+        let mut started = Self {
+            service,
+            active: DynupdatePlan::default(),
+            zones,
+        };
         started.reload(settings, BlockSources::default()).await?;
         Ok(started)
     }
@@ -38,9 +44,10 @@ impl TestService {
         let mut plan = DynupdatePlan::default();
         let planned = self.service.add_block(&mut plan, &[located(settings)]);
         self.service
-            .wait_until_loaded(&plan, Duration::ZERO)
+            .wait_until_loaded(&plan, Instant::now())
             .await?;
-        self.service.activate(plan);
+        self.service.activate(&plan);
+        self.active = plan;
         self.zones = planned.connect(sources).unwrap();
         Ok(())
     }

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use portolan_console::api::NamePublishExplanation;
 use portolan_proto::Name;
 use serde::{Deserialize, Serialize};
 
 use super::{PublisherManager, RunningPublisher};
-use crate::explain::{
-    NamePublishExplanation, NamePublishState, PublishFailure, PublisherZoneStatus,
-};
+use crate::explain::{NamePublishState, PublishFailure, PublisherZoneStatus};
 use crate::plan::NamePublishStatusKind;
 use crate::report::{NamePublishStatus, PublishReportKey, ZonePublishStatus};
 

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use portolan_console::api::NamePublishExplanation;
 use portolan_proto::Name;
 use tokio::time::{Instant, timeout_at};
 
 use super::{PublisherManager, RunningPublisher};
-use crate::explain::{NamePublishExplanation, NamePublishState};
+use crate::explain::NamePublishState;
 
 /// The time that a takeover request waits for the publishers. The command-line client's own timeout
 /// is longer.

@@ -30,7 +30,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl QueryHistoryService {
     /// Saves the history before the process ends.
-    pub async fn shut_down(&self) {
+    pub async fn save_before_exit(&self) {
         let Some(collector) = self.collector() else {
             return;
         };

@@ -148,7 +148,7 @@ async fn the_history_moves_with_the_store_and_clear_removes_the_files_of_both() 
         fixture.configure(store(index));
         assert_eq!(fixture.items().await.unwrap().len(), 1);
     }
-    fixture.service.shut_down().await;
+    fixture.service.save_before_exit().await;
     for directory in &directories {
         assert_eq!(stored_names(directory.path()), ["a.example."]);
     }

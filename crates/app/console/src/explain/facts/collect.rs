@@ -6,7 +6,6 @@ use std::sync::Arc;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_docker::{ContainerMatchReason, ContainerNameMatch};
 use portolan_proto::{Name, Rtype};
-use portolan_publish::NamePublishState;
 use portolan_server::{QueryTrace, QueryTraceRequest, QueryTraceResult, TracedLookupResult};
 use portolan_table::{
     RecordServingStatus, RecordSource, TableLayerId, TableRecordListing, TableStats,
@@ -34,18 +33,19 @@ use crate::text::{display_name, elapsed_since};
 use crate::{ConsoleHandles, scan};
 
 /// The data collected to explain one query.
-pub(crate) struct CollectedQueryFacts {
+pub struct CollectedQueryFacts {
     /// The input of the diagnosis.
-    pub(crate) facts: QueryFacts,
+    pub facts: QueryFacts,
     /// The record table's rows for the queried name, or for the wildcard that matches it.
     pub(crate) rows: Vec<RecordWithProvenance>,
     /// The size of each layer of the record table.
     pub(crate) stats: TableStats,
     /// The active configuration.
-    pub(crate) layout: Arc<ActiveConfigSnapshot>,
-    /// The state to report as the reason if no `publish` directive is asked to write the name to an
-    /// external server.
-    pub(crate) unpublished_reason: NamePublishState,
+    pub layout: Arc<ActiveConfigSnapshot>,
+    /// A container that asks for the name to be published with invalid labels, and their error.
+    pub mislabeled: Option<(String, String)>,
+    /// Whether Kubernetes objects, and not containers, ask for names to be published.
+    pub publishes_from_kubernetes: bool,
     /// Whether a Docker engine or file source failed to reply in time.
     is_incomplete: bool,
 }
@@ -122,7 +122,8 @@ impl CollectedQueryFacts {
         }
         Self {
             facts,
-            unpublished_reason: collector.unpublished_reason(),
+            mislabeled: collector.mislabeled(),
+            publishes_from_kubernetes: kubernetes::replaces_docker(&layout),
             is_incomplete: source_matches.is_incomplete,
             rows,
             stats,
@@ -466,23 +467,11 @@ impl QueryFactCollector<'_> {
         )
     }
 
-    /// Returns the state to report as the reason if no `publish` directive is asked to write the
-    /// name to an external server.
-    fn unpublished_reason(&self) -> NamePublishState {
-        let mislabeled = self
-            .source_matches
-            .containers
-            .iter()
-            .find_map(|(_, container_match)| {
-                let why = container_match.unpublished.clone()?;
-                let owner = self.owner_of(container_match).phrase();
-                Some(NamePublishState::Mislabeled { owner, why })
-            });
-        match mislabeled {
-            Some(state) => state,
-            None if kubernetes::replaces_docker(self.layout) => NamePublishState::Unannotated,
-            None => NamePublishState::Unwanted,
-        }
+    fn mislabeled(&self) -> Option<(String, String)> {
+        let mut containers = self.source_matches.containers.iter();
+        containers.find_map(|(_, found)| {
+            Some((self.owner_of(found).phrase(), found.unpublished.clone()?))
+        })
     }
 
     /// Returns the reason why a matching container does not provide the queried name, or `None` if

@@ -1,0 +1,48 @@
+//! The errors of requests to the API.
+
+use portolan_telemetry::admin::AdminResponse;
+
+use super::parameters::UrlParameterError;
+
+/// The reason why a request was not carried out.
+#[derive(Debug)]
+pub enum RequestError {
+    /// The request is invalid.
+    Parameter(UrlParameterError),
+    /// The server cannot carry out the request.
+    Server {
+        /// The HTTP status.
+        status: u16,
+        /// The message for the client.
+        detail: String,
+    },
+}
+
+impl RequestError {
+    /// Converts the error to a response of the API.
+    pub fn into_response(self) -> AdminResponse {
+        match self {
+            Self::Parameter(UrlParameterError { parameter, detail }) => {
+                AdminResponse::BadParameter {
+                    name: parameter,
+                    detail,
+                }
+            }
+            Self::Server { status, detail } => AdminResponse::Problem { status, detail },
+        }
+    }
+
+    /// Returns the HTTP status and the message, for a page.
+    pub fn into_parts(self) -> (u16, String) {
+        match self {
+            Self::Parameter(error) => (400, error.detail),
+            Self::Server { status, detail } => (status, detail),
+        }
+    }
+}
+
+impl From<UrlParameterError> for RequestError {
+    fn from(error: UrlParameterError) -> Self {
+        Self::Parameter(error)
+    }
+}

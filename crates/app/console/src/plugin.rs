@@ -1,0 +1,165 @@
+//! The ways in which a plugin extends the console and the API.
+
+use std::any::Any;
+use std::future::ready;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use portolan_proto::{Name, Rtype};
+use portolan_server::{QueryTrace, QueryTraceRequest};
+use portolan_telemetry::admin::{AdminRequest, AdminRoute, ServerSentEvent};
+use tokio::sync::mpsc;
+
+use crate::Console;
+use crate::active::ActiveConfigSnapshot;
+use crate::active::block::ActiveServerBlock;
+use crate::api::{QueryExplanation, RecordItem, RecordSourceItem};
+use crate::explain::facts::collect::CollectedQueryFacts;
+use crate::http::error::RequestError;
+use crate::records::filter::RecordPageBuilder;
+use crate::status::summary::ServerStatus;
+
+/// A boxed future that can be sent to another thread.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The part of a plugin that the console calls. Each method does nothing by default. Those that
+/// return HTML must escape their input, which a template does.
+pub trait ConsolePlugin: Send + Sync {
+    /// Returns the routes of the plugin's pages and of its API.
+    fn routes(&self, _console: &Console) -> Vec<AdminRoute> {
+        Vec::new()
+    }
+
+    /// Returns the link to the plugin's page, for the header of all pages.
+    fn link(&self) -> Option<PageLink> {
+        None
+    }
+
+    /// Adds the plugin's step and causes to an explanation.
+    fn explain<'a>(
+        &'a self,
+        _explanation: &'a mut QueryExplanation,
+        _query: &'a ExplainContext<'a>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(ready(()))
+    }
+
+    /// Returns the HTML of buttons for the page of an explanation.
+    fn explain_actions(&self, _: &QueryExplanation, _: &AdminRequest) -> Option<String> {
+        None
+    }
+
+    /// Fills in the plugin's fields of the status.
+    fn fill_status(&self, _status: &mut ServerStatus, _config: &ActiveConfigSnapshot) {}
+
+    /// Returns the HTML of a section of the home page.
+    fn home_section(&self, _status: &ServerStatus) -> Option<String> {
+        None
+    }
+
+    /// Returns the plugin's entries in the list of sources.
+    fn sources(&self, _config: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
+        Vec::new()
+    }
+
+    /// Offers the plugin's records to a page of the list. `host` is the name of this host.
+    fn list_records(
+        &self,
+        _: &ActiveConfigSnapshot,
+        _page: &mut RecordPageBuilder<'_>,
+        _host: &str,
+    ) {
+    }
+
+    /// Returns a hash that changes whenever those records do.
+    fn records_digest(&self, _config: &ActiveConfigSnapshot) -> u64 {
+        0
+    }
+
+    /// Returns whether the plugin has replaced an RRset at the apex of a zone, so that the zone's
+    /// own one is not listed.
+    fn replaces_apex_rrset(&self, _: &ActiveServerBlock, _apex: &Name, _rtype: Rtype) -> bool {
+        false
+    }
+
+    /// Returns the controls with which the list of records changes `rows`.
+    fn record_controls(
+        &self,
+        _config: &ActiveConfigSnapshot,
+        _request: &AdminRequest,
+        _rows: &[RecordItem],
+    ) -> Option<RecordControls> {
+        None
+    }
+
+    /// Returns the kind of event that the plugin adds to the event stream on request.
+    fn event_kind(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Accepts or refuses a subscriber to those events. The returned task sends them until the
+    /// subscriber disconnects.
+    fn follow_events<'a>(
+        &'a self,
+        _request: &'a AdminRequest,
+        _events: mpsc::Sender<ServerSentEvent>,
+    ) -> BoxFuture<'a, Result<BoxFuture<'static, ()>, RequestError>> {
+        Box::pin(async { Ok(Box::pin(ready(())) as _) })
+    }
+}
+
+/// A link in the header of all pages.
+#[derive(Clone, Copy, Debug)]
+pub struct PageLink {
+    /// The path of the page, without the leading slash.
+    pub page: &'static str,
+    /// The text of the link.
+    pub label: &'static str,
+}
+
+/// The HTML that makes the list of records editable.
+pub struct RecordControls {
+    /// The form above the list.
+    pub form: String,
+    /// The content of the last cell of each row.
+    pub cells: Vec<String>,
+}
+
+/// Everything that is known about a query that is being explained.
+pub struct ExplainContext<'a> {
+    /// The console.
+    pub console: &'a Console,
+    /// The simulated query.
+    pub request: &'a QueryTraceRequest,
+    /// Its path through the server.
+    pub trace: &'a QueryTrace,
+    /// The facts about its name.
+    pub collected: &'a CollectedQueryFacts,
+    /// Whether the reader may see data about clients.
+    pub is_authorized: bool,
+    /// Whether the reader asked about a particular client.
+    pub has_chosen_client: bool,
+}
+
+/// The values that plugins keep with a server block, by their types.
+#[derive(Default)]
+pub struct PluginStates(Vec<Arc<dyn Any + Send + Sync>>);
+
+impl ExplainContext<'_> {
+    /// Returns the server block that handles the query.
+    pub fn block(&self) -> Option<&ActiveServerBlock> {
+        self.collected.layout.block(self.trace.block.as_ref()?)
+    }
+}
+
+impl PluginStates {
+    /// Adds a value, which is dropped with the block.
+    pub fn push(&mut self, value: Arc<impl Any + Send + Sync>) {
+        self.0.push(value);
+    }
+
+    /// Iterates over the values of one type, in the order in which they were added.
+    pub fn get<T: Any>(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().filter_map(|value| value.downcast_ref())
+    }
+}

@@ -1,0 +1,326 @@
+//! Explains the effect of block lists, rules and pauses on an answer.
+
+use portolan_console::ExplainContext;
+use portolan_console::active::block::format_location;
+use portolan_console::api::{BlockingDetails, QueryExplanation, SecondaryAnswerCause};
+use portolan_console::clients::selection::durable_client;
+use portolan_console::explain::facts::LocalRecordPresence;
+use portolan_console::text::age::age;
+use portolan_console::text::{capitalize, display_name};
+use portolan_server::BlockedResponse;
+
+use crate::console::text::block_command;
+use crate::{BlockExplainQuery, BlockExplanation, BlocklistService, MatchedRule, RuleAction};
+
+/// The verdict of the `blocklist` directives on a query, described for the user.
+struct BlockingFinding {
+    cause: &'static str,
+    title: String,
+    text: String,
+    remedy: Option<String>,
+    /// The text of the `blocklist` step.
+    step: String,
+    details: BlockingDetails,
+}
+
+/// The query that a finding is about.
+struct BlockingSubject {
+    /// The name that is looked up, after any rewriting.
+    name: String,
+    /// The word that selects the simulated client in a rule.
+    client: String,
+    /// Whether the reader may see data about clients.
+    is_authorized: bool,
+    /// Whether the reader asked about a particular client.
+    has_chosen_client: bool,
+    redact: fn(&str) -> String,
+}
+
+/// Extends an explanation with the rule or pause that affects the query, if there is one.
+pub(super) async fn explain(
+    service: &BlocklistService,
+    explanation: &mut QueryExplanation,
+    context: &ExplainContext<'_>,
+) {
+    let ExplainContext {
+        request,
+        trace,
+        collected,
+        is_authorized,
+        ..
+    } = *context;
+    let handles = context.console.handles();
+    let is_blocked = trace.blocked.is_some();
+    let is_forwarded = (trace.preview.is_some() || trace.cached.is_some())
+        && !trace.is_special
+        && collected.facts.known == LocalRecordPresence::Nothing;
+    let block = trace.block.as_ref();
+    let block = block.and_then(|block| collected.layout.block_index(block));
+    let Some(block) = block.filter(|_| is_blocked || is_forwarded) else {
+        return;
+    };
+    let query = BlockExplainQuery {
+        block,
+        name: trace.effective_name.clone(),
+        qtype: trace.effective_type,
+        client: request.client,
+        is_blocked,
+    };
+    let subject = BlockingSubject {
+        name: display_name(&query.name),
+        client: match is_authorized {
+            true => durable_client(&handles.clients.by_address(request.client)),
+            false => request.client.to_string(),
+        },
+        is_authorized,
+        has_chosen_client: context.has_chosen_client,
+        redact: handles.redact,
+    };
+    let found = service.explain(&query).await;
+    // The rules or the upstream's answer may have changed since the trace.
+    let found = found.filter(|found| is_block(found) == is_blocked);
+    match (found, &trace.blocked) {
+        (Some(found), _) => subject.describe(&found).apply(explanation, is_blocked),
+        (None, Some(reason)) => subject.blocked_by(&reason.list).apply(explanation, true),
+        (None, None) => {
+            let text = match explanation.pending {
+                true => {
+                    "no rule blocks this name itself for this client\n\
+                     a blocked alias or address is only known after resolving:\n\
+                     use --resolve, or \"Query them now\" in the console"
+                }
+                false => "no rule blocks this name for this client",
+            };
+            set_step(explanation, "passes", text);
+        }
+    }
+}
+
+fn is_block(found: &BlockExplanation) -> bool {
+    !matches!(
+        found,
+        BlockExplanation::Allowed { .. } | BlockExplanation::Paused { .. }
+    )
+}
+
+impl BlockingFinding {
+    fn apply(self, explanation: &mut QueryExplanation, is_blocked: bool) {
+        let result = if is_blocked { "decides" } else { "passes" };
+        set_step(explanation, result, &self.step);
+        explanation.blocking = Some(self.details);
+        let is_ordinary = matches!(&*explanation.cause, "forwarded" | "cached" | "denied")
+            && matches!(
+                explanation.rcode.as_deref(),
+                None | Some("NOERROR" | "NXDOMAIN")
+            );
+        if is_blocked {
+            explanation.text = self.text;
+        } else if is_ordinary {
+            explanation.text = format!("{} {} {}", self.text, explanation.title, explanation.text);
+        } else {
+            // The user is looking for the cause of a failure, which lies elsewhere.
+            return explanation.near.push(SecondaryAnswerCause {
+                cause: self.cause.to_owned(),
+                text: self.text,
+                remedy: self.remedy,
+            });
+        }
+        if self.cause == "blocked" {
+            let steps = explanation.steps.iter_mut();
+            let later = steps.skip_while(|step| step.step != BlockedResponse::PLUGIN);
+            for step in later.skip(1) {
+                (step.result, step.text) = ("not_reached".to_owned(), "not reached".to_owned());
+            }
+        }
+        explanation.cause = self.cause.to_owned();
+        (explanation.title, explanation.remedy) = (self.title, self.remedy);
+    }
+}
+
+fn set_step(explanation: &mut QueryExplanation, result: &str, text: &str) {
+    let mut steps = explanation.steps.iter_mut();
+    if let Some(step) = steps.find(|step| step.step == BlockedResponse::PLUGIN) {
+        (step.result, step.text) = (result.to_owned(), text.to_owned());
+    }
+}
+
+impl BlockingSubject {
+    fn describe(&self, found: &BlockExplanation) -> BlockingFinding {
+        let name = &self.name;
+        match found {
+            BlockExplanation::Blocked(rule) => self.blocked("blocked", "", rule, None),
+            BlockExplanation::BlockedAlias { target, rule } => {
+                let target = display_name(target);
+                let intro = format!("{name} is an alias of {target}. ");
+                self.blocked("blocked_alias", &intro, rule, Some(target))
+            }
+            BlockExplanation::BlockedAddress { address, rule } => {
+                let intro = format!("The answer contains the address {address}. ");
+                self.blocked("blocked_address", &intro, rule, Some(address.to_string()))
+            }
+            BlockExplanation::Allowed { rule, overridden } => BlockingFinding {
+                cause: "allowed",
+                title: format!("{name} is allowed."),
+                text: self.sentence(rule, "allows it") + &self.otherwise(overridden.as_ref()),
+                remedy: None,
+                step: format!("allowed by {}", self.phrase(rule)),
+                details: self.details(Some(rule)),
+            },
+            BlockExplanation::Paused { pause, overridden } => {
+                let (clients, left) = (self.clients(pause.client.as_deref()), age(pause.remaining));
+                let client = pause.client.as_deref().filter(|_| self.is_authorized);
+                let resume = block_command("resume", None, client);
+                BlockingFinding {
+                    cause: "paused",
+                    title: format!("{name} is not blocked during the pause."),
+                    text: format!(
+                        "Blocking is paused for {clients} for another {left}.{}",
+                        self.otherwise(overridden.as_ref())
+                    ),
+                    remedy: Some(format!("To end the pause now, run {resume}")),
+                    step: format!("paused for another {left}"),
+                    details: self.details(overridden.as_ref()),
+                }
+            }
+        }
+    }
+
+    /// Describes a block. `target` is the alias or address that the rule matches, if it does not
+    /// match the name itself.
+    fn blocked(
+        &self,
+        cause: &'static str,
+        intro: &str,
+        rule: &MatchedRule,
+        target: Option<String>,
+    ) -> BlockingFinding {
+        let (verb, step) = match &target {
+            Some(target) => ("blocks that", format!("{target} in the answer is blocked")),
+            None => ("blocks it", "blocked".to_owned()),
+        };
+        let can_allow = !matches!(
+            rule,
+            MatchedRule::RebindProtection { .. } | MatchedRule::FilteringUpstream
+        );
+        BlockingFinding {
+            cause,
+            title: format!("{} is blocked.", self.name),
+            text: format!("{intro}{}", self.sentence(rule, verb)),
+            remedy: Some(self.remedy(rule)),
+            step: format!("{step} by {}", self.phrase(rule)),
+            details: BlockingDetails {
+                target,
+                allow_name: can_allow.then(|| self.name.clone()),
+                allow_client: can_allow.then(|| self.client.clone()),
+                ..self.details(Some(rule))
+            },
+        }
+    }
+
+    /// Describes a block of which only the list is known.
+    fn blocked_by(&self, list: &str) -> BlockingFinding {
+        let rule = MatchedRule::List {
+            name: list.to_owned(),
+            source: String::new(),
+            line: None,
+        };
+        self.blocked("blocked", "", &rule, None)
+    }
+
+    fn remedy(&self, rule: &MatchedRule) -> String {
+        let name = &self.name;
+        let allow = |client| block_command("allow", Some(name), client);
+        let commands = match self.has_chosen_client {
+            true => format!(
+                "{} for this client only, or {} for all clients",
+                allow(Some(self.client.as_str())),
+                allow(None)
+            ),
+            false => allow(None),
+        };
+        match rule {
+            MatchedRule::List { .. } => format!("Run {commands}"),
+            MatchedRule::Configured { position, .. } => format!(
+                "Remove the name from {}, or run {commands}",
+                format_location(position)
+            ),
+            MatchedRule::Runtime(rule) if rule.client.is_none() || self.is_authorized => {
+                let name = display_name(&rule.name);
+                let forget = block_command("forget", Some(&name), rule.client.as_deref());
+                format!("Run {forget}")
+            }
+            MatchedRule::Runtime(_) => format!("Run {}", allow(Some(&self.client))),
+            MatchedRule::RebindProtection { position } => format!(
+                "If you trust {name}, add it to rebind_protection ({}).",
+                format_location(position)
+            ),
+            MatchedRule::FilteringUpstream => {
+                "Allow the name in the upstream's settings, or use another upstream.".to_owned()
+            }
+        }
+    }
+
+    /// Returns a sentence such as `Line 3 of ads.txt blocks it: "||example.org^".`
+    fn sentence(&self, rule: &MatchedRule, verb: &str) -> String {
+        let subject = match rule {
+            // The name of a directive keeps its spelling.
+            MatchedRule::RebindProtection { .. } => self.phrase(rule),
+            _ => capitalize(&self.phrase(rule)),
+        };
+        match self.details(Some(rule)).rule {
+            Some(text) => format!("{subject} {verb}: \"{text}\"."),
+            None => format!("{subject} {verb}."),
+        }
+    }
+
+    /// Returns a sentence about the rule that would apply otherwise, with a leading space.
+    fn otherwise(&self, overridden: Option<&MatchedRule>) -> String {
+        let sentence = overridden.map(|rule| self.sentence(rule, "would otherwise block the name"));
+        sentence.map(|text| format!(" {text}")).unwrap_or_default()
+    }
+
+    fn phrase(&self, rule: &MatchedRule) -> String {
+        match rule {
+            MatchedRule::List { name, line, .. } => match line {
+                Some(line) => format!("line {} of {}", line.number, (self.redact)(name)),
+                None => format!("a rule in {}", (self.redact)(name)),
+            },
+            MatchedRule::Configured { name, position } => {
+                let (name, location) = (display_name(name), format_location(position));
+                format!("the rule for {name} at {location}")
+            }
+            MatchedRule::Runtime(rule) => {
+                let kind = match rule.action {
+                    RuleAction::Allow => "an allow rule",
+                    RuleAction::Deny => "a deny rule",
+                };
+                let clients = self.clients(rule.client.as_deref());
+                format!("{kind} for {} and {clients}", display_name(&rule.name))
+            }
+            MatchedRule::RebindProtection { position } => {
+                format!("rebind_protection ({})", format_location(position))
+            }
+            MatchedRule::FilteringUpstream => "the upstream's own filter".to_owned(),
+        }
+    }
+
+    fn clients<'a>(&self, pattern: Option<&'a str>) -> &'a str {
+        match pattern {
+            None => "all clients",
+            Some(pattern) if self.is_authorized => pattern,
+            Some(_) => "this client",
+        }
+    }
+
+    fn details(&self, rule: Option<&MatchedRule>) -> BlockingDetails {
+        let Some(MatchedRule::List { name, line, .. }) = rule else {
+            return BlockingDetails::default();
+        };
+        BlockingDetails {
+            list: Some((self.redact)(name)),
+            line: line.as_ref().map(|line| line.number),
+            rule: line.as_ref().map(|line| line.text.clone()),
+            ..BlockingDetails::default()
+        }
+    }
+}

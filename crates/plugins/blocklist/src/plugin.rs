@@ -1,0 +1,67 @@
+//! The life cycle of `blocklist`.
+
+use std::sync::Arc;
+
+use portolan_config::Located;
+use portolan_console::ConsolePlugin;
+use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use crate::directive::BlocklistSettings;
+use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
+
+pub(crate) struct BlocklistPlugin {
+    service: BlocklistService,
+    queries: Handle,
+}
+
+impl Plugin for BlocklistPlugin {
+    type Directive = BlocklistSettings;
+    type Plan = BlocklistPlan;
+
+    fn new(services: &PluginServices) -> anyhow::Result<Self> {
+        let dependencies = BlocklistDependencies {
+            state_directory: services.state_directory.clone(),
+            settings: services.settings.clone(),
+            clients: services.clients.clone(),
+            memory_limit: services.memory_limit,
+            tasks: services.tasks.clone(),
+            stop: services.stop.clone(),
+        };
+        Ok(Self {
+            service: BlocklistService::new(dependencies, &services.registry)?,
+            queries: services.queries.clone(),
+        })
+    }
+
+    async fn prepare(
+        &mut self,
+        plan: &mut Self::Plan,
+        directives: &[Located<BlocklistSettings>],
+        block: &mut PluginBlock<'_>,
+    ) -> anyhow::Result<()> {
+        if let Some(resolver) = block.resolver.cloned() {
+            let runtime = self.queries.clone();
+            let upstreams = BlockUpstreams { resolver, runtime };
+            let policy = self
+                .service
+                .add_block(plan, block.index, directives, upstreams);
+            block.additions.forward_policy = Some(policy);
+        }
+        Ok(())
+    }
+
+    async fn ready(&self, plan: &Self::Plan, deadlines: LoadDeadlines) -> anyhow::Result<()> {
+        self.service.wait_until_loaded(plan, deadlines.files).await;
+        Ok(())
+    }
+
+    fn activate(&mut self, plan: &mut Self::Plan, stop: &CancellationToken) {
+        self.service.activate(plan.clone(), stop);
+    }
+
+    fn console(&self) -> Option<Arc<dyn ConsolePlugin>> {
+        Some(Arc::new(self.service.clone()))
+    }
+}

@@ -1,0 +1,105 @@
+//! Writes the dynamic records of a zone as a zone file (RFC 1035 §5).
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use portolan_console::http::error::RequestError;
+use portolan_console::http::parameters::{UrlParameterError, expect_none};
+use portolan_console::scan;
+use portolan_proto::{Name, RrsetRef, Rtype};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use portolan_zone::{Zone, read_rdata, type_name, value_text};
+
+use super::RecordConsole;
+use super::input::domain_name;
+use super::requests::path_segment;
+use super::zones::{ListedDynamicZone, no_zone, not_loaded};
+use crate::DynamicRrset;
+
+impl RecordConsole {
+    /// Responds with a zone file from which the `file` property of `dynupdate` can seed a zone.
+    pub(super) async fn export_zone(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<AdminResponse, RequestError> {
+        expect_none(&request.query)?;
+        let apex = domain_name(&path_segment(request, 1, "zone")?);
+        let apex = apex.map_err(|detail| UrlParameterError::new("zone", detail))?;
+        let layout = Arc::clone(&self.console.handles().active_config.load());
+        let zone = ListedDynamicZone::enclosing(&layout, &apex)?;
+        let zone = zone.filter(|zone| *zone.handle.apex() == apex);
+        let zone = zone.ok_or_else(|| no_zone(&layout, &apex, "is not"))?;
+        zone.ensure_loaded()?;
+        let mut blocks = zone.blocks.iter();
+        let served = blocks.find_map(|block| block.zones.enclosing(&apex)?.content.ok());
+        let served = served.ok_or_else(|| not_loaded(&apex))?;
+        let handle = zone.handle.clone();
+        let text = scan::run(move || zone_file(&served, &handle.all_rrsets()));
+        let text = text.await.map_err(|error| RequestError::Server {
+            status: 500,
+            detail: format!("the export was interrupted: {error}"),
+        })?;
+        Ok(AdminResponse::Text(text))
+    }
+}
+
+/// Writes the SOA and apex NS records as they are served, and then the dynamic records. The records
+/// of other sources are left out, because a seed file would turn them into permanent ones.
+fn zone_file(served: &Zone, dynamic: &[(Name, Vec<DynamicRrset>)]) -> String {
+    let (apex, mut text) = (served.apex(), String::new());
+    let frame = [Rtype::SOA, Rtype::NS];
+    for set in frame.iter().filter_map(|rtype| served.rrset(apex, *rtype)) {
+        write_rrset(&mut text, apex, set);
+    }
+    for (name, sets) in dynamic {
+        let is_written = |set: &&DynamicRrset| name == apex && frame.contains(&set.rtype());
+        for set in sets.iter().filter(|set| !is_written(set)) {
+            write_rrset(&mut text, name, set.rrset.borrowed());
+        }
+    }
+    text
+}
+
+fn write_rrset(text: &mut String, owner: &Name, set: RrsetRef<'_>) {
+    // Unlike a displayed name, a value escapes every character that zone files treat specially.
+    let owner = value_text(Rtype::PTR, owner.as_wire());
+    let (ttl, rtype) = (set.ttl(), type_name(set.rtype()));
+    for rdata in set.rdata() {
+        let value = exact_value(set.rtype(), rdata);
+        // Writing to a string does not fail.
+        let _ = writeln!(text, "{owner} {ttl} IN {rtype} {value}");
+    }
+}
+
+/// Formats a value so that it is parsed back to the same bytes, in the generic form (RFC 3597 §5)
+/// if necessary.
+pub(super) fn exact_value(rtype: Rtype, rdata: &[u8]) -> String {
+    let text = value_text(rtype, rdata);
+    if read_rdata(rtype, &text, &Name::root()).is_ok_and(|parsed| parsed == rdata) {
+        return text;
+    }
+    let mut text = format!("\\# {} ", rdata.len());
+    for byte in rdata {
+        let _ = write!(text, "{byte:02x}");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_value_is_parsed_back_to_the_same_bytes() {
+        for (rtype, rdata) in [
+            (Rtype::TXT, &b"\x05a\"\n;\xff\0"[..]),
+            (Rtype::CAA, b"\0\x05issuea; b"),
+            (Rtype::CAA, b"\0\x03a bc"),
+            (Rtype::HTTPS, b"\0\x01\0\0\x01\0\x04\x03a,b"),
+            (Rtype(65_280), b""),
+        ] {
+            let text = exact_value(rtype, rdata);
+            assert_eq!(read_rdata(rtype, &text, &Name::root()).unwrap(), rdata);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The form for a dynamic record, and the controls that the list of records has for it.
+
+use askama::Template;
+use portolan_console::active::ActiveConfigSnapshot;
+use portolan_console::http::url::form_field;
+use portolan_console::page::login::PageRights;
+use portolan_console::page::render;
+use portolan_console::page::view::link;
+use portolan_console::text::{display_name, is_forward_name};
+use portolan_console::{RecordControls, RecordItem};
+use portolan_telemetry::admin::AdminRequest;
+
+use super::items::value_id;
+use super::zones::ListedDynamicZone;
+
+/// The controls that the list of records has if the server has a dynamic zone.
+#[derive(Template)]
+#[template(path = "editor.html")]
+pub(crate) struct RecordEditor {
+    pub(crate) rights: PageRights,
+    /// The empty form for a new record.
+    pub(crate) form: RecordForm,
+    /// The URL of the login page.
+    pub(crate) login: String,
+}
+
+/// The last cell of a row in that list.
+#[derive(Template)]
+#[template(path = "cell.html")]
+struct RecordCell<'a> {
+    editor: &'a RecordEditor,
+    row: &'a RecordItem,
+    name: &'a str,
+    value: &'a str,
+    /// The identifier of the value of a dynamic record; empty for other records.
+    id: String,
+    /// The link to the page that edits a dynamic record.
+    edit: String,
+    /// The place in which a record that is not dynamic is changed.
+    place: &'static str,
+}
+
+/// The fields of the form that adds or edits a record, as text.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RecordForm {
+    pub(crate) name: String,
+    pub(crate) rtype: String,
+    pub(crate) value: String,
+    pub(crate) ttl: String,
+    /// The identifier of the value to edit or delete; empty for a new record.
+    pub(crate) id: String,
+    /// The version of the RRset when the form was opened.
+    pub(crate) version: String,
+    /// The page to return to.
+    pub(crate) next: String,
+    /// An example of a name in a dynamic zone.
+    pub(crate) example: String,
+}
+
+impl RecordEditor {
+    /// Returns the controls for the list that `request` asks for, if there is a dynamic zone.
+    pub(crate) fn new(layout: &ActiveConfigSnapshot, request: &AdminRequest) -> Option<Self> {
+        let zones = ListedDynamicZone::all(layout);
+        let apexes = zones.iter().map(|zone| zone.handle.apex());
+        let apex = apexes.min_by_key(|apex| !is_forward_name(apex))?;
+        let next = match &*request.query {
+            "" => "records".to_owned(),
+            query => format!("records?{query}"),
+        };
+        Some(Self {
+            rights: PageRights::of(request),
+            login: link("login", &[("next", &next)]),
+            form: RecordForm {
+                next,
+                example: format!("NAME.{}", display_name(apex)),
+                ..RecordForm::default()
+            },
+        })
+    }
+
+    pub(super) fn controls(&self, rows: &[RecordItem]) -> RecordControls {
+        let cells = rows.iter().map(|row| {
+            let id = match &*row.owner.kind {
+                "dynamic" => value_id(&row.value),
+                _ => String::new(),
+            };
+            render(&RecordCell {
+                editor: self,
+                row,
+                name: row.name.trim_end_matches('.'),
+                value: row.value.trim_end_matches('.'),
+                edit: link(
+                    "record",
+                    &[("name", &row.name), ("type", &row.rtype), ("id", &id)],
+                ),
+                id,
+                place: place_of_change(row),
+            })
+        });
+        RecordControls {
+            form: render(self),
+            cells: cells.collect(),
+        }
+    }
+}
+
+impl RecordForm {
+    /// Reads the fields of a form or a query string.
+    pub(super) fn parse(fields: &str) -> Self {
+        let field = |name| form_field(fields, name).unwrap_or_default();
+        Self {
+            name: field("name"),
+            rtype: field("type"),
+            value: field("value"),
+            ttl: field("ttl"),
+            id: field("id"),
+            version: field("version"),
+            next: field("next"),
+            example: String::new(),
+        }
+    }
+
+    /// Returns whether the form changes an existing record.
+    pub(crate) fn is_edit(&self) -> bool {
+        !self.id.is_empty()
+    }
+}
+
+/// Returns the place in which a record that is not dynamic is changed.
+fn place_of_change(row: &RecordItem) -> &'static str {
+    match (&*row.owner.kind, &*row.stage) {
+        ("container" | "service", _) => "Edit its labels",
+        ("kubernetes", _) => "Edit the object",
+        ("traefik", _) => "Edit Traefik's file",
+        ("hosts", _) => "Edit that file",
+        (_, "etcd") => "Edit its key in etcd",
+        (_, "file" | "auto") => "Edit the zone file",
+        (_, "secondary") => "Edit it on the primary",
+        _ => "Edit the configuration",
+    }
+}

@@ -1,0 +1,164 @@
+//! Parses the names, types, values and TTLs of records as users write them.
+
+use std::net::IpAddr;
+
+use portolan_console::http::parameters::UrlParameterError;
+use portolan_proto::{Name, Rtype};
+use portolan_zone::{read_rdata, rtype_of, type_name};
+
+/// The TTL of a new RRset for which the user gives none, in seconds.
+pub(super) const DEFAULT_TTL: u32 = 300;
+
+/// The largest TTL (RFC 2181 §8).
+const MAX_TTL: u32 = 0x7fff_ffff;
+
+/// The maximum length of one string of a TXT record, in bytes (RFC 1035 §3.3).
+const MAX_STRING_LENGTH: usize = 255;
+
+/// Parses the name and type of an RRset. For PTR records, an address stands for its reverse name.
+pub(super) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), UrlParameterError> {
+    let rtype = rtype_of(rtype.trim()).ok_or_else(|| {
+        let detail = format!(
+            "{:?} is not a record type, such as A or TXT",
+            excerpt(rtype)
+        );
+        UrlParameterError::new("type", detail)
+    })?;
+    let name = match name.trim().parse::<IpAddr>() {
+        Ok(address) if rtype == Rtype::PTR => Ok(Name::reverse(address)),
+        _ => domain_name(name),
+    };
+    let name = name.map_err(|detail| UrlParameterError::new("name", detail))?;
+    Ok((name, rtype))
+}
+
+/// Parses an absolute name, which may contain the escapes with which names are displayed.
+pub(super) fn domain_name(text: &str) -> Result<Name, String> {
+    let text = text.trim();
+    if !text.contains('\\') {
+        return Name::from_ascii_or_idn(text).map_err(|error| error.to_string());
+    }
+    // Displayed names leave these characters as they are, but a zone file gives them a meaning.
+    let (mut escaped, mut is_escaped) = (String::new(), false);
+    for character in text.chars() {
+        if !is_escaped && matches!(character, ';' | '(' | ')') {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+        is_escaped = !is_escaped && character == '\\';
+    }
+    let wire = read_rdata(Rtype::PTR, &escaped, &Name::root());
+    let wire = wire.map_err(|error| error.to_string())?;
+    Name::from_wire(&wire).map_err(|error| error.to_string())
+}
+
+/// Parses the values in the field `field` of a request.
+pub(super) fn values(
+    field: &str,
+    rtype: Rtype,
+    texts: &[String],
+) -> Result<Vec<Vec<u8>>, UrlParameterError> {
+    let parse = |text: &String| {
+        value(rtype, text.trim()).map_err(|error| {
+            let example = example(rtype).map(|it| format!("; one value looks like {it:?}"));
+            let (text, rtype) = (excerpt(text), type_name(rtype));
+            let detail = format!(
+                "{text:?} for {rtype}: {error}{}",
+                example.unwrap_or_default()
+            );
+            UrlParameterError::new(field, detail)
+        })
+    };
+    texts.iter().map(parse).collect()
+}
+
+/// Checks a TTL.
+pub(super) fn ttl(seconds: Option<u32>) -> Result<Option<u32>, UrlParameterError> {
+    match seconds {
+        Some(seconds) if seconds > MAX_TTL => Err(invalid_ttl()),
+        _ => Ok(seconds),
+    }
+}
+
+/// Returns the error for a TTL that is not a number or is too large.
+pub(super) fn invalid_ttl() -> UrlParameterError {
+    let detail = format!("must be a number of seconds from 0 to {MAX_TTL}");
+    UrlParameterError::new("ttl", detail)
+}
+
+/// Parses a value in zone file syntax. As in `nsupdate`, names are absolute even without a dot.
+fn value(rtype: Rtype, text: &str) -> Result<Vec<u8>, String> {
+    if text.is_empty() {
+        return Err("it is empty".to_owned());
+    }
+    // The syntax of zone files would drop the spaces of `v=spf1 mx -all`, and would read most of
+    // `v=DKIM1; k=rsa` as a comment.
+    let is_literal = !text.starts_with('"') && !text.starts_with("\\# ");
+    if matches!(rtype, Rtype::TXT | Rtype::SPF) && is_literal {
+        let mut rdata = Vec::new();
+        for string in text.as_bytes().chunks(MAX_STRING_LENGTH) {
+            rdata.push(u8::try_from(string.len()).unwrap_or(u8::MAX));
+            rdata.extend(string);
+        }
+        return match u16::try_from(rdata.len()) {
+            Ok(_) => Ok(rdata),
+            Err(_) => Err("it is longer than 65,535 bytes".to_owned()),
+        };
+    }
+    read_rdata(rtype, text, &Name::root()).map_err(|error| error.to_string())
+}
+
+fn example(rtype: Rtype) -> Option<&'static str> {
+    match rtype {
+        Rtype::A => Some("192.0.2.9"),
+        Rtype::AAAA => Some("2001:db8::9"),
+        Rtype::MX => Some("10 mail.example.org"),
+        Rtype::SRV => Some("0 0 631 printer.example.org"),
+        _ => None,
+    }
+}
+
+/// Returns the start of a text, for an error message.
+fn excerpt(text: &str) -> String {
+    text.chars().take(60).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_zone::value_text;
+
+    use super::*;
+
+    #[test]
+    fn text_without_quotes_is_taken_literally() {
+        let long = "x".repeat(256);
+        let split = format!("\"{}\" \"x\"", "x".repeat(255));
+        for (text, expected) in [
+            ("v=DKIM1; k=rsa", "\"v=DKIM1; k=rsa\""),
+            ("\"a b\" \"c\"", "\"a b\" \"c\""),
+            ("\\# 2 0161", "\"a\""),
+            (&long, &split),
+        ] {
+            let rdata = value(Rtype::TXT, text).unwrap();
+            assert_eq!(value_text(Rtype::TXT, &rdata), expected);
+        }
+        assert!(value(Rtype::TXT, &"x".repeat(65_535)).is_err());
+    }
+
+    #[test]
+    fn a_value_cannot_contain_a_second_record() {
+        assert!(value(Rtype::A, "192.0.2.1\nother A 192.0.2.2").is_err());
+    }
+
+    #[test]
+    fn a_displayed_name_is_parsed_back() {
+        let name = Name::from_wire(b"\x0dmy (a;b) pr.\\\x03org\0").unwrap();
+        assert_eq!(domain_name(&name.to_string()), Ok(name));
+    }
+
+    #[test]
+    fn an_address_stands_for_its_reverse_name() {
+        let (name, _) = name_and_type("192.0.2.9", "ptr").unwrap();
+        assert_eq!(name.to_string(), "9.2.0.192.in-addr.arpa.");
+    }
+}

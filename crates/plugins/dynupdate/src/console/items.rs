@@ -1,0 +1,131 @@
+//! The JSON types for dynamic records, and sentences about them.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use portolan_console::text::{capitalize, display_name, format_timestamp, join_abridged};
+use portolan_proto::{Name, Rrset, Rtype};
+use portolan_zone::{type_name, value_text};
+use serde::{Deserialize, Serialize};
+
+use crate::ChangeOrigin;
+
+/// The dynamic records of one name and type.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DynamicRrsetItem {
+    /// The name of the records.
+    pub name: String,
+    /// The record type.
+    #[serde(rename = "type")]
+    pub rtype: String,
+    /// The TTL in seconds.
+    pub ttl: u32,
+    /// The value of each record, in zone file syntax.
+    pub values: Vec<String>,
+    /// The entity tag without its quotes.
+    pub version: String,
+    /// The zone that contains the records.
+    pub zone: String,
+    /// The state of the records: `served` or `hidden`.
+    pub state: String,
+    /// The identifier of the reason why the records are hidden, if they are.
+    pub reason: Option<String>,
+    /// The author of the last change, such as `key dhcp` or `token`.
+    pub author: String,
+    /// The time of the last change, in UTC.
+    pub time: String,
+    /// The address from which the last change came. Only authorized requests receive it.
+    pub client: Option<String>,
+}
+
+/// The result of a request that changes dynamic records.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RecordChangeReport {
+    /// Whether the request changed anything.
+    pub changed: bool,
+    /// A description of the result.
+    pub text: String,
+    /// The records of the name and type after the request, if any are left.
+    pub rrset: Option<DynamicRrsetItem>,
+}
+
+/// The maximum number of values that one sentence lists.
+const MAX_LISTED_VALUES: usize = 4;
+
+impl RecordChangeReport {
+    pub(super) fn new(
+        name: &Name,
+        rtype: Rtype,
+        changed: bool,
+        rrset: Option<DynamicRrsetItem>,
+    ) -> Self {
+        let (name, rtype) = (display_name(name), type_name(rtype));
+        let start = if changed { "" } else { "Nothing was changed: " };
+        let text = match &rrset {
+            None if changed => format!("The {rtype} records of {name} are deleted."),
+            None => format!("{start}{name} has no dynamic {rtype} records."),
+            Some(set) => {
+                let values = join_abridged(&set.values, MAX_LISTED_VALUES);
+                let hidden = match set.reason {
+                    Some(_) => " Queries do not get this; run portolan explain to see why.",
+                    None => "",
+                };
+                let ttl = set.ttl;
+                format!("{start}{name} has {rtype} {values} (TTL {ttl} s).{hidden}")
+            }
+        };
+        Self {
+            changed,
+            text,
+            rrset,
+        }
+    }
+}
+
+/// Returns a short identifier of a value, which may be too long for a URL or a form.
+pub(crate) fn value_id(value: &str) -> String {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
+}
+
+/// Returns the values of an RRset in zone file syntax.
+pub(super) fn value_texts(set: &Rrset) -> Vec<String> {
+    let values = set.borrowed().rdata();
+    values.map(|rdata| value_text(set.rtype(), rdata)).collect()
+}
+
+/// Describes a change in a sentence without its full stop, such as "Key dhcp set it at 14:02 UTC on
+/// 2026-11-20 from 192.0.2.1". Only authorized readers learn the client's address.
+pub(super) fn describe_change(origin: &ChangeOrigin, action: &str, is_authorized: bool) -> String {
+    let author = match &*origin.author {
+        "token" => "A client of the API".to_owned(),
+        "console login" => "A user of the console".to_owned(),
+        "seed file" => "The seed file".to_owned(),
+        author => capitalize(author),
+    };
+    let timestamp = format_timestamp(origin.time);
+    let (date, time) = timestamp.split_once('T').unwrap_or_default();
+    let client = origin.client.filter(|_| is_authorized);
+    let client = client.map_or_else(String::new, |address| format!(" from {address}"));
+    format!("{author} {action} at {time:.5} UTC on {date}{client}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use super::*;
+
+    #[test]
+    fn only_authorized_readers_learn_the_client_of_a_change() {
+        let origin = ChangeOrigin {
+            author: "key dhcp".to_owned(),
+            time: UNIX_EPOCH + Duration::from_secs(1_795_183_350),
+            client: Some([192, 0, 2, 1].into()),
+        };
+        let public = "Key dhcp set it at 14:02 UTC on 2026-11-20";
+        assert_eq!(describe_change(&origin, "set it", false), public);
+        let private = format!("{public} from 192.0.2.1");
+        assert_eq!(describe_change(&origin, "set it", true), private);
+    }
+}

@@ -1,0 +1,213 @@
+//! The page `/record`, which edits one dynamic record and receives all forms for them.
+
+use askama::Template;
+use portolan_console::active::ActiveConfigSnapshot;
+use portolan_console::http::error::RequestError;
+use portolan_console::http::parameters::UrlParameterError;
+use portolan_console::http::url::{form_field, local_page};
+use portolan_console::page::login::PageRights;
+use portolan_console::page::render;
+use portolan_console::page::view::{PageLayout, link};
+use portolan_console::text::display_name;
+use portolan_console::text::shell::shell_word;
+use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use portolan_zone::{type_name, value_text};
+
+use super::change::RrsetTarget;
+use super::export::exact_value;
+use super::form::RecordForm;
+use super::items::{describe_change, value_id};
+use super::{RecordConsole, input};
+use crate::{DynamicRrset, EditAction, VersionCondition};
+
+#[derive(Template)]
+#[template(path = "record.html")]
+struct RecordPage {
+    frame: PageLayout,
+    /// The sentence below the headline.
+    summary: String,
+    /// The reason why the last request failed; empty if none did.
+    notice: String,
+    form: Option<RecordForm>,
+    /// The commands that change and delete the record, if the console is read-only.
+    commands: Option<[String; 2]>,
+    /// The URL of the list of records.
+    back: String,
+}
+
+impl RecordConsole {
+    /// Shows the form that edits a record or, without a token, the commands to run instead.
+    pub(super) fn record_page(&self, request: &AdminRequest) -> AdminResponse {
+        let rights = PageRights::of(request);
+        if rights.can_log_in() {
+            return self.console.require_login("/record", request);
+        }
+        let wanted = RecordForm::parse(&request.query);
+        match self.edit_page(&wanted, request) {
+            Ok(page) => AdminResponse::Page(render(&page)),
+            Err(failure) => self.failure_page(failure, None, request),
+        }
+    }
+
+    fn edit_page(
+        &self,
+        wanted: &RecordForm,
+        request: &AdminRequest,
+    ) -> Result<RecordPage, RequestError> {
+        let rights = PageRights::of(request);
+        let layout = self.console.handles().active_config.load();
+        let target = wanted.target(&layout)?;
+        let (set, rdata) = target.find_value(&wanted.id)?;
+        let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
+        let back = link("records", &[("q", &name)]);
+        let form = RecordForm {
+            value: exact_value(target.rtype, &rdata),
+            ttl: set.rrset.ttl().to_string(),
+            version: set.version(),
+            next: back.clone(),
+            ..wanted.clone()
+        };
+        let commands = (!rights.is_authorized()).then(|| {
+            let values = set.rrset.borrowed().rdata();
+            let values = Vec::from_iter(values.map(|it| exact_value(set.rtype(), it)));
+            let (ttl, own) = (&form.ttl, std::slice::from_ref(&form.value));
+            [
+                command(&format!("set --ttl {ttl}"), &name, &rtype, &values),
+                command("delete", &name, &rtype, own),
+            ]
+        });
+        let change = describe_change(&set.origin, "set it", rights.is_authorized());
+        let title = format!("Edit {name} {rtype}");
+        Ok(RecordPage {
+            frame: self.console.page_layout(request).with_title(&title),
+            summary: match set.rrset.len() {
+                1 => format!("{change}."),
+                count => format!("{change}. The TTL applies to all {count} {rtype} records."),
+            },
+            notice: String::new(),
+            form: commands.is_none().then_some(form),
+            commands,
+            back,
+        })
+    }
+
+    /// Applies the change in a form, and returns to the list of records.
+    pub(super) async fn submit_record_form(&self, request: &AdminRequest) -> AdminResponse {
+        let layout = self.console.handles().active_config.load().clone();
+        let form = RecordForm::parse(&request.body);
+        let action = form_field(&request.body, "action").unwrap_or_default();
+        let change = async {
+            let target = form.target(&layout)?;
+            let (edit, condition) = form.edit(&action, &target)?;
+            target.change(edit, condition, request).await?;
+            Ok::<_, RequestError>(display_name(&target.name))
+        };
+        let next = match change.await {
+            // The current page of the list may not contain a new name.
+            Ok(name) if action == "add" => link("records", &[("q", &name)]),
+            Ok(_) => form.next.clone(),
+            Err(failure) => {
+                let typed = (action != "delete").then(|| form.clone());
+                return self.failure_page(failure, typed, request);
+            }
+        };
+        AdminResponse::Redirect {
+            location: local_page(&next),
+            cookie: None,
+        }
+    }
+
+    /// Reports a failure, and shows the form again with the text that the user has typed.
+    fn failure_page(
+        &self,
+        failure: RequestError,
+        form: Option<RecordForm>,
+        request: &AdminRequest,
+    ) -> AdminResponse {
+        let (status, detail) = failure.into_parts();
+        let title = match status {
+            500.. => "The request failed",
+            _ => "Nothing was changed",
+        };
+        let edited = form.as_ref().filter(|form| form.is_edit());
+        let summary = edited.map(|form| format!("Edit {} {}", form.name, form.rtype));
+        let html = render(&RecordPage {
+            frame: self.console.page_layout(request).with_title(title),
+            summary: summary.unwrap_or_default(),
+            notice: detail,
+            // A form with an old version would only fail again.
+            form: form.filter(|_| status != 412),
+            commands: None,
+            back: "records".to_owned(),
+        });
+        AdminResponse::ErrorPage { status, html }
+    }
+}
+
+impl RecordForm {
+    fn target<'l>(
+        &self,
+        layout: &'l ActiveConfigSnapshot,
+    ) -> Result<RrsetTarget<'l>, RequestError> {
+        let rtype = Some(self.rtype.trim()).filter(|text| !text.is_empty());
+        RrsetTarget::find(
+            layout,
+            input::name_and_type(&self.name, rtype.unwrap_or("A"))?,
+        )
+    }
+
+    /// Returns the change that the button `action` makes.
+    fn edit(
+        &self,
+        action: &str,
+        target: &RrsetTarget<'_>,
+    ) -> Result<(EditAction, VersionCondition), RequestError> {
+        let ttl = Some(self.ttl.trim()).filter(|text| !text.is_empty());
+        let ttl = ttl.map(str::parse).transpose();
+        let ttl = input::ttl(ttl.map_err(|_| input::invalid_ttl())?)?;
+        let new = || input::values("value", target.rtype, std::slice::from_ref(&self.value));
+        let old = || target.find_value(&self.id).map(|(_, rdata)| vec![rdata]);
+        let (add, remove, condition) = match action {
+            "add" => (new()?, Vec::new(), VersionCondition::None),
+            "save" => {
+                let unchanged = VersionCondition::OneOf(vec![self.version.clone()]);
+                (new()?, old()?, unchanged)
+            }
+            "delete" => (Vec::new(), old()?, VersionCondition::None),
+            _ => {
+                return Err(UrlParameterError::new("action", "must be add, save or delete").into());
+            }
+        };
+        Ok((EditAction::Modify { ttl, add, remove }, condition))
+    }
+}
+
+impl RrsetTarget<'_> {
+    /// Returns the RRset, and its value with the given [`value_id`].
+    fn find_value(&self, id: &str) -> Result<(DynamicRrset, Vec<u8>), RequestError> {
+        self.zone.ensure_loaded()?;
+        let found = self
+            .zone
+            .handle
+            .rrset(&self.name, self.rtype)
+            .and_then(|set| {
+                let is_wanted = |rdata: &&[u8]| value_id(&value_text(self.rtype, rdata)) == id;
+                let rdata = set.rrset.borrowed().rdata().find(is_wanted)?.to_vec();
+                Some((set, rdata))
+            });
+        found.ok_or_else(|| RequestError::Server {
+            status: 412,
+            detail: "the record was changed or deleted after the page was loaded".to_owned(),
+        })
+    }
+}
+
+/// Returns a `portolan record` command that is safe to paste into a shell.
+fn command(action: &str, name: &str, rtype: &str, values: &[String]) -> String {
+    let words = [name, rtype].into_iter();
+    let words = words.chain(values.iter().map(String::as_str));
+    let words = Vec::from_iter(words.map(shell_word));
+    let has_dash = name.starts_with('-') || values.iter().any(|it| it.starts_with('-'));
+    let separator = if has_dash { " --" } else { "" };
+    format!("portolan record {action}{separator} {}", words.join(" "))
+}

@@ -1,0 +1,159 @@
+//! The requests for `/api/v1/records/NAME/TYPE`.
+
+use portolan_console::http::error::RequestError;
+use portolan_console::http::json;
+use portolan_console::http::parameters::{UrlParameterError, expect_none};
+use portolan_console::http::url::unescaped;
+use portolan_console::text::display_name;
+use portolan_proto::{Name, Rtype};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse, RouteMethod};
+use portolan_zone::type_name;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::change::RrsetTarget;
+use super::items::DynamicRrsetItem;
+use super::{RecordConsole, input};
+use crate::{EditAction, VersionCondition};
+
+/// The body of a PUT request. Other fields are ignored, so that a client can send back the result
+/// of a GET request.
+#[derive(Deserialize)]
+struct ReplaceRequest {
+    ttl: Option<u32>,
+    values: Vec<String>,
+}
+
+/// The body of a PATCH request.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ModifyRequest {
+    ttl: Option<u32>,
+    #[serde(default)]
+    add: Vec<String>,
+    #[serde(default)]
+    remove: Vec<String>,
+}
+
+impl RecordConsole {
+    /// Responds with a dynamic RRset and its entity tag.
+    pub(super) fn get_rrset(&self, request: &AdminRequest) -> Result<AdminResponse, RequestError> {
+        let layout = self.console.handles().active_config.load();
+        let RrsetTarget { zone, name, rtype } = RrsetTarget::find(&layout, requested(request)?)?;
+        zone.ensure_loaded()?;
+        let Some(set) = zone.handle.rrset(&name, rtype) else {
+            let (name, rtype) = (display_name(&name), type_name(rtype));
+            let detail = format!("{name} has no dynamic {rtype} records");
+            let status = 404;
+            return Err(RequestError::Server { status, detail });
+        };
+        let is_authorized = request.identity.author().is_some();
+        let item = zone.item(&name, &set, is_authorized);
+        Ok(AdminResponse::Tagged {
+            text: json(&item),
+            tag: item.version,
+        })
+    }
+
+    /// Applies a PUT, PATCH or DELETE request.
+    pub(super) async fn change_rrset(
+        &self,
+        method: RouteMethod,
+        request: &AdminRequest,
+    ) -> Result<AdminResponse, RequestError> {
+        let layout = self.console.handles().active_config.load().clone();
+        let target = RrsetTarget::find(&layout, requested(request)?)?;
+        let action = match method {
+            RouteMethod::Put => replacement(&target, &request.body)?,
+            RouteMethod::Patch => modification(target.rtype, &request.body)?,
+            _ if request.body.trim().is_empty() => EditAction::Delete,
+            // Ignoring the body would delete more than the sender has listed in it.
+            _ => return Err(invalid("DELETE takes no body; use PATCH for single values").into()),
+        };
+        let condition = condition(
+            request.if_match.as_deref(),
+            request.if_none_match.as_deref(),
+        )?;
+        let report = target.change(action, condition, request).await?;
+        let text = json(&report);
+        Ok(match report.rrset {
+            Some(DynamicRrsetItem { version: tag, .. }) => AdminResponse::Tagged { tag, text },
+            None => AdminResponse::Json(text),
+        })
+    }
+}
+
+/// Returns the decoded segment of the request's path that is `index` places before the last one.
+pub(super) fn path_segment(
+    request: &AdminRequest,
+    index: usize,
+    parameter: &str,
+) -> Result<String, UrlParameterError> {
+    let segment = request.path.rsplit('/').nth(index).and_then(unescaped);
+    segment.ok_or_else(|| UrlParameterError::new(parameter, "cannot be read"))
+}
+
+fn requested(request: &AdminRequest) -> Result<(Name, Rtype), UrlParameterError> {
+    expect_none(&request.query)?;
+    let name = path_segment(request, 1, "name")?;
+    input::name_and_type(&name, &path_segment(request, 0, "type")?)
+}
+
+fn replacement(target: &RrsetTarget<'_>, body: &str) -> Result<EditAction, UrlParameterError> {
+    let body: ReplaceRequest = parse_body(body, r#"{"ttl":300,"values":["192.0.2.9"]}"#)?;
+    if body.values.is_empty() {
+        let detail = "is empty; use DELETE to remove all records";
+        return Err(UrlParameterError::new("values", detail));
+    }
+    let current = || target.zone.handle.rrset(&target.name, target.rtype);
+    let ttl = input::ttl(body.ttl)?.or_else(|| Some(current()?.rrset.ttl()));
+    Ok(EditAction::Set {
+        ttl: ttl.unwrap_or(input::DEFAULT_TTL),
+        values: input::values("values", target.rtype, &body.values)?,
+    })
+}
+
+fn modification(rtype: Rtype, body: &str) -> Result<EditAction, UrlParameterError> {
+    let body: ModifyRequest = parse_body(body, r#"{"add":["192.0.2.9"],"remove":["192.0.2.8"]}"#)?;
+    Ok(EditAction::Modify {
+        ttl: input::ttl(body.ttl)?,
+        add: input::values("add", rtype, &body.add)?,
+        remove: input::values("remove", rtype, &body.remove)?,
+    })
+}
+
+fn parse_body<T: DeserializeOwned>(body: &str, example: &str) -> Result<T, UrlParameterError> {
+    serde_json::from_str(body).map_err(|error| {
+        let error = error.to_string();
+        invalid(&format!(
+            "the body is not JSON such as {example}: {error:.200}"
+        ))
+    })
+}
+
+/// Converts the headers of a conditional request (RFC 9110 §13.1).
+fn condition(
+    if_match: Option<&str>,
+    if_none_match: Option<&str>,
+) -> Result<VersionCondition, UrlParameterError> {
+    match (if_match.map(str::trim), if_none_match.map(str::trim)) {
+        (None, None) => Ok(VersionCondition::None),
+        (Some("*"), None) => Ok(VersionCondition::Exists),
+        (None, Some("*")) => Ok(VersionCondition::Absent),
+        (Some(tags), None) => {
+            // RFC 9110 §13.1.1: a weak tag never matches, so its prefix stays.
+            let tags = tags.split(',').map(|tag| tag.trim().trim_matches('"'));
+            Ok(VersionCondition::OneOf(tags.map(str::to_owned).collect()))
+        }
+        (_, Some(_)) => Err(invalid(
+            "If-None-Match must be * in a change, and cannot be combined with If-Match",
+        )),
+    }
+}
+
+fn invalid(detail: &str) -> UrlParameterError {
+    UrlParameterError {
+        parameter: None,
+        detail: detail.to_owned(),
+    }
+}

@@ -1,0 +1,253 @@
+//! The dynamic zones of the active configuration, and their rows in the list of records.
+
+use std::cell::LazyCell;
+
+use portolan_console::active::ActiveConfigSnapshot;
+use portolan_console::active::block::{ActiveServerBlock, format_location};
+use portolan_console::api::{RecordItem, RecordProvenance};
+use portolan_console::explain::facts::ZoneState;
+use portolan_console::http::error::RequestError;
+use portolan_console::records::filter::{RecordFilter, RecordPageBuilder};
+use portolan_console::records::hidden::{EARLIER_STAGE, of_zone_record};
+use portolan_console::sources::zones::state_at;
+use portolan_console::text::{display_name, format_timestamp, join_abridged};
+use portolan_proto::{Name, Rtype};
+use portolan_table::is_reverse;
+use portolan_zone::type_name;
+
+use super::items::{DynamicRrsetItem, value_texts};
+use crate::{DynamicRrset, DynamicZone, PLUGIN};
+
+/// A dynamic zone and the server blocks that serve it.
+pub(crate) struct ListedDynamicZone<'l> {
+    pub(crate) handle: &'l DynamicZone,
+    pub(super) blocks: Vec<&'l ActiveServerBlock>,
+}
+
+/// The maximum number of zones that an error message lists.
+const MAX_LISTED_ZONES: usize = 5;
+
+impl<'l> ListedDynamicZone<'l> {
+    /// Returns all dynamic zones. Blocks with the same zone and store share its records.
+    pub(crate) fn all(layout: &'l ActiveConfigSnapshot) -> Vec<Self> {
+        let key = |zone: &DynamicZone| (zone.apex().clone(), zone.status().location);
+        let mut all: Vec<(_, Self)> = Vec::new();
+        for block in &layout.blocks {
+            for handle in block.states.get::<DynamicZone>() {
+                let (key, blocks) = (key(handle), vec![block]);
+                match all.iter_mut().find(|(known, _)| *known == key) {
+                    Some((_, known)) => known.blocks.push(block),
+                    None => all.push((key, Self { handle, blocks })),
+                }
+            }
+        }
+        all.into_iter().map(|(_, zone)| zone).collect()
+    }
+
+    /// Returns the closest dynamic zone that contains a name, if there is one. Fails if that zone
+    /// has several stores, because a guess could put a private record into a public view.
+    pub(super) fn enclosing(
+        layout: &'l ActiveConfigSnapshot,
+        name: &Name,
+    ) -> Result<Option<Self>, RequestError> {
+        let mut zones = Self::all(layout);
+        zones.retain(|zone| name.is_within(zone.handle.apex()));
+        zones.sort_by_key(|zone| zone.handle.apex().label_count());
+        if let [.., first, second] = &zones[..]
+            && first.handle.apex() == second.handle.apex()
+        {
+            let detail = format!(
+                "the zone {} has separate records at {} and {}: change them with nsupdate, which \
+                 reaches the same server block as a query",
+                display_name(first.handle.apex()),
+                format_location(first.handle.position()),
+                format_location(second.handle.position()),
+            );
+            let status = 409;
+            return Err(RequestError::Server { status, detail });
+        }
+        Ok(zones.pop())
+    }
+
+    /// Fails while the records are unknown, so that the zone does not appear to be empty.
+    pub(super) fn ensure_loaded(&self) -> Result<(), RequestError> {
+        if self.handle.status().is_loaded {
+            return Ok(());
+        }
+        Err(not_loaded(self.handle.apex()))
+    }
+
+    /// Converts a dynamic RRset to its form in the API.
+    pub(super) fn item(
+        &self,
+        name: &Name,
+        set: &DynamicRrset,
+        is_authorized: bool,
+    ) -> DynamicRrsetItem {
+        let reason = self.hidden_reason(name, set.rtype());
+        let client = set.origin.client.filter(|_| is_authorized);
+        DynamicRrsetItem {
+            name: name.to_string(),
+            rtype: type_name(set.rtype()),
+            ttl: set.rrset.ttl(),
+            values: value_texts(&set.rrset),
+            version: set.version(),
+            zone: self.handle.apex().to_string(),
+            state: if reason.is_some() { "hidden" } else { "served" }.to_owned(),
+            reason: reason.map(str::to_owned),
+            author: set.origin.author.clone(),
+            time: format_timestamp(set.origin.time),
+            client: client.map(|address| address.to_string()),
+        }
+    }
+
+    /// Returns why no block answers with a dynamic RRset, or `None` if one does.
+    pub(super) fn hidden_reason(&self, name: &Name, rtype: Rtype) -> Option<&'static str> {
+        let apex = self.handle.apex();
+        // These replace the records of the zone's own directive.
+        let always_wins = name == apex && matches!(rtype, Rtype::SOA | Rtype::NS);
+        let mut first = None;
+        for block in &self.blocks {
+            let sources = block.zones.other_sources.as_ref();
+            let reason = match sources.and_then(|it| it.rrsets(apex, name)) {
+                None => "zone_missing",
+                Some(_) if is_delegated(block, name, rtype) => "delegated",
+                Some(others) if others.hides(rtype) && !always_wins => EARLIER_STAGE,
+                Some(_) => of_zone_record(&[*block], apex, name, rtype)?,
+            };
+            first.get_or_insert(reason);
+        }
+        first
+    }
+
+    /// Passes the zone's dynamic records that match `filter` to `page`. `host` is the name of this
+    /// host.
+    pub(crate) fn offer(
+        &self,
+        page: &mut RecordPageBuilder<'_>,
+        filter: &RecordFilter,
+        host: &str,
+    ) {
+        for (name, sets) in self.handle.all_rrsets() {
+            if filter.is_forward_only && is_reverse(name.as_wire()) {
+                continue;
+            }
+            for set in &sets {
+                self.offer_rrset(page, filter, host, &name, set);
+            }
+        }
+    }
+
+    fn offer_rrset(
+        &self,
+        page: &mut RecordPageBuilder<'_>,
+        filter: &RecordFilter,
+        host: &str,
+        name: &Name,
+        set: &DynamicRrset,
+    ) {
+        // Most records are not on the page, and need no state.
+        let reason = LazyCell::new(|| self.hidden_reason(name, set.rtype()));
+        let is_other_type = |wanted: &String| *wanted != set.rtype().to_string();
+        let is_other_state = |wanted: &String| (wanted == "hidden") != reason.is_some();
+        if filter.rtype.as_ref().is_some_and(is_other_type)
+            || filter.state.as_ref().is_some_and(is_other_state)
+        {
+            return;
+        }
+        let rows = || self.rows(name, set, *reason, host);
+        let text = filter.text.as_deref().filter(|text| {
+            let owner = self.owner(set, host).phrase().to_lowercase();
+            !owner.contains(text) && !name.to_string().contains(text)
+        });
+        let Some(text) = text else {
+            return page.offer(name.as_wire(), set.rrset.len(), rows);
+        };
+        let has_text = |value: &str| value.to_lowercase().contains(text);
+        let values = value_texts(&set.rrset);
+        let count = values.iter().filter(|value| has_text(value)).count();
+        page.offer(name.as_wire(), count, || {
+            let rows = rows().into_iter();
+            rows.filter(|row| has_text(&row.value)).collect()
+        });
+    }
+
+    /// Converts a dynamic RRset to rows of the API. `reason` says why it is hidden.
+    pub(super) fn rows(
+        &self,
+        name: &Name,
+        set: &DynamicRrset,
+        reason: Option<&str>,
+        host: &str,
+    ) -> Vec<RecordItem> {
+        let row = |value| RecordItem {
+            name: name.to_string(),
+            rtype: type_name(set.rtype()),
+            value,
+            ttl: set.rrset.ttl(),
+            stage: PLUGIN.to_owned(),
+            state: if reason.is_some() { "hidden" } else { "served" }.to_owned(),
+            reason: reason.map(str::to_owned),
+            owner: self.owner(set, host),
+        };
+        value_texts(&set.rrset).into_iter().map(row).collect()
+    }
+
+    fn owner(&self, set: &DynamicRrset, host: &str) -> RecordProvenance {
+        RecordProvenance {
+            kind: "dynamic".to_owned(),
+            name: Some(display_name(self.handle.apex())),
+            file: Some(format_location(self.handle.position())),
+            author: Some(set.origin.author.clone()),
+            host: host.to_owned(),
+            here: true,
+            ..RecordProvenance::default()
+        }
+    }
+}
+
+/// Returns the failure for a name that `relation`, such as "is not in", a dynamic zone.
+pub(super) fn no_zone(layout: &ActiveConfigSnapshot, name: &Name, relation: &str) -> RequestError {
+    let zones = ListedDynamicZone::all(layout);
+    let zones = Vec::from_iter(zones.iter().map(|zone| display_name(zone.handle.apex())));
+    let advice = match zones.is_empty() {
+        true => {
+            "add dynupdate to its zone, or use the primary if this server is a secondary".to_owned()
+        }
+        false => format!(
+            "give the full name; dynupdate is configured for {}",
+            join_abridged(&zones, MAX_LISTED_ZONES)
+        ),
+    };
+    let name = display_name(name);
+    RequestError::Server {
+        status: 404,
+        detail: format!("{name} {relation} a dynamic zone: {advice}"),
+    }
+}
+
+pub(super) fn not_loaded(apex: &Name) -> RequestError {
+    let apex = display_name(apex);
+    RequestError::Server {
+        status: 503,
+        detail: format!("the zone {apex} is not loaded: run portolan status to see why"),
+    }
+}
+
+/// Returns the block's dynamic zone with this name.
+pub(super) fn dynamic_zone<'b>(
+    block: &'b ActiveServerBlock,
+    apex: &Name,
+) -> Option<&'b DynamicZone> {
+    block
+        .states
+        .get::<DynamicZone>()
+        .find(|zone| zone.apex() == apex)
+}
+
+/// Returns whether a delegation hides an RRset. Its own records and its glue are sent in referrals.
+fn is_delegated(block: &ActiveServerBlock, name: &Name, rtype: Rtype) -> bool {
+    let is_in_referral = matches!(rtype, Rtype::NS | Rtype::DS | Rtype::A | Rtype::AAAA);
+    let zone = block.zones.enclosing(name).filter(|_| !is_in_referral);
+    zone.is_some_and(|zone| matches!(state_at(&zone, name), ZoneState::Delegated(_)))
+}

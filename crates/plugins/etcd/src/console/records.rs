@@ -1,0 +1,114 @@
+//! Adds the records of `etcd` directives to the list of all records.
+
+use std::cell::LazyCell;
+
+use portolan_console::active::ActiveConfigSnapshot;
+use portolan_console::active::block::ActiveServerBlock;
+use portolan_console::api::{RecordItem, RecordProvenance};
+use portolan_console::records::filter::{RecordFilter, RecordPageBuilder};
+use portolan_console::records::hidden::{EARLIER_STAGE, combined, for_any_query};
+use portolan_table::is_reverse;
+use portolan_zone::value_text;
+
+use crate::directive::PLUGIN;
+use crate::{EtcdRecord, RunningEtcd};
+
+/// Passes the records that match its filter to `page`. `host` is the name of this host.
+pub(super) fn offer(layout: &ActiveConfigSnapshot, page: &mut RecordPageBuilder<'_>, host: &str) {
+    let filter = page.filter;
+    for (etcd, blocks) in distinct_directives(layout) {
+        etcd.for_each_record(|record| {
+            if !matches(filter, &record) {
+                return;
+            }
+            // Most records are not on the page, and need no state.
+            let reason = LazyCell::new(|| hidden_reason(&blocks, etcd, &record));
+            let state = || if reason.is_some() { "hidden" } else { "served" };
+            let is_wanted = filter.state.as_ref().is_none_or(|it| it == state());
+            page.offer(record.name.as_wire(), is_wanted.into(), || {
+                vec![RecordItem {
+                    name: record.name.to_string(),
+                    rtype: record.rtype.to_string(),
+                    value: value_text(record.rtype, record.rdata),
+                    ttl: record.ttl,
+                    stage: PLUGIN.to_owned(),
+                    state: state().to_owned(),
+                    reason: reason.map(str::to_owned),
+                    owner: RecordProvenance {
+                        kind: PLUGIN.to_owned(),
+                        name: Some(record.key.to_owned()),
+                        host: host.to_owned(),
+                        here: true,
+                        ..RecordProvenance::default()
+                    },
+                }]
+            });
+        });
+    }
+}
+
+/// Returns each directive with the blocks that contain it or an equal one.
+fn distinct_directives(
+    layout: &ActiveConfigSnapshot,
+) -> Vec<(&RunningEtcd, Vec<&ActiveServerBlock>)> {
+    let mut distinct: Vec<(&RunningEtcd, Vec<&ActiveServerBlock>)> = Vec::new();
+    for block in &layout.blocks {
+        for etcd in block.states.get::<RunningEtcd>() {
+            match distinct
+                .iter_mut()
+                .find(|(it, _)| it.directive() == etcd.directive())
+            {
+                Some((_, blocks)) => blocks.push(block),
+                None => distinct.push((etcd, vec![block])),
+            }
+        }
+    }
+    distinct
+}
+
+/// Returns whether a record matches the parts of `filter` that do not depend on its state.
+fn matches(filter: &RecordFilter, record: &EtcdRecord<'_>) -> bool {
+    let has_text = |text: &str| {
+        record.name.to_string().contains(text)
+            || record.key.to_lowercase().contains(text)
+            || value_text(record.rtype, record.rdata)
+                .to_lowercase()
+                .contains(text)
+    };
+    !(filter.is_forward_only && is_reverse(record.name.as_wire()))
+        && filter
+            .rtype
+            .as_ref()
+            .is_none_or(|it| *it == record.rtype.to_string())
+        && filter.text.as_deref().is_none_or(has_text)
+}
+
+/// Returns why none of `blocks` answers with a record from the given `etcd` directive.
+fn hidden_reason(
+    blocks: &[&ActiveServerBlock],
+    etcd: &RunningEtcd,
+    record: &EtcdRecord<'_>,
+) -> Option<&'static str> {
+    let EtcdRecord { name, rtype, .. } = *record;
+    combined(blocks.iter().map(|block| {
+        for_any_query(block, name, rtype, |qname| {
+            let running = block.running()?;
+            if running.intercepts(qname, rtype) {
+                return Some(EARLIER_STAGE);
+            }
+            if !etcd.directive().is_exact {
+                // A zone answers for its own names, and `etcd` passes on those of `hosts`.
+                let zone = block.zones.enclosing(qname).and_then(|it| it.content.ok());
+                let is_in_zone = zone.is_some_and(|zone| zone.rrset(qname, rtype).is_some());
+                let is_served = !is_in_zone && running.answers_from_zone(qname, rtype);
+                return (!is_served).then_some(EARLIER_STAGE);
+            }
+            let Ok(zone) = block.zones.enclosing(name)?.content else {
+                return Some("zone_missing");
+            };
+            let set = zone.rrset(name, rtype);
+            let is_served = set.is_some_and(|set| set.rdata().any(|it| it == record.rdata));
+            (!is_served).then_some("zone_data")
+        })
+    }))
+}

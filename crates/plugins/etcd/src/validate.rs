@@ -1,0 +1,42 @@
+//! Checks that queries can reach the keys of `etcd`.
+
+use portolan_config::ServerBlock;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_proto::Name;
+
+use crate::directive::EtcdDirective;
+
+/// Warns about each zone of `etcd` for which another directive answers every query first.
+pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
+    let directives = block.plugins.get::<EtcdDirective>();
+    for etcd in directives.iter().filter(|it| !it.is_exact) {
+        for zone in &etcd.zones {
+            let apexes = block.configured_zones().filter(|it| zone.is_within(it));
+            let closest = apexes.max_by_key(|apex| apex.label_count());
+            if let Some(apex) = closest.filter(|apex| !falls_through(block, apex, zone)) {
+                let message = format!(
+                    "the zone {apex} of this block answers first, so the keys for {zone} are never \
+                     used: add 'exact' to serve them as part of a zone"
+                );
+                sink.warn(&etcd.position, message);
+            }
+        }
+    }
+}
+
+/// Returns whether the directive of the zone `apex` passes any unknown names within `zone` on.
+fn falls_through(block: &ServerBlock, apex: &Name, zone: &Name) -> bool {
+    let files = block.file.iter().map(|it| (&it.zones, &it.fallthrough));
+    let secondaries = block
+        .secondary
+        .iter()
+        .map(|it| (&it.zones, &it.fallthrough));
+    let gateways = block
+        .answering_gateways()
+        .map(|it| (&it.zones, &it.fallthrough));
+    let directives = files.chain(secondaries).chain(gateways);
+    directives
+        .filter(|(zones, _)| zones.contains(apex))
+        .flat_map(|(_, fallthrough)| fallthrough.iter().flat_map(|it| &it.zones))
+        .any(|passed| passed.is_within(zone) || zone.is_within(passed))
+}

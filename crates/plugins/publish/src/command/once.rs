@@ -1,0 +1,164 @@
+//! `portolan publish --once` and `--withdraw`: run the publishers without a server.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use portolan_config::{ServerBlock, ValidatedConfig};
+use portolan_daemon::{Plugin, RunningRecordSource, StandaloneServices};
+use portolan_proto::Name;
+use portolan_table::DesiredRecordStore;
+
+use crate::plugin::{collector, primary_source};
+use crate::validate::publishers;
+use crate::{PublishRunResult, PublisherConfig, PublisherManager};
+
+/// The time that the engines may take to list their containers.
+const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The extra time to wait for a record source or the public IP address lookup, so that it can retry
+/// after a failure.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The options for publishing names to external DNS servers once and then exiting.
+#[derive(Debug)]
+pub(super) struct PublishOnceOptions<'a> {
+    /// Whether to delete all records that the configuration owns instead of publishing.
+    pub(super) withdraw: bool,
+    /// Whether to log the changes without making them.
+    pub(super) dry_run: bool,
+    /// The names whose existing records on the external DNS server are to be taken over, as the
+    /// user wrote them.
+    pub(super) take_over: &'a [String],
+    /// The name of the only publisher that may take ownership of existing records, or `None` for
+    /// all publishers.
+    pub(super) publisher: Option<&'a str>,
+}
+
+/// Synchronizes each publisher with its external DNS server once, and returns the worst result.
+pub(super) async fn run_cycles(
+    config: &ValidatedConfig,
+    args: &PublishOnceOptions<'_>,
+    host: &mut StandaloneServices,
+) -> anyhow::Result<PublishRunResult> {
+    let services = host.for_plugins();
+    let manager = <PublisherManager as Plugin>::new(services)?;
+    if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
+        let mut public = services.wan.public();
+        services
+            .wan
+            .configure(Some(&wan.settings), &services.tasks, &services.stop);
+        // If the public address is not found, the names that point to it are left unchanged.
+        drop(
+            tokio::time::timeout(
+                wan.settings.timeout + RETRY_TIMEOUT,
+                public.wait_for(|it| !it.is_unknown()),
+            )
+            .await,
+        );
+    }
+    let requested = names_to_take_over(args.take_over)?;
+    let (mut worst, mut unwanted) = (None, requested.clone());
+    for block in config.blocks.iter().filter(|it| it.publishes()) {
+        let desired = match args.withdraw {
+            true => None,
+            false => Some(load_desired_state(block, &manager, host).await?),
+        };
+        for directive in publishers(block) {
+            let mut directive = directive.value.clone();
+            directive.dry_run |= args.dry_run;
+            let is_meant = args.publisher.is_none_or(|it| it == directive.name);
+            let take_over = match desired.as_ref().filter(|_| is_meant) {
+                Some(desired) => wanted_among(&requested, desired, &directive),
+                None => BTreeSet::new(),
+            };
+            unwanted.retain(|name| !take_over.contains(name));
+            let cycle = manager.run_once(&directive, desired.as_ref(), take_over);
+            worst = worst.max(Some(cycle.await));
+        }
+    }
+    let worst =
+        worst.context("the configuration has no 'publish': name the right file with --conf")?;
+    if let Some(name) = unwanted.first() {
+        bail!("no publisher is configured to publish {name}: check --take-over and --publisher");
+    }
+    Ok(worst)
+}
+
+/// Parses the arguments of `--take-over`.
+///
+/// # Errors
+///
+/// Fails if one of them is not a domain name.
+pub(super) fn names_to_take_over(arguments: &[String]) -> anyhow::Result<BTreeSet<Name>> {
+    let parse = |text: &String| {
+        Name::from_ascii_or_idn(text).with_context(|| format!("--take-over {text:?} is not a name"))
+    };
+    arguments.iter().map(parse).collect()
+}
+
+/// Returns the subset of `names` that some source wants `publisher` to publish.
+fn wanted_among(
+    names: &BTreeSet<Name>,
+    desired: &DesiredRecordStore,
+    publisher: &PublisherConfig,
+) -> BTreeSet<Name> {
+    let wanted = desired.subscribe().borrow().clone();
+    let all = wanted.values().flat_map(|desired| desired.iter());
+    all.filter(|record| record.is_for(&publisher.name) && names.contains(&record.name))
+        .map(|record| record.name.clone())
+        .collect()
+}
+
+/// Starts the record sources of a server block, and returns the records that they want published
+/// once all of them have loaded.
+async fn load_desired_state(
+    block: &ServerBlock,
+    manager: &PublisherManager,
+    host: &mut StandaloneServices,
+) -> anyhow::Result<DesiredRecordStore> {
+    ensure!(
+        block.docker_cluster.iter().all(|it| !it.cluster.enabled),
+        "--once would delete the names of the other members of the cluster: let the servers \
+         publish, and use 'dry_run' to preview the changes"
+    );
+    let mut sources = Vec::new();
+    for source in host.start_sources(block).await? {
+        if source.desired().is_none() {
+            continue;
+        }
+        if let Some(handle) = source.kubernetes() {
+            drop(handle.is_ready().wait_for(|is| *is).await);
+            ensure!(
+                *handle.is_complete().borrow(),
+                "Kubernetes has not listed every kind of object that 'resources' names: see the \
+                 log for the cause"
+            );
+        }
+        let loaded = tokio::time::timeout(LOAD_TIMEOUT, source.loaded()).await;
+        for load in source.loads() {
+            let mut is_complete = load.is_complete.clone();
+            let listed = tokio::time::timeout(RETRY_TIMEOUT, is_complete.wait_for(|is| *is)).await;
+            ensure!(
+                loaded.is_ok() && matches!(listed, Ok(Ok(_))),
+                "the container engine has not listed its containers: check 'docker_socket'; with \
+                 'swarm', the engine has to list services, tasks and nodes too"
+            );
+        }
+        sources.push(source);
+    }
+    let sources: Vec<&RunningRecordSource> = sources.iter().collect();
+    if let Some(collector) = collector(block, &sources) {
+        let mut is_gathered = collector.is_collected();
+        manager.replace_collectors([collector]);
+        let gathered = tokio::time::timeout(RETRY_TIMEOUT, is_gathered.wait_for(|is| *is)).await;
+        gathered.context(
+            "a file is missing or cannot be read, or its names have no address: stopping, because \
+             the records published from that file would be deleted",
+        )??;
+    }
+    let desired = primary_source(&sources)
+        .and_then(RunningRecordSource::desired)
+        .cloned();
+    desired.context("there is nothing to publish: the block has no 'docker-cluster'")
+}

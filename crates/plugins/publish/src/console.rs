@@ -1,0 +1,121 @@
+//! Publishers in the API, in explanations and on the home page.
+
+use askama::Template;
+use portolan_console::api::NamePublishExplanation;
+use portolan_console::http::parameters::{self, UrlParameterError, paginated};
+use portolan_console::http::{get, respond};
+use portolan_console::page::render;
+use portolan_console::{
+    BoxFuture, Console, ConsolePlugin, ExplainContext, ListPage, QueryExplanation, ServerStatus,
+};
+use portolan_proto::Name;
+use portolan_telemetry::admin::{AdminRoute, RouteAccessLevel, RouteMethod};
+use serde_json::{Value, json};
+
+use crate::{NamePublishState, PublisherManager, PublisherZoneStatus};
+
+#[derive(Template)]
+#[template(path = "home.html")]
+struct HomeSection {
+    zones: Vec<PublisherZoneStatus>,
+}
+
+impl ConsolePlugin for PublisherManager {
+    fn routes(&self, console: &Console) -> Vec<AdminRoute> {
+        let local_post = |route| AdminRoute {
+            method: RouteMethod::Post,
+            access: RouteAccessLevel::Local,
+            ..route
+        };
+        let mut routes = crate::routes(self, &console.handles().readiness);
+        routes.extend([
+            get("/api/v1/publish", self, async |manager, request| {
+                respond(paginated(&request.query, manager.zones(), |report| {
+                    format!("{} {}", report.publisher, report.zone)
+                }))
+            }),
+            local_post(get(
+                "/api/v1/publish/confirm",
+                self,
+                async |manager, request| respond(confirm(&manager, &request.query)),
+            )),
+            local_post(get(
+                "/api/v1/publish/take-over",
+                self,
+                async |manager, request| respond(take_over(&manager, &request.query).await),
+            )),
+        ]);
+        routes
+    }
+
+    fn explain<'a>(
+        &'a self,
+        explanation: &'a mut QueryExplanation,
+        query: &'a ExplainContext<'a>,
+    ) -> BoxFuture<'a, ()> {
+        let unwanted = match query.collected.mislabeled.clone() {
+            Some((owner, why)) => NamePublishState::Mislabeled { owner, why },
+            None if query.collected.publishes_from_kubernetes => NamePublishState::Unannotated,
+            None => NamePublishState::Unwanted,
+        };
+        explanation.publications = self.explain(&query.request.qname, &unwanted);
+        Box::pin(async {})
+    }
+
+    fn home_section(&self, _: &ServerStatus) -> Option<String> {
+        let zones = self.summaries();
+        (!zones.is_empty()).then(|| render(&HomeSection { zones }))
+    }
+}
+
+/// Lets the publishers take ownership of the records that already exist on the external DNS
+/// server for the name in the query string.
+async fn take_over(
+    manager: &PublisherManager,
+    query: &str,
+) -> Result<ListPage<NamePublishExplanation>, UrlParameterError> {
+    let (name, only) = takeover_parameters(query)?;
+    let items = manager.take_over(&name, only.as_deref()).await;
+    if items.is_empty() {
+        let which = only.map(|it| format!(" called {it:?}")).unwrap_or_default();
+        let detail =
+            format!("no publisher{which} is configured to publish {name} (see 'portolan publish')");
+        return Err(UrlParameterError::new("name", detail));
+    }
+    Ok(ListPage {
+        total: items.len(),
+        items,
+        next: None,
+    })
+}
+
+/// Allows the publisher named in the query string to carry out the deletions that it is holding
+/// back.
+fn confirm(manager: &PublisherManager, query: &str) -> Result<Value, UrlParameterError> {
+    let mut name = String::new();
+    parameters::for_each_parameter(query, &["name"], |_, value| {
+        name = value;
+        Ok(())
+    })?;
+    match manager.confirm(&name) {
+        true => Ok(json!({ "name": name })),
+        false => Err(UrlParameterError::new(
+            "name",
+            format!("there is no publisher {name:?}"),
+        )),
+    }
+}
+
+/// Parses the name to take over and the optional publisher to restrict the takeover to.
+fn takeover_parameters(query: &str) -> Result<(Name, Option<String>), UrlParameterError> {
+    let (mut name, mut publisher) = (None, None);
+    parameters::for_each_parameter(query, &["name", "publisher"], |key, value| {
+        match key {
+            "name" => name = Some(Name::from_ascii_or_idn(&value).map_err(|it| it.to_string())?),
+            _ => publisher = Some(value),
+        }
+        Ok(())
+    })?;
+    let name = name.ok_or_else(|| UrlParameterError::new("name", "is missing".to_owned()))?;
+    Ok((name, publisher))
+}

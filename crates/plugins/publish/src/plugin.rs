@@ -1,0 +1,124 @@
+//! The life cycle of `publish`, which connects the directives of a server block to its sources.
+
+use std::sync::Arc;
+
+use portolan_config::{Located, ServerBlock};
+use portolan_console::ConsolePlugin;
+use portolan_daemon::{Plugin, PluginBlock, PluginServices, RunningRecordSource};
+use portolan_target::AddressTarget;
+use tokio_util::sync::CancellationToken;
+
+use crate::validate::publishers;
+use crate::{DesiredRecordCollector, PlannedPublisher, PublisherConfig, PublisherManager};
+
+impl Plugin for PublisherManager {
+    type Directive = PublisherConfig;
+    type Plan = Vec<PlannedPublisher>;
+
+    fn new(services: &PluginServices) -> anyhow::Result<Self> {
+        let PluginServices {
+            registry,
+            wan,
+            tasks,
+            stop,
+            ..
+        } = services;
+        let caches = services.caches.clone();
+        Ok(Self::new(
+            registry,
+            move |zone, names| caches.invalidate(zone, names),
+            wan,
+            tasks,
+            stop,
+        ))
+    }
+
+    async fn prepare(
+        &mut self,
+        planned: &mut Self::Plan,
+        _: &[Located<PublisherConfig>],
+        block: &mut PluginBlock<'_>,
+    ) -> anyhow::Result<()> {
+        planned.extend(plan(block.config, block.sources));
+        Ok(())
+    }
+
+    fn activate(&mut self, planned: &mut Self::Plan, _: &CancellationToken) {
+        self.replace(std::mem::take(planned));
+    }
+
+    fn console(&self) -> Option<Arc<dyn ConsolePlugin>> {
+        Some(Arc::new(self.clone()))
+    }
+}
+
+/// Prepares the publishers for a server block's `publish` directives, which write the names from
+/// `sources` to external DNS servers.
+fn plan(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec<PlannedPublisher> {
+    let loads = sources.iter().flat_map(|source| source.loads());
+    let mut complete: Vec<_> = loads.map(|load| load.is_complete.clone()).collect();
+    let mut collector = collector(block, sources);
+    complete.extend(collector.as_ref().map(DesiredRecordCollector::is_collected));
+    let wanting = primary_source(sources)
+        .and_then(|source| Some((source.layer, source.desired()?, source.election())));
+    let Some((layer, desired, election)) = wanting else {
+        return Vec::new();
+    };
+    let publishers = publishers(block)
+        .iter()
+        .map(|publish: &Located<_>| PlannedPublisher {
+            directive: publish.value.clone(),
+            layer,
+            desired: desired.clone(),
+            election: election.cloned(),
+            complete: complete.clone(),
+            collector: collector.take(),
+        });
+    publishers.collect()
+}
+
+/// Creates the collector that merges the records of a server block's `sources` for publishing to
+/// external DNS servers. Returns `None` if no source provides such records.
+pub(crate) fn collector(
+    block: &ServerBlock,
+    sources: &[&RunningRecordSource],
+) -> Option<DesiredRecordCollector> {
+    let loads = sources.iter().flat_map(|it| it.loads());
+    let takes_all = publishers(block).iter().any(|it| it.all_names);
+    let files = sources
+        .iter()
+        .filter(|it| takes_all || it.kubernetes().is_some())
+        .filter_map(|it| it.publish_input()?.is_complete.clone());
+    let publishers = publishers(block).iter().filter(|it| it.all_names);
+    Some(DesiredRecordCollector {
+        lead: primary_source(sources)?.publish_input()?.clone(),
+        sources: sources
+            .iter()
+            .filter_map(|it| it.publish_input().cloned())
+            .collect(),
+        complete: loads
+            .map(|load| load.is_complete.clone())
+            .chain(files)
+            .collect(),
+        zones: block.zones().cloned().collect(),
+        traefik_is_wan: block
+            .traefik_externals
+            .iter()
+            .any(|it| it.host.public.contains(&AddressTarget::Wan)),
+        publishers: publishers
+            .map(|it| (it.name.as_str().into(), it.zones.clone()))
+            .collect(),
+    })
+}
+
+/// Returns the source that holds the records that the server block wants published: the one shared
+/// with a cluster, otherwise the first that has such records.
+pub(crate) fn primary_source<'a>(
+    sources: &[&'a RunningRecordSource],
+) -> Option<&'a RunningRecordSource> {
+    sources
+        .iter()
+        .copied()
+        .filter(|it| it.desired().is_some())
+        .min_by_key(|it| it.election().is_none())
+}

@@ -1,0 +1,190 @@
+//! The query log in the API, in explanations and in the terminal.
+
+mod explain;
+pub(crate) mod items;
+mod page;
+mod parameters;
+pub(crate) mod text;
+
+use portolan_console::http::error::RequestError;
+use portolan_console::http::{get, handler, json, respond};
+use portolan_console::{
+    BoxFuture, Console, ConsolePlugin, ExplainContext, PageLink, QueryExplanation,
+};
+use portolan_telemetry::admin::{AdminRequest, AdminRoute, RouteMethod, ServerSentEvent};
+use tokio::sync::mpsc;
+
+use self::items::{LoggedQueryList, TopQueryList};
+use self::parameters::TopField;
+use crate::{
+    HistoryClearReport, HistoryFollower, HistorySearch, HistorySearchError, QueryHistoryService,
+};
+
+/// The handler of the requests about the query log.
+#[derive(Clone)]
+struct QueryLogConsole {
+    console: Console,
+    service: QueryHistoryService,
+}
+
+impl ConsolePlugin for QueryHistoryService {
+    fn routes(&self, console: &Console) -> Vec<AdminRoute> {
+        let state = &QueryLogConsole {
+            console: console.clone(),
+            service: self.clone(),
+        };
+        let list = handler(state, async |state, request| {
+            respond(state.logged_queries(&request.query).await)
+        });
+        let top = handler(state, async |state, request| {
+            respond(state.top_queries(&request.query).await)
+        });
+        let clear = handler(state, async |state, request| {
+            respond(state.clear_queries(&request).await)
+        });
+        vec![
+            get("/queries", state, async |state, request| {
+                match request.identity.author() {
+                    // Without `querylog` the page only says how to turn it on, which anyone may read.
+                    _ if !state.service.is_enabled() => state.disabled_queries_page(&request),
+                    Some(_) => state.queries_page(&request).await,
+                    None => state.console.require_login("/queries", &request),
+                }
+            }),
+            console.authorized_route(RouteMethod::Get, "/api/v1/queries", list),
+            console.authorized_route(RouteMethod::Get, "/api/v1/queries/top", top),
+            console.authorized_route(RouteMethod::Post, "/api/v1/queries/clear", clear),
+        ]
+    }
+
+    fn link(&self) -> Option<PageLink> {
+        Some(PageLink {
+            page: "queries",
+            label: "Queries",
+        })
+    }
+
+    fn explain<'a>(
+        &'a self,
+        explanation: &'a mut QueryExplanation,
+        query: &'a ExplainContext<'a>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async {
+            explanation
+                .near
+                .extend(explain::history_note(self, query).await);
+        })
+    }
+
+    fn event_kind(&self) -> Option<&'static str> {
+        Some("query")
+    }
+
+    fn follow_events<'a>(
+        &'a self,
+        request: &'a AdminRequest,
+        events: mpsc::Sender<ServerSentEvent>,
+    ) -> BoxFuture<'a, Result<BoxFuture<'static, ()>, RequestError>> {
+        Box::pin(async {
+            if request.identity.author().is_none() {
+                let detail = "query events need the token in the console's token_file".to_owned();
+                return Err(RequestError::Server {
+                    status: 401,
+                    detail,
+                });
+            }
+            Ok(Box::pin(send_entries(self.follow().await?, events)) as _)
+        })
+    }
+}
+
+/// Sends an event for each new entry, until the subscriber disconnects.
+async fn send_entries(mut follower: HistoryFollower, events: mpsc::Sender<ServerSentEvent>) {
+    loop {
+        let entries = tokio::select! {
+            entries = follower.next_entries() => entries,
+            () = events.closed() => return,
+        };
+        for data in entries.iter().map(json) {
+            let event = ServerSentEvent {
+                kind: "query",
+                id: None,
+                data,
+            };
+            if events.send(event).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+impl QueryLogConsole {
+    /// Returns one page of the entries that match the parameters in `query`.
+    async fn logged_queries(&self, query: &str) -> Result<LoggedQueryList, RequestError> {
+        let search = parameters::list_search(query, &[])?;
+        Ok(self.service.search(&search).await?.into())
+    }
+
+    /// Returns the most frequent names or clients among the matching queries.
+    async fn top_queries(&self, query: &str) -> Result<TopQueryList, RequestError> {
+        let (field, HistorySearch { filter, limit, .. }) = parameters::top_search(query)?;
+        let search = HistorySearch {
+            filter,
+            top_names: if field == TopField::Name { limit } else { 0 },
+            top_clients: if field == TopField::Client { limit } else { 0 },
+            ..HistorySearch::default()
+        };
+        let result = self.service.search(&search).await?;
+        Ok(TopQueryList {
+            items: [result.top_names, result.top_clients].concat(),
+            queries: result.queries,
+            missing_members: result.missing_members,
+        })
+    }
+
+    /// Removes all entries, or those of one client, on all members.
+    async fn clear_queries(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<HistoryClearReport, RequestError> {
+        // Ignoring the body would turn the removal of one client into the removal of all.
+        let fields = format!("{}&{}", request.query, request.body);
+        let selected = parameters::cleared_client(&fields)?;
+        let history = self.service.clone();
+        // The stored entries are not loaded then, so those of one client cannot be picked out.
+        if selected.is_some() && !history.is_enabled() {
+            return Err(HistorySearchError::Disabled.into());
+        }
+        let identity = request.identity.clone();
+        // In a task of its own, the change is logged even if the sender disconnects.
+        let task = self.console.handles().tasks.spawn(async move {
+            let cleared = history.clear(selected).await;
+            tracing::info!(
+                plugin = "querylog",
+                removed = cleared.as_ref().ok().map(|report| report.removed),
+                author = identity.author().map(|it| it.to_string()),
+                client = identity.client(),
+                "query log cleared"
+            );
+            cleared
+        });
+        let cleared = task.await.unwrap_or_else(|error| Err(error.into()));
+        cleared.map_err(|error| RequestError::Server {
+            status: 507,
+            detail: format!(
+                "the entries were removed from memory, but not from the files: {error}"
+            ),
+        })
+    }
+}
+
+impl From<HistorySearchError> for RequestError {
+    fn from(error: HistorySearchError) -> Self {
+        let status = match error {
+            HistorySearchError::Disabled => 409,
+            HistorySearchError::Busy => 503,
+        };
+        let detail = error.to_string();
+        Self::Server { status, detail }
+    }
+}

@@ -1,0 +1,49 @@
+//! The JSON types of the query log's endpoints.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{HistorySearchResult, LoggedQuery, MissingMember, QueryCount};
+
+/// One page of the query log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LoggedQueryList {
+    /// The entries on this page, newest first.
+    pub items: Vec<LoggedQuery>,
+    /// The number of matching entries on all pages.
+    pub total: u64,
+    /// The value of `after` that requests the next page; `None` on the last page.
+    pub next: Option<String>,
+    /// The number of queries that the matching entries stand for.
+    pub queries: u64,
+    /// The number of queries that could not be recorded since the servers started.
+    pub dropped: u64,
+    /// The number of stored files that could not be read completely.
+    pub skipped_files: u64,
+    /// The cluster members whose entries are missing.
+    pub missing_members: Vec<MissingMember>,
+}
+
+/// The most frequent names or clients in the query log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TopQueryList {
+    /// The names or clients, the most frequent first.
+    pub items: Vec<QueryCount>,
+    /// The number of all matching queries.
+    pub queries: u64,
+    /// The cluster members whose queries are missing.
+    pub missing_members: Vec<MissingMember>,
+}
+
+impl From<HistorySearchResult> for LoggedQueryList {
+    fn from(result: HistorySearchResult) -> Self {
+        Self {
+            items: result.items,
+            total: result.entries,
+            next: result.next.map(|cursor| cursor.to_string()),
+            queries: result.queries,
+            dropped: result.dropped,
+            skipped_files: result.skipped_files,
+            missing_members: result.missing_members,
+        }
+    }
+}

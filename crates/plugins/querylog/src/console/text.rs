@@ -1,0 +1,137 @@
+//! Describes entries of the query log in words, for the terminal and the page.
+
+use portolan_console::text::columns::table;
+
+use super::items::{LoggedQueryList, TopQueryList};
+use crate::{HistoryClearReport, LoggedQuery, MissingMember, RecordedOutcome};
+
+/// Formats entries as a table, whose first line is the heading.
+pub(crate) fn show_logged_queries(items: &[LoggedQuery]) -> Vec<String> {
+    let has_members = items.iter().any(|item| item.member.is_some());
+    let member = if has_members { "MEMBER" } else { "" };
+    let head = [
+        "TIME (UTC)",
+        "CLIENT",
+        "NAME",
+        "TYPE",
+        "OUTCOME",
+        "COUNT",
+        "DETAILS",
+        member,
+    ];
+    let rows = items.iter().map(|item| {
+        let name = without_final_dot(&item.name);
+        [
+            date_and_time(&item.time),
+            item.client_label().to_owned(),
+            match &item.unicode_name {
+                Some(unicode) => format!("{name} ({})", without_final_dot(unicode)),
+                None => name.to_owned(),
+            },
+            item.rtype.clone(),
+            item.outcome.to_string(),
+            item.count.to_string(),
+            details(item),
+            item.member.clone().unwrap_or_default(),
+        ]
+    });
+    let rows: Vec<_> = std::iter::once(head.map(str::to_owned))
+        .chain(rows)
+        .collect();
+    table(&rows)
+}
+
+/// Formats the most frequent values as a table. `heading` names the kind of value.
+pub(crate) fn show_top_queries(list: &TopQueryList, heading: &str) -> Vec<String> {
+    let rows = list.items.iter();
+    let rows = rows.map(|it| {
+        [
+            it.count.to_string(),
+            without_final_dot(&it.value).to_owned(),
+        ]
+    });
+    let head = ["QUERIES", heading].map(str::to_owned);
+    table(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+}
+
+/// Formats the result of clearing the query log.
+pub(crate) fn show_cleared_queries(report: &HistoryClearReport) -> Vec<String> {
+    let missing = report.missing_members.iter();
+    let missing = missing.map(|it| format!("{} was not cleared: {}.", it.member, it.reason));
+    let removed = format!("Removed {}.", counted(report.removed, "entry", "entries"));
+    std::iter::once(removed).chain(missing).collect()
+}
+
+impl LoggedQueryList {
+    /// Returns a sentence for each reason why the list may be incomplete.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let mut notes = missing_member_notes(&self.missing_members);
+        if self.dropped > 0 {
+            let queries = counted(self.dropped, "query is", "queries are");
+            notes.push(format!(
+                "{queries} missing, because recording could not keep up."
+            ));
+        }
+        if self.skipped_files > 0 {
+            let files = counted(self.skipped_files, "stored file", "stored files");
+            notes.push(format!(
+                "Entries of {files} could not be read. The server's log has the details."
+            ));
+        }
+        notes
+    }
+}
+
+/// Returns a sentence for each member whose queries are missing.
+pub(crate) fn missing_member_notes(members: &[MissingMember]) -> Vec<String> {
+    let note =
+        |it: &MissingMember| format!("The queries of {} are missing: {}.", it.member, it.reason);
+    members.iter().map(note).collect()
+}
+
+/// Describes what decided the answer, and the answer itself.
+pub(crate) fn details(item: &LoggedQuery) -> String {
+    let is_blocked = item.outcome == RecordedOutcome::Blocked;
+    let source = match (&item.source, &item.directive, item.outcome) {
+        (Some(container), _, RecordedOutcome::Local) => Some(format!("container {container}")),
+        (Some(source), ..) => Some(format!("by {source}")),
+        (None, _, RecordedOutcome::Cached | RecordedOutcome::Stale) => None,
+        (None, directive, _) => directive.as_ref().map(|it| format!("by {it}")),
+    };
+    let target = item.blocked_target.as_deref();
+    let rcode = item
+        .rcode
+        .as_ref()
+        .filter(|it| *it != "NOERROR" && !is_blocked);
+    let status = match (item.dnssec.as_deref(), item.extended_error) {
+        (Some("secure"), _) => Some("DNSSEC validated".to_owned()),
+        (Some(_), _) => Some("DNSSEC validation failed".to_owned()),
+        (None, Some(code)) if !is_blocked => Some(format!("extended error {code}")),
+        (None, _) => None,
+    };
+    let parts = [
+        source,
+        target.map(|it| format!("as an alias of {}", without_final_dot(it))),
+        rcode.cloned(),
+        item.answer.as_ref().map(|it| format!("answer {it}")),
+        status,
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+/// Returns a number with the singular or the plural of its unit.
+pub(crate) fn counted(number: u64, singular: &str, plural: &str) -> String {
+    format!("{number} {}", if number == 1 { singular } else { plural })
+}
+
+/// Removes the final dot of a name other than the root.
+pub(crate) fn without_final_dot(name: &str) -> &str {
+    // A label that ends in an escaped dot needs the final dot to be read back correctly.
+    let short = name.strip_suffix('.').filter(|it| !it.ends_with('.'));
+    short.filter(|it| !it.is_empty()).unwrap_or(name)
+}
+
+/// Shortens an RFC 3339 time to the form `2026-11-20 14:02:11`.
+pub(crate) fn date_and_time(time: &str) -> String {
+    time.split('.').next().unwrap_or(time).replace('T', " ")
+}

@@ -1,0 +1,100 @@
+//! The life cycle of `querylog`.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use portolan_config::Located;
+use portolan_console::ConsolePlugin;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_daemon::{Plugin, PluginBlock, PluginServices};
+use portolan_proto::Name;
+use portolan_table::RecordSource;
+use portolan_table::writer::TableBuilderHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::directive::{HistorySettings, QueryLogDirective};
+use crate::{QueryHistoryHandles, QueryHistoryService};
+
+impl Plugin for QueryHistoryService {
+    type Directive = QueryLogDirective;
+    type Plan = Vec<QueryLogDirective>;
+
+    fn new(services: &PluginServices) -> anyhow::Result<Self> {
+        let builder = services.builder.clone();
+        Ok(Self::new(QueryHistoryHandles {
+            clients: services.clients.clone(),
+            state: services.state_directory.clone(),
+            members: services.member_requests.clone(),
+            containers: Box::new(move |name| Box::pin(find_container(builder.clone(), name))),
+            registry: services.registry.clone(),
+            memory_limit: services.memory_limit,
+            threads: services.threads,
+            tasks: services.tasks.clone(),
+            stop: services.stop.clone(),
+        }))
+    }
+
+    async fn prepare(
+        &mut self,
+        plan: &mut Self::Plan,
+        directives: &[Located<QueryLogDirective>],
+        block: &mut PluginBlock<'_>,
+    ) -> anyhow::Result<()> {
+        for directive in directives {
+            let recorder = self
+                .recorder(directive)
+                .context("cannot start the query log")?;
+            block.additions.logs.push(Box::new(recorder));
+            plan.push(directive.value.clone());
+        }
+        Ok(())
+    }
+
+    fn activate(&mut self, plan: &mut Self::Plan, _: &CancellationToken) {
+        // The configuration has been validated, so the directives agree.
+        let settings =
+            HistorySettings::combine(&Vec::from_iter(&*plan), &mut Diagnostics::default());
+        self.configure(settings.as_ref());
+    }
+
+    async fn shut_down(&self) {
+        self.save_before_exit().await;
+    }
+
+    fn console(&self) -> Option<Arc<dyn ConsolePlugin>> {
+        Some(Arc::new(self.clone()))
+    }
+}
+
+/// Returns the first container that provides `name`, itself or through the closest wildcard.
+async fn find_container(builder: TableBuilderHandle, name: Name) -> Option<String> {
+    let wildcards = name.parent().into_iter().flat_map(|it| it.ancestors());
+    let wildcards = wildcards.filter_map(|ancestor| ancestor.wildcard_child());
+    let owners: Vec<Name> = std::iter::once(name).chain(wildcards).collect();
+    for owner in owners {
+        let rows = builder.explain(owner).await?;
+        let mut served = rows.iter().filter(|row| row.hidden.is_none());
+        if let Some(container) = served.find_map(|row| container_name(&row.source)) {
+            return Some(container);
+        }
+    }
+    None
+}
+
+fn container_name(source: &RecordSource) -> Option<String> {
+    match source {
+        RecordSource::Container { name, .. } | RecordSource::Service { name, .. } => {
+            Some(name.to_string())
+        }
+        RecordSource::Remote { caption, .. } => {
+            let caption = &*caption.0;
+            Some(
+                caption
+                    .strip_prefix("container ")
+                    .unwrap_or(caption)
+                    .to_owned(),
+            )
+        }
+        _ => None,
+    }
+}
