@@ -12,6 +12,7 @@ mod events;
 mod explain;
 pub(crate) mod fixture;
 pub(crate) mod lists;
+mod openapi;
 mod pages;
 mod proxy;
 mod records;

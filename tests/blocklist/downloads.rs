@@ -64,7 +64,10 @@ fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyho
 #[test]
 fn a_silent_server_does_not_hold_up_other_lists() -> anyhow::Result<()> {
     let (lists, silent) = (list_server()?, TcpListener::bind("127.0.0.1:0")?);
-    let waiting = format!("blocklist http://{}/ads.txt", silent.local_addr()?);
+    // More lists wait than are read at a time.
+    let address = silent.local_addr()?;
+    let urls = (0..30).map(|number| format!("http://{address}/{number}.txt"));
+    let waiting = format!("blocklist {}", Vec::from_iter(urls).join(" "));
     let site = FilteringServer::start(&waiting, &[])?;
     let _connection = silent.accept()?;
     site.reload(&format!("{waiting} {}", lists.url("ads.txt")))?;

@@ -38,7 +38,7 @@ const HOSTS: &str = "192.0.2.1 first.example.org
 192.0.2 bad.example.org
 ";
 
-fn start(upstreams: &[ScriptedUpstream; 2]) -> anyhow::Result<TestServer> {
+pub(super) fn start(upstreams: &[ScriptedUpstream; 2]) -> anyhow::Result<TestServer> {
     let [first, second] = upstreams.each_ref().map(|it| it.addr().to_string());
     let corefile = COREFILE
         .replace("@first", &first)

@@ -41,6 +41,17 @@ impl OpenApiDocument {
                 .validate(schema, value)
                 .with_context(|| reference.to_owned());
         }
+        if let Some(alternatives) = schema["anyOf"]
+            .as_array()
+            .or_else(|| schema["oneOf"].as_array())
+        {
+            let errors: Vec<_> = alternatives
+                .iter()
+                .filter_map(|it| self.validate(it, value).err())
+                .collect();
+            ensure!(errors.len() < alternatives.len(), "{errors:?}");
+            return Ok(());
+        }
         let types = match &schema["type"] {
             Value::Array(types) => types.clone(),
             one => vec![one.clone()],
@@ -59,6 +70,9 @@ impl OpenApiDocument {
         ensure!(is_it, "{value} is none of {types:?}");
         if let Some(known) = schema["enum"].as_array() {
             ensure!(known.contains(value), "{value} is none of {known:?}");
+        }
+        if let Some(constant) = schema.get("const") {
+            ensure!(constant == value, "{value} is not {constant}");
         }
         match value {
             Value::Array(items) => {

@@ -9,8 +9,9 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use hickory_proto::rr::{Name, RData, RecordType};
 use hickory_proto::serialize::binary::BinEncodable as _;
+use portolan_runtime::clock::unix_time;
 use portolan_testkit::client::DnsClient;
-use portolan_tsig::{TsigAlgorithm, TsigExchange, TsigKey, unix_seconds};
+use portolan_tsig::{TsigAlgorithm, TsigExchange, TsigKey};
 
 use super::fixture::SECRET;
 
@@ -199,7 +200,7 @@ pub(crate) fn send_bytes(
     let mut response = client.exchange(&message)?.context("no response")?;
     ensure!(response.get(..2) == message.get(..2), "another message ID");
     if let Some(mut exchange) = exchange {
-        let verified = exchange.verify(&mut response, unix_seconds());
+        let verified = exchange.verify(&mut response, unix_time().as_secs());
         verified.with_context(|| format!("response {response:02x?}"))?;
     }
     let response = Message::from_vec(&response)?;
@@ -213,7 +214,7 @@ pub(crate) fn send_bytes(
 pub(crate) fn sign(message: &mut Vec<u8>, key: &str) -> anyhow::Result<TsigExchange> {
     let name = key.parse().map_err(|_| anyhow!("not a name: {key}"))?;
     let key = TsigKey::new(name, TsigAlgorithm::Sha256, &STANDARD.decode(SECRET)?);
-    Ok(TsigExchange::begin(&key, message, unix_seconds()))
+    Ok(TsigExchange::begin(&key, message, unix_time().as_secs()))
 }
 
 /// Parses a mnemonic such as `A`, or the generic form `TYPE49`.

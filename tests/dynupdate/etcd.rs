@@ -9,10 +9,10 @@ use std::thread;
 
 use anyhow::{anyhow, ensure};
 use hickory_proto::op::ResponseCode;
+use portolan_runtime::clock::unix_time;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::program::require;
 use portolan_testkit::wait::eventually;
-use portolan_tsig::unix_seconds;
 
 use super::client::{Update, UpdateReply};
 use super::fixture::{ALLOW_ADMIN, SEED, UpdateServer, ZONE, await_values, corefile};
@@ -28,7 +28,7 @@ const STORE_FAILED: &str = "dynupdate_store_failed";
 fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let hosts = [start_host(&etcd)?, start_host(&etcd)?];
-    let start = unix_seconds();
+    let start = unix_time().as_secs();
     for round in 0..20 {
         let (name, barrier) = (format!("claimed{round}"), Barrier::new(2));
         let claim = |host: usize| {

@@ -3,9 +3,9 @@
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
+use portolan_runtime::clock::unix_time;
 use portolan_testkit::client::Query;
 use portolan_testkit::program::require;
-use portolan_tsig::unix_seconds;
 
 use super::client::{Update, sign};
 use super::fixture::{ALLOW_ADMIN, SEED, UpdateServer, ZONE, absolute, corefile, run_updater};
@@ -121,7 +121,7 @@ fn a_signed_query_right_after_the_reply_gets_the_record_signed() -> anyhow::Resu
         let mut query = Query::new(&absolute("host"), RecordType::A).encode()?;
         let mut exchange = sign(&mut query, "admin")?;
         let mut response = server.udp().exchange(&query)?.context("no response")?;
-        exchange.verify(&mut response, unix_seconds())?;
+        exchange.verify(&mut response, unix_time().as_secs())?;
         let answers = Message::from_vec(&response)?.answers;
         let found = Vec::from_iter(answers.iter().map(|record| record.data.to_string()));
         ensure!(found == [address.as_str()], "{found:?}");

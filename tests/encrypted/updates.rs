@@ -5,9 +5,9 @@ use std::io::{Read as _, Write as _};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, ResponseCode};
+use portolan_runtime::clock::unix_time;
 use portolan_testkit::program::require;
 use portolan_testkit::tls::TestAuthority;
-use portolan_tsig::unix_seconds;
 use tokio::runtime::Runtime;
 
 use super::fixture::{EncryptedFixture, NAME, TLS};
@@ -44,7 +44,7 @@ fn a_large_update_is_applied_and_logged_on_each_transport() -> anyhow::Result<()
         let mut exchange = sign(&mut message, "admin")?;
         let mut response = send(&fixture, &message).context(proto)?;
         exchange
-            .verify(&mut response, unix_seconds())
+            .verify(&mut response, unix_time().as_secs())
             .context(proto)?;
         let rcode = Message::from_vec(&response)?.metadata.response_code;
         ensure!(rcode == ResponseCode::NoError, "{proto}: {rcode:?}");

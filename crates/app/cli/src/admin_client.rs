@@ -1,18 +1,21 @@
-//! A minimal HTTP client for the admin endpoints of a running server. It is built in so that
+//! The client for the admin endpoints of a running server. It is built in so that
 //! container health checks work in images without a shell.
 
 mod socket;
 
-use std::io::{Read, Write};
+use std::error::Error as _;
+use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_client::look_up_blocking;
+use hyper::Request;
+use hyper::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST};
+use portolan_client::{ByteStream, HttpError, exchange, look_up_blocking};
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
 
-/// The timeout for each connect, read and write.
+/// The timeout for connecting, and for each read of a health check.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The admin address to use if the configuration specifies none.
@@ -124,17 +127,24 @@ impl AdminApiAddress {
                 let stream = socket::connect(name).map_err(|error| {
                     ServerUnreachableError(format!("cannot connect to {name}: {error}"))
                 })?;
-                stream.set_read_timeout(Some(COMMAND_READ_TIMEOUT))?;
-                stream.set_write_timeout(Some(IO_TIMEOUT))?;
-                http_exchange(stream, name, "localhost", method, path, body)
+                stream.set_nonblocking(true)?;
+                let request = request("localhost", method, path, body)?;
+                send(
+                    || tokio::net::UnixStream::from_std(stream),
+                    name,
+                    request,
+                    COMMAND_READ_TIMEOUT,
+                )
             }
             Self::Port { address, hint } => {
                 let connected = connect(address);
                 let (stream, socket) = connected.map_err(|error| unreachable(&error, hint))?;
-                stream.set_read_timeout(Some(COMMAND_READ_TIMEOUT))?;
-                stream.set_write_timeout(Some(IO_TIMEOUT))?;
-                let socket = socket.to_string();
-                http_exchange(stream, &socket, &socket, method, path, body)
+                send_over_tcp(
+                    stream,
+                    socket,
+                    request(&socket.to_string(), method, path, body)?,
+                    COMMAND_READ_TIMEOUT,
+                )
             }
         }
     }
@@ -156,7 +166,12 @@ pub(crate) fn send_request(
         None => configured_endpoint(options),
     };
     let (stream, socket) = connect(&address).map_err(|error| unreachable(&error, &hint))?;
-    request_over_tcp(stream, socket, method, path)
+    send_over_tcp(
+        stream,
+        socket,
+        request(&socket.to_string(), method, path, "")?,
+        IO_TIMEOUT,
+    )
 }
 
 /// Like [`send_request`], but if no address is given and the health endpoint is unreachable, falls
@@ -284,85 +299,93 @@ fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     })
 }
 
-/// Sends a request over an open TCP connection and returns the response body.
-fn request_over_tcp(
-    stream: TcpStream,
-    socket: SocketAddr,
-    method: RouteMethod,
-    path: &str,
-) -> anyhow::Result<String> {
-    stream.set_read_timeout(Some(IO_TIMEOUT))?;
-    stream.set_write_timeout(Some(IO_TIMEOUT))?;
-    let socket = socket.to_string();
-    http_exchange(stream, &socket, &socket, method, path, "")
-}
-
-/// Performs one HTTP/1.0 exchange and returns the body of a 200 response. `server` names the peer
-/// in errors, and `host` is the `Host` header.
-fn http_exchange(
-    mut stream: impl Read + Write,
-    server: &str,
+fn request(
     host: &str,
     method: RouteMethod,
     path: &str,
     body: &str,
+) -> anyhow::Result<Request<String>> {
+    let mut request = Request::builder()
+        .method(method.as_str())
+        .uri(path)
+        .header(HOST, host)
+        .header(CONNECTION, "close");
+    if method != RouteMethod::Get {
+        request = request.header(CONTENT_LENGTH, body.len());
+    }
+    if !body.is_empty() {
+        request = request.header(CONTENT_TYPE, "application/json");
+    }
+    Ok(request.body(body.to_owned())?)
+}
+
+fn send_over_tcp(
+    stream: TcpStream,
+    socket: SocketAddr,
+    request: Request<String>,
+    timeout: Duration,
 ) -> anyhow::Result<String> {
-    let fields = match (method, body.len()) {
-        (RouteMethod::Get, _) => String::new(),
-        (_, 0) => "Content-Length: 0\r\n".to_owned(),
-        (_, length) => format!("Content-Type: application/json\r\nContent-Length: {length}\r\n"),
-    };
-    let method = method.as_str();
-    let request = format!(
-        "{method} {path} HTTP/1.0\r\nHost: {host}\r\n{fields}Connection: close\r\n\r\n{body}"
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut answer = Vec::new();
-    stream
-        .take(u64::try_from(MAX_RESPONSE_SIZE)?)
-        .read_to_end(&mut answer)
-        .with_context(|| format!("no answer from {server}"))?;
+    stream.set_nonblocking(true)?;
+    send(
+        || tokio::net::TcpStream::from_std(stream),
+        &socket.to_string(),
+        request,
+        timeout,
+    )
+}
+
+/// Sends a request and returns the body of a 200 response. `server` names the peer in errors.
+fn send<S: ByteStream + 'static>(
+    stream: impl FnOnce() -> io::Result<S>,
+    server: &str,
+    request: Request<String>,
+    timeout: Duration,
+) -> anyhow::Result<String> {
+    let path = request.uri().path().to_owned();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let response =
+        runtime.block_on(async { exchange(stream()?, request, MAX_RESPONSE_SIZE, timeout).await });
+    let response = response.map_err(|error| {
+        let context = match &error {
+            HttpError::Http(error) if error.is_parse() => {
+                format!("unexpected response from {server}")
+            }
+            HttpError::Http(error) if error.source().is_some() => {
+                format!("the response from {server} is incomplete")
+            }
+            _ => format!("no answer from {server}"),
+        };
+        anyhow::Error::new(error).context(context)
+    })?;
     anyhow::ensure!(
-        answer.len() < MAX_RESPONSE_SIZE,
+        response.body().len() < MAX_RESPONSE_SIZE,
         "the response from {server} is too long"
     );
-    let answer = String::from_utf8_lossy(&answer);
-    let status = answer.lines().next().unwrap_or_default();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
-    // A zone file that is cut off would still look valid.
-    anyhow::ensure!(
-        content_length(head).is_none_or(|length| body.len() >= length),
-        "the response from {server} is incomplete"
-    );
+    let (status, body) = (response.status(), String::from_utf8_lossy(response.body()));
     let is_about_records = ["/api/v1/records/", "/api/v1/zones/"]
         .iter()
         .any(|prefix| path.starts_with(prefix));
-    match status.split(' ').nth(1) {
-        Some("200") => Ok(body.to_owned()),
+    match status.as_u16() {
+        200 => Ok(body.into_owned()),
         // The body says what is wrong with the request.
-        Some("400" | "409" | "507") if !body.is_empty() => {
+        400 | 409 | 507 if !body.is_empty() => {
             anyhow::bail!("{}", error_detail(body.trim_end()))
         }
-        Some("401" | "403" | "421" | "429") if !body.is_empty() => Err(RequestRefusedError {
+        401 | 403 | 421 | 429 if !body.is_empty() => Err(RequestRefusedError {
             server: server.to_owned(),
             detail: error_detail(body.trim_end()),
         }
         .into()),
-        Some("404" | "412" | "413" | "500") if is_about_records && !body.is_empty() => {
+        404 | 412 | 413 | 500 if is_about_records && !body.is_empty() => {
             anyhow::bail!("{}", error_detail(body.trim_end()))
         }
-        Some("503") if path.starts_with("/api/") && !body.is_empty() => {
+        503 if path.starts_with("/api/") && !body.is_empty() => {
             anyhow::bail!("{}", error_detail(body.trim_end()))
         }
-        _ => anyhow::bail!("unexpected response from {server}: {status:?}"),
+        _ => anyhow::bail!("unexpected response from {server}: {status}"),
     }
-}
-
-/// Returns the value of `Content-Length` in the head of a response.
-fn content_length(head: &str) -> Option<usize> {
-    let mut fields = head.lines().filter_map(|line| line.split_once(':'));
-    let (_, value) = fields.find(|(name, _)| name.eq_ignore_ascii_case("content-length"))?;
-    value.trim().parse().ok()
 }
 
 /// Extracts the human-readable message from a JSON error body. Any other body is returned

@@ -5,11 +5,11 @@ use std::time::Duration;
 use portolan_clients::ClientSettings;
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::position::Located;
+use portolan_telemetry::errors::LogLevel;
 use portolan_wan::directive::WanAddressConfig;
 
 use crate::directive::ServerBlock;
 use crate::directive::console::ConsoleSettings;
-use crate::directive::errors::ConfiguredLogLevel;
 use crate::directive::reload::ReloadSettings;
 use crate::plugin::DirectiveEffects;
 
@@ -32,7 +32,7 @@ pub struct ValidatedConfig {
     /// The address of the `/version` endpoint, from `COREDNS_VERSION_PORT`. Default `:8081`.
     pub version: ListenAddress,
     /// The least severe level that is logged, from `EXTERNAL_DNS_LOG_LEVEL`.
-    pub log_level: Option<ConfiguredLogLevel>,
+    pub log_level: Option<LogLevel>,
     /// The time limit for a graceful shutdown, from `EXTERNAL_DNS_SHUTDOWN_TIMEOUT`.
     pub shutdown_timeout: Option<Duration>,
     /// The hexadecimal SHA-512 of all words after expanding imports and variables. Comments and

@@ -11,9 +11,9 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::{ArcSwap, Guard};
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::wall_time;
 use portolan_server::RuntimeServerBlock;
 use portolan_table::TableLayerId;
-use portolan_table::change_history::now;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -55,7 +55,7 @@ impl ActiveConfig {
         self.layout.store(Arc::new(ActiveConfigSnapshot {
             blocks,
             sources,
-            loaded: Some(now()),
+            loaded: Some(wall_time()),
             host,
         }));
         self.replaced.notify_one();

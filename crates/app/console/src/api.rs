@@ -1,11 +1,13 @@
 //! The JSON types of the API. Fields are only ever added.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::status::problems::item::ServerProblemItem;
 
 /// The explanation of a query's answer, as returned by the API and `portolan explain`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Explanation")]
 pub struct QueryExplanation {
     /// The query that is explained.
     pub question: ExplainedQuery,
@@ -41,7 +43,8 @@ pub struct QueryExplanation {
 }
 
 /// The rule of a `blocklist` directive that decides about a query, or that a pause suspends.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Blocking")]
 pub struct BlockingDetails {
     /// The name of the list; `None` if the rule is not from a list.
     pub list: Option<String>,
@@ -59,7 +62,8 @@ pub struct BlockingDetails {
 }
 
 /// The description of a name's state at one publisher, for the output of `portolan explain`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Publication")]
 pub struct NamePublishExplanation {
     /// The name of the publisher.
     pub publisher: String,
@@ -72,7 +76,8 @@ pub struct NamePublishExplanation {
 }
 
 /// The query that an explanation is about.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct ExplainedQuery {
     /// The queried name.
     pub name: String,
@@ -86,7 +91,8 @@ pub struct ExplainedQuery {
 }
 
 /// A secondary cause or a hint in an explanation, such as a similar name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Near")]
 pub struct SecondaryAnswerCause {
     /// The stable identifier of the cause.
     pub cause: String,
@@ -97,12 +103,14 @@ pub struct SecondaryAnswerCause {
 }
 
 /// The result of one directive in the explanation of a query.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Step")]
 pub struct ExplanationStep {
     /// The name of the directive.
     pub step: String,
     /// The effect of the directive on the query: `answers`, `passes`, `decides`, `skipped` or
     /// `not_reached`.
+    #[schemars(extend("enum" = ["answers", "passes", "decides", "skipped", "not_reached"]))]
     pub result: String,
     /// A human-readable description of what the directive did with the query.
     pub text: String,
@@ -113,7 +121,8 @@ pub struct ExplanationStep {
 }
 
 /// One record with its source and state, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Row")]
 pub struct RecordItem {
     /// The record's name.
     pub name: String,
@@ -127,6 +136,7 @@ pub struct RecordItem {
     /// The directive that provides the record.
     pub stage: String,
     /// Whether queries are answered with the record: `served` if so, otherwise `hidden`.
+    #[schemars(extend("enum" = ["served", "hidden"]))]
     pub state: String,
     /// The identifier of the reason why the record is hidden, if it is.
     pub reason: Option<String>,
@@ -135,10 +145,12 @@ pub struct RecordItem {
 }
 
 /// The source of a record, such as a container, a line of a file or a zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Owner")]
 pub struct RecordProvenance {
     /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`,
     /// `zone`, `etcd`, `dynamic` or `config`.
+    #[schemars(extend("enum" = ["container", "service", "hosts", "traefik", "pool", "config", "kubernetes", "etcd", "zone", "dynamic"]))]
     pub kind: String,
     /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -168,13 +180,15 @@ pub struct RecordProvenance {
 }
 
 /// The addition or removal of a name, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Change")]
 pub struct NameChangeItem {
     /// A number that increases with each change.
     pub id: u64,
     /// The time of the change, in UTC.
     pub time: String,
     /// The kind of change: `came` if the name was added, `went` if it was removed.
+    #[schemars(extend("enum" = ["came", "went"]))]
     pub change: String,
     /// The name that was added or removed.
     pub name: String,
@@ -183,15 +197,18 @@ pub struct NameChangeItem {
 }
 
 /// An upstream server and its health, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Upstream")]
 pub struct UpstreamItem {
     /// Address and port.
     pub address: String,
     /// The protocol used to query it: `udp`, `tls` or `https`.
+    #[schemars(extend("enum" = ["udp", "tls", "https"]))]
     pub via: String,
     /// The file and line of the first `forward` directive that uses the upstream.
     pub written: Option<String>,
     /// The upstream's health: `good`, `suspect`, `failing` or `down`.
+    #[schemars(extend("enum" = ["good", "suspect", "failing", "down"]))]
     pub state: String,
     /// The round-trip time in milliseconds; `None` if the upstream has not been queried.
     pub round_trip_ms: Option<f64>,
@@ -204,14 +221,17 @@ pub struct UpstreamItem {
 }
 
 /// A source of names, such as a Docker engine, a file or the configuration, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Source")]
 pub struct RecordSourceItem {
     /// The kind of source: `docker`, `hosts`, `traefik`, `kubernetes`, `config` or `zone`.
+    #[schemars(extend("enum" = ["docker", "hosts", "traefik", "config", "zone", "kubernetes", "etcd"]))]
     pub kind: String,
     /// URL of the engine, path of the file, or name of the zone.
     pub name: String,
     /// The source's state: `connected` or `away` (unreachable) for a Docker engine, `read` for a
     /// file, and `read` or `away` (unavailable) for a zone.
+    #[schemars(extend("enum" = ["connected", "away", "read"]))]
     pub state: String,
     /// The number of names that the source provides.
     pub names: usize,

@@ -5,7 +5,8 @@ pub mod selection;
 use std::time::Duration;
 
 use portolan_clients::ClientSummary;
-use portolan_table::change_history::now;
+use portolan_runtime::clock::wall_time;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Console;
@@ -17,12 +18,14 @@ use crate::text::columns::table;
 use crate::text::format_timestamp;
 
 /// A client with its addresses, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Client")]
 pub struct ClientItem {
     /// The client's name, if it has one.
     pub name: Option<String>,
     /// The origin of the name: `configuration`, `container`, `local_ptr`, `host`, `same_mac` or
     /// `upstream_ptr`.
+    #[schemars(extend("enum" = ["configuration", "container", "local_ptr", "host", "same_mac", "upstream_ptr", null]))]
     pub source: Option<String>,
     /// The MAC address, if it is known.
     pub mac: Option<String>,
@@ -75,7 +78,7 @@ impl ClientListParams {
 
 impl ClientItem {
     fn new(summary: &ClientSummary) -> Self {
-        let last_query = summary.idle.and_then(|idle| now().checked_sub(idle));
+        let last_query = summary.idle.and_then(|idle| wall_time().checked_sub(idle));
         Self {
             name: summary.name.map(|name| name.to_string()),
             source: summary.source.map(|source| source.as_str().to_owned()),

@@ -22,7 +22,7 @@ use serde::Serialize;
 use self::error::RequestError;
 use crate::Console;
 use crate::clients::ClientListParams;
-use crate::page::{HEALTHY_ICON, OPENAPI, SCRIPT, STYLE, UNHEALTHY_ICON};
+use crate::page::{HEALTHY_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 use crate::status::wan;
 
 impl Console {
@@ -62,7 +62,9 @@ impl Console {
             respond(ClientListParams::parse(&request.query).and_then(|it| console.clients(&it)))
         });
         vec![
-            asset("/api/v1/openapi.json", "application/json", OPENAPI),
+            get("/api/v1/openapi.json", self, async |console, _| {
+                AdminResponse::Json(console.openapi_document().to_string())
+            }),
             get("/api/v1/status", self, async |console, request| {
                 respond(match parameters::expect_none(&request.query) {
                     Ok(()) => Ok(console.status().await),

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `http` | Routes, query parameters, pagination, the event stream and access control |
 //! | `api` | The JSON types that several endpoints share |
+//! | `openapi` | The description of the API, derived from its types |
 //! | `active` | The active configuration, which the daemon replaces on each reload |
 //! | `explain` | How a query is answered and why: facts, diagnosis and steps |
 //! | `clients` | The list of clients |
@@ -25,6 +26,7 @@ pub mod api;
 pub mod clients;
 pub mod explain;
 pub mod http;
+mod openapi;
 pub mod page;
 mod plugin;
 pub mod records;
@@ -39,13 +41,12 @@ use std::time::SystemTime;
 use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
 use portolan_pool::PoolRegistry;
+use portolan_runtime::Tasks;
 use portolan_server::Server;
 use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::active::block::ActiveServerBlock;
 pub use self::active::inspector::{
@@ -61,6 +62,7 @@ pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path, flush_route};
 pub use self::http::list::ListPage;
 pub use self::http::url::escaped;
+pub use self::openapi::Operation;
 pub use self::plugin::{
     BoxFuture, ConsolePlugin, ExplainContext, PageLink, PluginStates, RecordControls,
 };
@@ -109,20 +111,18 @@ pub struct ConsoleHandles {
     pub started: SystemTime,
     /// Replaces each secret of the configuration in a text with a placeholder.
     pub redact: fn(&str) -> String,
-    /// Tracks the console's background tasks and event streams.
-    pub tasks: TaskTracker,
-    /// Cancels the console's tasks at shutdown.
-    pub stop: CancellationToken,
+    /// The console's background tasks and event streams.
+    pub tasks: Tasks,
 }
 
 impl Console {
     /// Creates the console, and spawns the tasks that sample traffic and report unreachable names.
     pub fn new(handles: ConsoleHandles) -> Self {
         let handles = Arc::new(handles);
-        let (tasks, stop) = (&handles.tasks, &handles.stop);
-        tasks.spawn(handles.traffic.clone().run(stop.clone()));
+        let tasks = &handles.tasks;
+        tasks.spawn_to_end(handles.traffic.clone().run(tasks.token().clone()));
         let check = records::unreachable::run(Arc::clone(&handles));
-        tasks.spawn(stop.clone().run_until_cancelled_owned(check));
+        tasks.spawn(check);
         Self(handles)
     }
 

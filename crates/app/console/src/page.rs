@@ -24,9 +24,6 @@ pub(crate) const STYLE: &str = include_str!("../assets/style.css");
 /// The script that keeps an open page up to date.
 pub(crate) const SCRIPT: &str = include_str!("../assets/live.js");
 
-/// The `OpenAPI` description of the API.
-pub(crate) const OPENAPI: &str = include_str!("../assets/openapi.json");
-
 /// The SVG icon for a healthy server.
 pub(crate) const HEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
                         fill=\"#0a5674\" d=\"M0-12 2-2 12 0 2 2 0 12-2 2-12 0-2-2z\"/></svg>";

@@ -10,7 +10,6 @@ use portolan_server::{QueryTrace, QueryTraceRequest};
 use portolan_telemetry::admin::{AdminRequest, AdminRoute, ServerSentEvent};
 use tokio::sync::mpsc;
 
-use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::api::{QueryExplanation, RecordItem, RecordSourceItem};
@@ -18,6 +17,7 @@ use crate::explain::facts::collect::CollectedQueryFacts;
 use crate::http::error::RequestError;
 use crate::records::filter::RecordPageBuilder;
 use crate::status::summary::ServerStatus;
+use crate::{Console, Operation};
 
 /// A boxed future that can be sent to another thread.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -27,6 +27,11 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub trait ConsolePlugin: Send + Sync {
     /// Returns the routes of the plugin's pages and of its API.
     fn routes(&self, _console: &Console) -> Vec<AdminRoute> {
+        Vec::new()
+    }
+
+    /// Describes the routes of the API for `openapi.json`.
+    fn operations(&self) -> Vec<Operation> {
         Vec::new()
     }
 

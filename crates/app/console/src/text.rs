@@ -8,7 +8,7 @@ pub(crate) mod terminal;
 use std::time::{Duration, SystemTime};
 
 use portolan_proto::Name;
-use portolan_table::change_history::now;
+use portolan_runtime::clock::wall_time;
 use portolan_table::is_reverse;
 
 use crate::api::{RecordItem, RecordProvenance};
@@ -63,7 +63,7 @@ pub fn format_timestamp(time: SystemTime) -> String {
 
 /// Returns the time elapsed since `time`, or zero if it is in the future.
 pub fn elapsed_since(time: SystemTime) -> Duration {
-    now().duration_since(time).unwrap_or_default()
+    wall_time().duration_since(time).unwrap_or_default()
 }
 
 /// Returns whether `name` is a forward name, that is, neither the root nor a reverse name.

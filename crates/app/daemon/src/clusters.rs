@@ -14,10 +14,9 @@ use anyhow::Context as _;
 use portolan_cluster as cluster;
 use portolan_config::{DockerClusterSettings, ServerBlock};
 use portolan_corefile::location::ConfigLocation;
-use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_runtime::Tasks;
+use portolan_telemetry::readiness::Readiness;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// A running cluster member and the configuration that it was requested with.
 #[derive(Clone, Debug)]
@@ -167,14 +166,14 @@ pub(crate) async fn wait_for_failure(running: &[RunningClusterMember]) {
 pub(crate) fn gate_readiness(
     next: &[RunningClusterMember],
     before: &[RunningClusterMember],
-    readiness: &ReadinessGate,
-    stop: &CancellationToken,
+    readiness: &Readiness,
+    tasks: &Tasks,
 ) {
     for running in next.iter().filter(|running| !running.is_among(before)) {
         let settled = running.cluster.settled();
         // Losing contact with peers later does not affect readiness.
         let always = watch::channel(true).1;
-        readiness.hold(PLUGIN, &settled, always, stop.clone());
+        readiness.hold(PLUGIN, &settled, always, tasks);
     }
 }
 
@@ -183,14 +182,14 @@ pub(crate) fn gate_readiness(
 pub(crate) fn hand_over(
     before: Vec<RunningClusterMember>,
     next: &[RunningClusterMember],
-    tasks: &TaskTracker,
+    tasks: &Tasks,
 ) {
     for running in next {
         running.cluster.reconfigure(running.settings.clone());
     }
     for running in before {
         if !running.is_among(next) {
-            tasks.spawn(async move { running.cluster.leave().await });
+            tasks.spawn_to_end(async move { running.cluster.leave().await });
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_console::{Console, ConsoleHandles, TrafficHistory};
-use portolan_table::change_history::now;
+use portolan_runtime::clock::wall_time;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 
@@ -29,9 +29,8 @@ pub(crate) fn start(
         metrics: metrics.clone(),
         traffic: TrafficHistory::new(&services.server_families, &services.unexported_families),
         version: crate::version::VERSION,
-        started: now(),
+        started: wall_time(),
         redact: crate::load::redact,
         tasks: services.tasks.clone(),
-        stop: services.stop.clone(),
     })
 }

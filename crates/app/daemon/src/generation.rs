@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::ValidatedConfig;
+use portolan_runtime::Tasks;
 use portolan_target::WanDiscoverySettings;
 use portolan_telemetry::errors::QueryErrorLogger;
 use tokio::time::{Instant, timeout_at};
-use tokio_util::sync::CancellationToken;
 
 use self::build::ConfigGenerationBuilder;
 pub(crate) use self::next::ListenPlan;
@@ -34,8 +34,8 @@ const FILE_LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct ConfigGeneration {
     /// The record sources, cluster members and caches that may be reused after the next reload.
     retained: StateKeptAcrossReloads,
-    /// Cancels the tasks that belong only to this configuration and do not survive a reload.
-    stop: CancellationToken,
+    /// The tasks that belong only to this configuration and do not survive a reload.
+    tasks: Tasks,
     /// The time to keep serving after the shutdown signal.
     pub(crate) lameduck: Duration,
     /// The reporters of the `errors` directives. The error counts that they have not logged yet are
@@ -49,7 +49,7 @@ impl ConfigGeneration {
     pub(crate) fn empty() -> Self {
         Self {
             retained: StateKeptAcrossReloads::default(),
-            stop: CancellationToken::new(),
+            tasks: Tasks::default(),
             lameduck: Duration::ZERO,
             reporters: Vec::new(),
         }
@@ -69,7 +69,7 @@ impl ConfigGeneration {
         services: &mut SharedServices,
         load_timeout: Duration,
     ) -> anyhow::Result<PendingConfigGeneration> {
-        let mut next = PendingConfigGeneration::new(&services.stop);
+        let mut next = PendingConfigGeneration::new(&services.tasks);
         services.plugins.begin();
         match self.build(config, &mut next, services, load_timeout).await {
             Ok(()) => Ok(next),
@@ -121,7 +121,7 @@ impl ConfigGeneration {
         let PendingConfigGeneration {
             retained,
             identities,
-            stop,
+            tasks,
             activated,
             plan: _,
             startups: _,
@@ -145,14 +145,14 @@ impl ConfigGeneration {
         }
         clusters::hand_over(before.clusters, &self.retained.clusters, &services.tasks);
         services.clusters.replace(&self.retained.clusters);
-        services.plugins.activate(&stop);
+        services.plugins.activate(&tasks);
         commit(services);
         for source in ended {
             source.retire(&services.sources);
         }
-        self.stop.cancel();
+        self.tasks.cancel();
         self.flush_errors();
-        self.stop = stop;
+        self.tasks = tasks;
         activated.cancel();
         services.caches.replace(self.retained.caches.all());
         let sources = self
@@ -162,12 +162,12 @@ impl ConfigGeneration {
             .iter()
             .map(RunningRecordSource::info);
         services.active_config.replace(blocks, sources.collect());
-        clients.start(services, &self.stop);
+        clients.start(services, &self.tasks);
         pools::hand_over(
             self.retained.sources.all(),
             &self.retained.clusters,
             &services.sources,
-            &self.stop,
+            &self.tasks,
         );
         self.configure_public_address(wan.as_ref(), services);
         self.lameduck = lameduck;
@@ -188,7 +188,7 @@ impl ConfigGeneration {
         services: &SharedServices,
     ) {
         let wan = &services.sources.wan;
-        wan.configure(settings, &services.tasks, &services.stop);
+        wan.configure(settings, &services.tasks);
         if settings.is_none() {
             return wan.update_records("", &[]);
         }
@@ -197,9 +197,7 @@ impl ConfigGeneration {
             Arc::clone(&services.active_config.load()),
         );
         let work = wan::track_records(wan.clone(), table, services.sources.builder.clone(), layout);
-        services
-            .tasks
-            .spawn(self.stop.clone().run_until_cancelled_owned(work));
+        self.tasks.spawn(work);
     }
 
     /// Delays readiness until the new sources, zones and cluster members of `next` have loaded.
@@ -209,7 +207,7 @@ impl ConfigGeneration {
         }
         services.zones.gate_readiness(&services.sources.readiness);
         let (next, before) = (&next.retained.clusters, &self.retained.clusters);
-        clusters::gate_readiness(next, before, &services.sources.readiness, &services.stop);
+        clusters::gate_readiness(next, before, &services.sources.readiness, &services.tasks);
     }
 
     /// Stops everything that was started for the prepared configuration `next`, which will not be
@@ -219,7 +217,7 @@ impl ConfigGeneration {
         next: PendingConfigGeneration,
         services: &mut SharedServices,
     ) {
-        next.stop.cancel();
+        next.tasks.cancel();
         services.plugins.discard();
         for source in next.retained.sources.into_vec() {
             source.discard(&services.sources).await;

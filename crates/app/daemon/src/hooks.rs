@@ -8,7 +8,7 @@ use portolan_clients::ClientDirectory;
 use portolan_config as config;
 use portolan_proto::{Flags, Name, Query, Rcode, Rtype, Section, scan_records};
 use portolan_server::{ErrorLog, QueryEvent, QueryLog, Transport};
-use portolan_telemetry::errors::{ConsolidateRule, ErrorLogLevel, QueryErrorLogger, QueryFailure};
+use portolan_telemetry::errors::{ConsolidateRule, QueryErrorLogger, QueryFailure};
 use portolan_telemetry::log::log_query;
 use portolan_telemetry::query_log::{QueryLogEntry, QueryLogFormat, ResponseClass, ResponseType};
 
@@ -71,7 +71,7 @@ impl RuleBasedQueryLogger {
             template: Arc::new(QueryLogFormat::parse(
                 &rule.format.replace("{/view/name}", view.unwrap_or("-")),
             )),
-            classes: classes(rule),
+            classes: rule.classes.iter().copied().collect(),
         });
         Self {
             rules: rules.collect(),
@@ -92,22 +92,6 @@ impl QueryLog for RuleBasedQueryLogger {
             emit(&rule.template, event, response);
         }
     }
-}
-
-/// Returns the response classes that a rule logs. Empty means all.
-fn classes(rule: &config::QueryLoggingRule) -> Vec<ResponseClass> {
-    if rule.classes.contains(&config::ResponseClass::All) {
-        return Vec::new();
-    }
-    rule.classes
-        .iter()
-        .filter_map(|class| match class {
-            config::ResponseClass::All => None,
-            config::ResponseClass::Success => Some(ResponseClass::Success),
-            config::ResponseClass::Denial => Some(ResponseClass::Denial),
-            config::ResponseClass::Error => Some(ResponseClass::Error),
-        })
-        .collect()
 }
 
 /// Classifies the response of an event.
@@ -193,12 +177,7 @@ pub(crate) fn reporter(directive: &config::ErrorLogSettings) -> QueryErrorLogger
             period: rule.period,
             // The pattern was already validated when the configuration was loaded.
             pattern: portolan_expression::compile_regex(&rule.pattern).ok()?,
-            level: match rule.level {
-                config::ConfiguredLogLevel::Error => ErrorLogLevel::Error,
-                config::ConfiguredLogLevel::Warning => ErrorLogLevel::Warning,
-                config::ConfiguredLogLevel::Info => ErrorLogLevel::Info,
-                config::ConfiguredLogLevel::Debug => ErrorLogLevel::Debug,
-            },
+            level: rule.level,
             show_first: rule.show_first,
         })
     });

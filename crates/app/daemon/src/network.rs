@@ -12,12 +12,12 @@ use ipnet::IpNet;
 use portolan_config::ValidatedConfig;
 use portolan_docker::{HostIps, LostAddressTracker};
 use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
+use portolan_runtime::Tasks;
+use portolan_runtime::clock::now;
 use portolan_server::bind::BindTarget;
 use portolan_server::{HostNetworks, bind};
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio::time::MissedTickBehavior;
 
 /// A handle to the current addresses and networks of this host. Clones share their state.
 #[derive(Clone, Debug)]
@@ -39,8 +39,8 @@ pub(crate) struct NetworkMonitor {
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NetworkMonitor {
-    /// Reads the network state, and spawns a task that polls it until `stop` is cancelled.
-    pub(crate) fn spawn(tasks: &TaskTracker, stop: CancellationToken) -> Self {
+    /// Reads the network state, and spawns a task that polls it until `tasks` are cancelled.
+    pub(crate) fn spawn(tasks: &Tasks) -> Self {
         let (neighbors, networks) = (NeighborNetworks::default(), HostNetworks::default());
         let mut host_ips = HostIps::default();
         host_ips.refresh(now());
@@ -56,7 +56,7 @@ impl NetworkMonitor {
             lost,
             bound,
         };
-        tasks.spawn(stop.run_until_cancelled_owned(async move {
+        tasks.spawn(async move {
             let mut ticks = tokio::time::interval(POLL_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
@@ -71,7 +71,7 @@ impl NetworkMonitor {
                     }
                 }
             }
-        }));
+        });
         network
     }
 
@@ -118,8 +118,4 @@ fn update(neighbors: &NeighborNetworks, networks: &HostNetworks) -> Option<BTree
     let network = |own: &HostInterfaceAddress| IpNet::new(own.address, own.prefix).ok();
     networks.set(interfaces.iter().filter_map(network).collect());
     Some(interfaces.iter().map(|own| own.address).collect())
-}
-
-fn now() -> std::time::Instant {
-    Instant::now().into_std()
 }

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use clap::ValueEnum;
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+pub use portolan_telemetry::log::LogFormat;
 
 /// The flags of the server, which are accepted after any command.
 #[derive(Debug, clap::Args)]
@@ -36,21 +37,12 @@ pub struct ServerOptions {
     /// Print the version and exit
     #[arg(long)]
     pub version: bool,
-    /// Log format
+    /// Log format: one JSON object per line, or plain text as in CoreDNS
     #[arg(
         long = "log-format",
         global = true,
         value_name = "FORMAT",
-        default_value = "json"
+        default_value = "json", value_parser = PossibleValuesParser::new(["json", "text"]).map(|name| if name == "text" { LogFormat::Text } else { LogFormat::Json })
     )]
     pub log_format: LogFormat,
-}
-
-/// The format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// One JSON object per line.
-    Json,
-    /// Plain text, as in CoreDNS.
-    Text,
 }

@@ -15,10 +15,10 @@ use portolan_basic::{
 use portolan_config::ServerBlock;
 use portolan_kubernetes::K8sGatewayQueryStage;
 use portolan_pool::SharedPool;
+use portolan_runtime::Tasks;
 use portolan_server::{NotifyHandler, QueryStage, TransferHandler, TsigPolicy, ViewConditions};
 use portolan_tsig::TsigKeyring;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub(crate) use self::tsig::keys;
 
@@ -59,14 +59,13 @@ pub(crate) struct ZoneServingContext<'a> {
 
 impl ServerBlockPipeline {
     /// Builds the pipeline from a block's directives, merging the `local` names into its zones.
-    /// Background tasks run until `stop` is cancelled.
+    /// Background tasks run until `tasks` are cancelled.
     pub(crate) async fn new(
         block: &ServerBlock,
         counters: &CounterRegistry,
         context: &ZoneServingContext<'_>,
         local: LocalNameSources<'_>,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &Tasks,
     ) -> anyhow::Result<Self> {
         let pools = pool::response_filter(block, &context.pools);
         let layers = local.layers.iter().map(|it| it.layer).collect();
@@ -84,14 +83,13 @@ impl ServerBlockPipeline {
                 pools.clone(),
                 &context.keys,
                 tasks,
-                (context.activated, stop),
+                context.activated,
             )
             .await?;
         let mut handlers = block.basic.install(&DirectiveInstallContext {
             view: block.view_name(),
             counters,
             tasks,
-            stop,
         })?;
         if let Some(pools) = pools {
             handlers.add_listener_response_filter(ResponseFilterPhase::Edit, move |_| {

@@ -16,16 +16,15 @@ use portolan_authority::active_zones::ActiveZones;
 use portolan_clients::ClientDirectory;
 use portolan_config::{Directive, Located};
 use portolan_console::{ActiveCaches, ConsolePlugin};
+use portolan_runtime::Tasks;
 use portolan_state::{MemberRequests, SharedSettings, StateDirectory};
 use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 use prometheus::Registry;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::block::{BlockAdditions, PluginBlock};
 pub use self::running::PluginFactory;
@@ -74,8 +73,8 @@ pub trait Plugin: Sized + 'static {
     }
 
     /// Makes `plan` the active one, just before its blocks receive queries. The plan is empty if no
-    /// block has the directive. `stop` is cancelled when the next one has been activated.
-    fn activate(&mut self, _plan: &mut Self::Plan, _stop: &CancellationToken) {}
+    /// block has the directive. `tasks` are cancelled when the next one has been activated.
+    fn activate(&mut self, _plan: &mut Self::Plan, _tasks: &Tasks) {}
 
     /// Saves what must outlive the process.
     fn shut_down(&self) -> impl Future<Output = ()> {
@@ -108,18 +107,16 @@ pub struct PluginServices {
     pub caches: ActiveCaches,
     /// The monitor of this host's public address.
     pub wan: WanMonitor,
-    /// The gate that delays `/ready`.
-    pub readiness: ReadinessGate,
+    /// The state of `/ready`.
+    pub readiness: Readiness,
     /// The runtime on which queries wait for upstreams.
     pub queries: Handle,
     /// The number of threads that answer queries.
     pub threads: usize,
     /// The memory that the process may use, in bytes.
     pub memory_limit: u64,
-    /// Tracks the background tasks.
-    pub tasks: TaskTracker,
-    /// Cancels the background tasks at shutdown.
-    pub stop: CancellationToken,
+    /// The background tasks.
+    pub tasks: Tasks,
 }
 
 /// The times until which a new configuration waits for its data.

@@ -1,18 +1,18 @@
 //! Activates the pools of a configuration and their cluster voting.
 
+use portolan_runtime::Tasks;
 use portolan_target::{HealthBallot, PeerHealthVotes};
-use tokio_util::sync::CancellationToken;
 
 use crate::clusters::RunningClusterMember;
 use crate::source::{RecordSourceServices, RunningRecordSource};
 
-/// Activates the health-checked address pools among `sources`. Until `stop` is cancelled, they
+/// Activates the health-checked address pools among `sources`. Until `tasks` are cancelled, they
 /// share their health check results with the other members of the first of `clusters`.
 pub(crate) fn hand_over(
     sources: &[RunningRecordSource],
     clusters: &[RunningClusterMember],
     parts: &RecordSourceServices,
-    stop: &CancellationToken,
+    tasks: &Tasks,
 ) {
     let groups: Vec<_> = sources
         .iter()
@@ -28,9 +28,7 @@ pub(crate) fn hand_over(
     match voter {
         Some((ballot, count)) => {
             let work = parts.pools.clone().vote(ballot, count);
-            parts
-                .tasks
-                .spawn(stop.clone().run_until_cancelled_owned(work));
+            tasks.spawn(work);
         }
         None => parts.pools.set_votes(PeerHealthVotes::default()),
     }

@@ -4,7 +4,8 @@ use std::io;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use portolan_server::{BindError, ListenAddr, ListenScheme, Server};
+use portolan_corefile::key::ServerBlockScheme;
+use portolan_server::{BindError, ListenAddr, Server};
 use portolan_telemetry::admin;
 use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 
@@ -33,7 +34,7 @@ pub(crate) fn check<'a>(
         let is_here = |dns: &ListenAddr| {
             let ip = dns.ip.unwrap_or_else(|| Ipv6Addr::UNSPECIFIED.into());
             dns.port != 0
-                && dns.scheme != ListenScheme::Quic
+                && dns.scheme != ServerBlockScheme::Quic
                 && endpoint.overlaps((ip, dns.port).into())
         };
         if listeners.clone().any(is_here) {
@@ -98,7 +99,7 @@ mod tests {
             ip: ip.map(|ip| ip.parse().unwrap()),
             scope: 0,
             port: 8053,
-            scheme: ListenScheme::Dns,
+            scheme: ServerBlockScheme::Dns,
         };
         for (addr, ip, is_free) in [
             (":8053", None, false),

@@ -4,7 +4,7 @@ use std::backtrace::Backtrace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use portolan_config::{ConfiguredLogLevel, LoadedConfig, ValidatedConfig};
+use portolan_config::{LoadedConfig, LogLevel, ValidatedConfig};
 use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::metrics::{BuildInfo, MetricsRegistry};
@@ -12,7 +12,7 @@ use prometheus::IntCounter;
 use tokio::runtime::Builder;
 use tracing::Level;
 
-use crate::options::{LogFormat, ServerOptions};
+use crate::options::ServerOptions;
 use crate::version;
 
 /// Initializes logging from the options and the configuration.
@@ -21,16 +21,13 @@ pub(crate) fn start_log(
     config: &ValidatedConfig,
 ) -> anyhow::Result<LogGuard> {
     Ok(log::init(log::LogConfig {
-        format: match options.log_format {
-            LogFormat::Json => log::LogFormat::Json,
-            LogFormat::Text => log::LogFormat::Text,
-        },
+        format: options.log_format,
         debug: debug(config),
         quiet: options.quiet,
         threshold: match config.log_level {
-            Some(ConfiguredLogLevel::Error) => Some(Level::ERROR),
-            Some(ConfiguredLogLevel::Warning) => Some(Level::WARN),
-            Some(ConfiguredLogLevel::Info | ConfiguredLogLevel::Debug) | None => None,
+            Some(LogLevel::Error) => Some(Level::ERROR),
+            Some(LogLevel::Warning) => Some(Level::WARN),
+            Some(LogLevel::Info | LogLevel::Debug) | None => None,
         },
     })?)
 }
@@ -59,7 +56,7 @@ pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
 
 /// Returns whether the environment or a server block enables debug messages.
 pub(crate) fn debug(config: &ValidatedConfig) -> bool {
-    config.log_level == Some(ConfiguredLogLevel::Debug)
+    config.log_level == Some(LogLevel::Debug)
         || config
             .blocks
             .iter()

@@ -168,7 +168,7 @@ impl Supervisor {
     ) -> anyhow::Result<Self> {
         let stacktrace = Arc::new(AtomicBool::new(false));
         hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
-        let readiness = services.sources.readiness.readiness.clone();
+        let readiness = services.sources.readiness.clone();
         if privilege_drop.is_some() {
             // The ports are opened as root, but stored rules and records are read as the final user.
             services.state_directory.hold();
@@ -519,8 +519,8 @@ impl Supervisor {
         };
         self.generation.leave().await;
         self.generation.flush_errors();
-        self.services.stop.cancel();
-        self.services.tasks.close();
+        self.services.tasks.cancel();
+
         drop(tokio::time::timeout(TASK_SHUTDOWN_TIMEOUT, self.services.tasks.wait()).await);
         code
     }

@@ -12,19 +12,17 @@ use portolan_forward as forward;
 use portolan_health::HealthProber;
 use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
+use portolan_runtime::Tasks;
 use portolan_server::{ClientLimits, InheritedSockets, RefusedClientLog, Server};
 use portolan_state::{MemberRequests, SharedSettings, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordTable, TableBuilder};
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
-use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
 use prometheus::{IntGaugeVec, Registry};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::memory;
 use crate::network::NetworkMonitor;
@@ -81,10 +79,8 @@ pub(crate) struct SharedServices {
     pub(crate) socket_budget: forward::SocketBudget,
     /// The services that load zones and keep them up to date.
     pub(crate) zones: ZoneServices,
-    /// Tracks the background tasks of upstreams, caches and logs.
-    pub(crate) tasks: TaskTracker,
-    /// Cancels the background tasks at shutdown.
-    pub(crate) stop: CancellationToken,
+    /// The background tasks of upstreams, caches and logs.
+    pub(crate) tasks: Tasks,
     /// The allocator of the IDs of record table layers.
     pub(crate) layers: TableLayerIdAllocator,
     /// The services that plugins may use.
@@ -103,14 +99,10 @@ impl SharedServices {
         plugins: &[PluginFactory],
     ) -> anyhow::Result<Self> {
         let registry = metrics.registry();
-        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let tasks = Tasks::default();
         let table = Arc::new(RecordTable::new());
-        let builder = TableBuilderHandle::spawn(
-            TableBuilder::new(Arc::clone(&table)),
-            registry,
-            &tasks,
-            stop.clone(),
-        )?;
+        let builder =
+            TableBuilderHandle::spawn(TableBuilder::new(Arc::clone(&table)), registry, &tasks)?;
         let descriptors = raise_descriptor_limit();
         let memory = memory::limit().unwrap_or(u64::MAX);
         let limits = ClientLimits::within_descriptors(descriptors).within_memory(memory);
@@ -129,10 +121,9 @@ impl SharedServices {
             BUILD_TIME,
             registry,
             &tasks,
-            &stop,
         )?;
         let wan = WanMonitor::new(portolan_docker::host_addresses, registry);
-        let prober = HealthProber::new(descriptors, registry, &tasks, &stop);
+        let prober = HealthProber::new(descriptors, registry, &tasks);
         let pools = PoolRegistry::new(prober.clone(), wan.public());
         pools.register(registry)?;
         let caches = ActiveCaches::default();
@@ -141,10 +132,6 @@ impl SharedServices {
         let settings = SharedSettings::new(state_directory.clone());
         let clients = ClientDirectory::default();
         let member_requests = MemberRequests::default();
-        let readiness = ReadinessGate {
-            readiness: readiness.clone(),
-            tasks: tasks.clone(),
-        };
         let for_plugins = PluginServices {
             registry: registry.clone(),
             table: Arc::clone(&table),
@@ -160,7 +147,6 @@ impl SharedServices {
             threads: cores(),
             memory_limit: memory,
             tasks: tasks.clone(),
-            stop: stop.clone(),
         };
         Ok(Self {
             plugins: RunningPlugins::new(plugins, &for_plugins)?,
@@ -171,15 +157,14 @@ impl SharedServices {
                 prober,
                 pools,
                 has_final_user: watch::Sender::new(false),
-                network: NetworkMonitor::spawn(&tasks, stop.clone()),
-                readiness,
+                network: NetworkMonitor::spawn(&tasks),
+                readiness: readiness.clone(),
                 tasks: tasks.clone(),
-                stop: stop.clone(),
             },
             directives: RecordSourceDirectives::register(registry)?,
             table,
             server: Arc::new(server),
-            certificates: CertificateWatcher::new(registry, &tasks, &stop)?,
+            certificates: CertificateWatcher::new(registry, &tasks)?,
             directive_counters: CounterRegistry::new(registry),
             server_families,
             unexported_families: portolan_server::ServerMetrics::register(&Registry::new())?,
@@ -200,7 +185,6 @@ impl SharedServices {
             socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
             zones,
             tasks,
-            stop,
             layers: TableLayerIdAllocator::default(),
         })
     }

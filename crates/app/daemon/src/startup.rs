@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use portolan_runtime::Tasks;
 use portolan_server::SourceStartupProgress;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::source::RunningRecordSource;
 
@@ -47,7 +46,7 @@ impl AwaitedRecordSources {
     }
 
     /// Returns the block's startup state, and spawns a task that advances it as the sources load.
-    pub(crate) fn track(self, tasks: &TaskTracker, stop: &CancellationToken) -> BlockStartup {
+    pub(crate) fn track(self, tasks: &Tasks) -> BlockStartup {
         let Self {
             began,
             mut loads,
@@ -63,7 +62,7 @@ impl AwaitedRecordSources {
             progress: progress.clone(),
             conditions: loads.iter().chain(&complete).cloned().collect(),
         };
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        tasks.spawn(async move {
             // A source that is late is treated like one that failed.
             drop(timeout_at(began + FIRST_LOAD_TIMEOUT, wait_for_all(&mut loads)).await);
             progress.report();
@@ -73,7 +72,7 @@ impl AwaitedRecordSources {
             };
             drop(timeout_at(began + STARTUP_TIMEOUT, everything).await);
             progress.finish();
-        }));
+        });
         startup
     }
 }
@@ -107,7 +106,7 @@ mod tests {
             complete: vec![watch::channel(true).1],
         };
         for awaited in [AwaitedRecordSources::default(), loaded] {
-            let startup = awaited.track(&TaskTracker::new(), &CancellationToken::new());
+            let startup = awaited.track(&Tasks::default());
             assert!(startup.progress.is_over());
         }
     }
@@ -120,7 +119,7 @@ mod tests {
             loads: vec![loads],
             complete: Vec::new(),
         };
-        let startup = awaited.track(&TaskTracker::new(), &CancellationToken::new());
+        let startup = awaited.track(&Tasks::default());
         startup.finish_if_loaded();
         assert!(startup.progress.is_waiting());
         load.send_replace(true);
@@ -138,7 +137,7 @@ mod tests {
             loads: vec![loads],
             complete: vec![complete],
         };
-        let startup = awaited.track(&TaskTracker::new(), &CancellationToken::new());
+        let startup = awaited.track(&Tasks::default());
         let startup = startup.progress;
         let after = |duration| tokio::time::sleep_until(began + duration);
         let second = Duration::from_secs(1);

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::SystemTime;
 
+use portolan_runtime::clock::wall_time;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::crypto::ring::kx_group;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
@@ -143,16 +143,12 @@ impl ResolvesServerCert for CertificateResolver {
 /// Selects a certificate that covers the name, else one that covers the address, else the first.
 /// Among equals a valid one is preferred, because proxies keep expired certificates from former
 /// issuers.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "rustls asks without telling the time"
-)]
 fn choose(
     stores: &[Arc<CertificateStore>],
     name: Option<&str>,
     address: Option<IpAddr>,
 ) -> Option<Arc<ServerCertificate>> {
-    let now = SystemTime::now();
+    let now = wall_time();
     let certificates = stores.iter().flat_map(|store| store.certificates());
     certificates.min_by_key(|certificate| {
         let has_name = name.is_some_and(|name| certificate.has_name(name));

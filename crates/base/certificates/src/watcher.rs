@@ -10,11 +10,11 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 use portolan_metrics::Metric as _;
 use portolan_problems::ProblemReporter;
+use portolan_runtime::Tasks;
+use portolan_runtime::clock::wall_time;
 use prometheus::{GaugeVec, Registry};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{error, info, warn};
 
 use crate::warning::may_lack_intermediate;
@@ -38,8 +38,7 @@ pub struct CertificateWatcher {
     expiry: GaugeVec,
     /// Ensures that the polling task is started once, when the first certificate store is added.
     start: Once,
-    tasks: TaskTracker,
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 impl CertificateWatcher {
@@ -48,11 +47,7 @@ impl CertificateWatcher {
     /// # Errors
     ///
     /// Fails if the expiry metric is already registered.
-    pub fn new(
-        registry: &Registry,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> prometheus::Result<Arc<Self>> {
+    pub fn new(registry: &Registry, tasks: &Tasks) -> prometheus::Result<Arc<Self>> {
         let name = "portolan_tls_certificate_expiry_seconds";
         let help = "Time until a certificate expires; 0 if it has expired.";
         let expiry = GaugeVec::declare(registry, (name, help, ["name"]))?;
@@ -64,7 +59,6 @@ impl CertificateWatcher {
             expiry,
             start: Once::new(),
             tasks: tasks.clone(),
-            stop: stop.clone(),
         }))
     }
 
@@ -97,8 +91,7 @@ impl CertificateWatcher {
         self.stores.lock().push(Arc::downgrade(&store));
         self.start.call_once(|| {
             let task = Arc::clone(self).run();
-            self.tasks
-                .spawn(self.stop.clone().run_until_cancelled_owned(task));
+            self.tasks.spawn(task);
         });
         Ok(store)
     }
@@ -120,13 +113,12 @@ impl CertificateWatcher {
     }
 
     /// Polls the stores until the task is cancelled.
-    #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
     async fn run(self: Arc<Self>) {
         loop {
             sleep(POLL_INTERVAL).await;
             let watcher = Arc::clone(&self);
             // The panic hook has logged what went wrong.
-            drop(spawn_blocking(move || watcher.poll(SystemTime::now())).await);
+            drop(spawn_blocking(move || watcher.poll(wall_time())).await);
         }
     }
 

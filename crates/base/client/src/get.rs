@@ -1,14 +1,16 @@
-//! One GET request on a connection that the caller has opened, without a task of its own.
+//! One request on a connection that the caller has opened, without a task of its own.
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http_body_util::BodyExt as _;
-use hyper::Request;
 use hyper::client::conn::http1;
 use hyper::header::{CONNECTION, HOST, USER_AGENT};
+use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
@@ -59,29 +61,48 @@ impl GetRequest<'_> {
                 Box::new(connector.connect(name, stream).await?)
             }
         };
-        let (mut sender, connection) = http1::Builder::new()
-            .max_buf_size(MAX_HEAD)
-            .handshake(TokioIo::new(stream))
-            .await?;
-        let exchange = async {
-            let mut response = sender.send_request(request).await?;
-            let mut body = Vec::new();
-            while body.len() < self.max_body
-                && let Some(frame) = response.frame().await
-            {
-                body.extend_from_slice(&frame?.into_data().unwrap_or_default());
-            }
-            body.truncate(self.max_body);
-            Ok((response.status().as_u16(), body))
-        };
-        let drive = async {
-            // A connection error is also reported to `exchange`.
-            drop(connection.await);
-            std::future::pending().await
-        };
-        tokio::select! {
-            result = exchange => result,
-            result = drive => result,
+        let response = exchange(stream, request, self.max_body, Duration::MAX).await?;
+        Ok((response.status().as_u16(), response.into_body()))
+    }
+}
+
+/// Sends one request over `stream`, and returns the response with up to `max_body` bytes of its
+/// body.
+///
+/// # Errors
+///
+/// Fails if the exchange fails, or if the server is silent for `idle_timeout`.
+pub async fn exchange(
+    stream: impl ByteStream + 'static,
+    request: Request<String>,
+    max_body: usize,
+    idle_timeout: Duration,
+) -> Result<Response<Vec<u8>>, HttpError> {
+    let (mut sender, connection) = http1::Builder::new()
+        .max_buf_size(MAX_HEAD)
+        .handshake(TokioIo::new(stream))
+        .await?;
+    let exchange = async {
+        let response = timeout(idle_timeout, sender.send_request(request)).await;
+        let (head, mut frames) = response.map_err(io::Error::from)??.into_parts();
+        let mut body = Vec::new();
+        while body.len() < max_body
+            && let Some(frame) = timeout(idle_timeout, frames.frame())
+                .await
+                .map_err(io::Error::from)?
+        {
+            body.extend_from_slice(&frame?.into_data().unwrap_or_default());
         }
+        body.truncate(max_body);
+        Ok(Response::from_parts(head, body))
+    };
+    let drive = async {
+        // A connection error is also reported to `exchange`.
+        drop(connection.await);
+        std::future::pending().await
+    };
+    tokio::select! {
+        result = exchange => result,
+        result = drive => result,
     }
 }

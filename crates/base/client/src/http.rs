@@ -8,8 +8,7 @@ use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderValue};
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use portolan_runtime::Tasks;
 
 use crate::address::{ByteStream, CONNECT_TIMEOUT, HostPort, ServerEndpoint, handshake};
 use crate::proxy::{HttpProxy, ProxyError};
@@ -22,10 +21,8 @@ pub struct HttpClient {
     proxy: Option<HttpProxy>,
     /// The addresses of the server, or empty if its name has to be looked up.
     resolved: Vec<SocketAddr>,
-    /// Tracks the connection tasks, so that shutdown can wait for them.
-    tracker: TaskTracker,
-    /// Closes the connections at shutdown.
-    cancel: CancellationToken,
+    /// The connection tasks, so that shutdown can wait for them.
+    tasks: Tasks,
 }
 
 /// The error for an HTTP request that got no response or an incomplete one.
@@ -53,14 +50,13 @@ pub enum HttpError {
 }
 
 impl HttpClient {
-    /// Creates a client without connecting. Connections run in `tracker` until `cancel` ends them.
-    pub fn new(address: ServerEndpoint, tracker: &TaskTracker, cancel: &CancellationToken) -> Self {
+    /// Creates a client without connecting. Connections run in `tasks`.
+    pub fn new(address: ServerEndpoint, tasks: &Tasks) -> Self {
         Self {
             address,
             proxy: None,
             resolved: Vec::new(),
-            tracker: tracker.clone(),
-            cancel: cancel.clone(),
+            tasks: tasks.clone(),
         }
     }
 
@@ -103,14 +99,8 @@ impl HttpClient {
         request.headers_mut().insert(HOST, host);
         let stream = Box::pin(self.connect()).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let cancel = self.cancel.clone();
-        self.tracker.spawn(async move {
-            tokio::select! {
-                () = cancel.cancelled() => {}
-                // A connection error is also reported to the reader of the response.
-                _ = connection => {}
-            }
-        });
+        // A connection error is also reported to the reader of the response.
+        self.tasks.spawn(connection);
         Ok(sender.send_request(request).await?)
     }
 
@@ -205,7 +195,7 @@ mod tests {
     }
 
     async fn get_greeting(address: ServerEndpoint) -> Result<String, HttpError> {
-        let client = HttpClient::new(address, &TaskTracker::new(), &CancellationToken::new());
+        let client = HttpClient::new(address, &Tasks::default());
         let request = Request::get("/greeting?to=me").body(String::new())?;
         let response = client.send(request).await?;
         let body = read_body(response.into_body(), 5).await?;

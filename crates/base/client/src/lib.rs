@@ -1,18 +1,17 @@
-//! HTTP and TLS clients, with host name lookups, certificate loading and retry backoff.
+//! HTTP and TLS clients, with host name lookups and certificate loading.
 //!
 //! [`look_up`] resolves every host name that the server itself needs, and [`connect_tcp`] connects
 //! to one of the addresses.
 //!
 //! [`HttpClient`] sends requests to a [`ServerEndpoint`]; [`read_body`] and [`BodyLineReader`] read
 //! responses up to a size limit. [`client_config`] sets up TLS with ring, also for protocols other
-//! than HTTP. [`Backoff`] computes the delay before a retry.
+//! than HTTP.
 //!
 //! The crate knows nothing about the content of requests.
 
 #![forbid(unsafe_code)]
 
 mod address;
-mod backoff;
 mod body;
 mod certificates;
 mod get;
@@ -26,13 +25,12 @@ mod trust;
 mod udp;
 
 pub use address::{ByteStream, HostPort, ServerEndpoint};
-pub use backoff::Backoff;
 pub use body::{BodyLineReader, read_body};
 pub use certificates::{
     CertificateError, CertificateKeyPaths, authorities, client_config, client_config_with,
     parse_authorities, system_authorities,
 };
-pub use get::GetRequest;
+pub use get::{GetRequest, exchange};
 pub use http::{HttpClient, HttpError};
 pub use lookup::{HostAddresses, LookupError, look_up, look_up_at, look_up_blocking};
 pub use proxy::{HttpProxy, ProxyError};

@@ -13,12 +13,11 @@ use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use portolan_runtime::Tasks;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::{Child, Command};
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::destination::{SshDestination, SshDestinationError};
 use crate::HttpError;
@@ -53,10 +52,8 @@ pub struct SshHttpClient {
     /// The arguments that follow [`OPTIONS`].
     arguments: Arc<[String]>,
     connection: Arc<Mutex<Option<SshConnection>>>,
-    /// Tracks the tasks that own the processes, so that shutdown can wait for them.
-    tracker: TaskTracker,
-    /// Kills the processes at shutdown.
-    cancel: CancellationToken,
+    /// The tasks that own the processes, so that shutdown can wait for them.
+    tasks: Tasks,
 }
 
 /// The error for a request over SSH that got no response.
@@ -85,22 +82,16 @@ struct SshConnection {
 }
 
 impl SshHttpClient {
-    /// Creates a client without connecting. Processes run in `tracker` until `cancel` ends them.
+    /// Creates a client without connecting. Processes run in `tasks`.
     ///
     /// The shell of the other host interprets `command`, so it must not contain unchecked input.
-    pub fn new(
-        destination: &SshDestination,
-        command: String,
-        tracker: &TaskTracker,
-        cancel: &CancellationToken,
-    ) -> Self {
+    pub fn new(destination: &SshDestination, command: String, tasks: &Tasks) -> Self {
         let mut arguments = destination.arguments();
         arguments.push(command);
         Self {
             arguments: arguments.into(),
             connection: Arc::default(),
-            tracker: tracker.clone(),
-            cancel: cancel.clone(),
+            tasks: tasks.clone(),
         }
     }
 
@@ -162,8 +153,8 @@ impl SshHttpClient {
         let pipes = TokioIo::new(tokio::io::join(stdout, stdin));
         let (sender, http) = http1::handshake(pipes).await.map_err(HttpError::from)?;
         let (report, failure) = oneshot::channel();
-        let cancel = self.cancel.clone();
-        self.tracker.spawn(async move {
+        let cancel = self.tasks.token().clone();
+        self.tasks.spawn_to_end(async move {
             let run = Box::pin(supervise(&mut child, http, stderr));
             if let Some(Some(error)) = cancel.run_until_cancelled(run).await {
                 // The receiver may be gone if no request was in progress.

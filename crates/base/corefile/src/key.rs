@@ -27,10 +27,10 @@ pub enum ServerBlockScheme {
     /// `dns://`: UDP and TCP.
     #[default]
     Dns,
-    /// `tls://`: DNS over TLS (RFC 7858).
-    Tls,
     /// `https://`: DNS over HTTPS (RFC 8484).
     Https,
+    /// `tls://`: DNS over TLS (RFC 7858).
+    Tls,
     /// `quic://`: DNS over QUIC (RFC 9250).
     Quic,
 }

@@ -4,10 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_runtime::Tasks;
 use prost::Message;
 use tokio::sync::Mutex;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::connection::{Connection, REQUEST_TIMEOUT};
 use crate::error::EtcdError;
@@ -33,8 +32,7 @@ pub struct EtcdClient {
 struct SharedClient {
     settings: Arc<ConnectionSettings>,
     current: Mutex<CurrentConnection>,
-    tracker: TaskTracker,
-    cancel: CancellationToken,
+    tasks: Tasks,
 }
 
 struct CurrentConnection {
@@ -53,21 +51,16 @@ pub struct KeyRead {
 }
 
 impl EtcdClient {
-    /// Creates a client without connecting. Connections run in `tracker` until `cancel` ends them
+    /// Creates a client without connecting. Connections run in `tasks` until that is cancelled
     /// or the last clone is dropped.
-    pub fn new(
-        settings: &ConnectionSettings,
-        tracker: &TaskTracker,
-        cancel: &CancellationToken,
-    ) -> Self {
+    pub fn new(settings: &ConnectionSettings, tasks: &Tasks) -> Self {
         let shared = SharedClient {
             settings: Arc::new(settings.clone()),
             current: Mutex::new(CurrentConnection {
                 connection: None,
                 endpoints: settings.endpoints(),
             }),
-            tracker: tracker.clone(),
-            cancel: cancel.clone(),
+            tasks: tasks.clone(),
         };
         Self {
             shared: Arc::new(shared),
@@ -157,8 +150,7 @@ impl EtcdClient {
         for endpoint in current.endpoints.clone() {
             // Rotating first makes the next caller try another endpoint if this call is cancelled.
             current.endpoints.rotate_left(1);
-            let open =
-                Connection::open(&endpoint, &shared.settings, &shared.tracker, &shared.cancel);
+            let open = Connection::open(&endpoint, &shared.settings, &shared.tasks);
             result = Box::pin(open).await.map(Arc::new);
             if !matches!(result, Err(EtcdError::Unavailable { .. })) {
                 break;

@@ -13,10 +13,10 @@ use hyper::http::uri::PathAndQuery;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use portolan_client::ServerEndpoint;
+use portolan_runtime::Tasks;
 use prost::Message;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 use tonic::client::Grpc;
 use tonic::metadata::AsciiMetadataValue;
@@ -55,12 +55,11 @@ pub(crate) struct Connection {
 struct Http2Service(http2::SendRequest<Body>);
 
 impl Connection {
-    /// Connects and authenticates. The connection runs in `tracker` until `cancel` ends it.
+    /// Connects and authenticates. The connection runs until `tasks` is cancelled.
     pub(crate) async fn open(
         endpoint: &Endpoint,
         settings: &Arc<ConnectionSettings>,
-        tracker: &TaskTracker,
-        cancel: &CancellationToken,
+        tasks: &Tasks,
     ) -> Result<Self, EtcdError> {
         let url = endpoint.to_string();
         let failed = |error: &(dyn std::error::Error + 'static)| EtcdError::Unavailable {
@@ -70,7 +69,10 @@ impl Connection {
         let address = if endpoint.uses_tls {
             // The files are read for each connection, so renewed certificates need no reload.
             let settings = Arc::clone(settings);
-            let config = tracker.spawn_blocking(move || settings.load_tls()).await;
+            let config = tasks
+                .tracker()
+                .spawn_blocking(move || settings.load_tls())
+                .await;
             ServerEndpoint::Tls(endpoint.server.clone(), config.map_err(|it| failed(&it))??)
         } else {
             ServerEndpoint::Tcp(endpoint.server.clone())
@@ -88,9 +90,9 @@ impl Connection {
         let handshake: BoxFuture<'static, _> = Box::pin(builder.handshake(TokioIo::new(stream)));
         let (sender, driver) = handshake.await.map_err(|it| failed(&it))?;
         let driver: BoxFuture<'static, _> = Box::pin(driver);
-        let closed = cancel.child_token();
+        let closed = tasks.token().child_token();
         let stop = closed.clone();
-        tracker.spawn(async move {
+        tasks.spawn_to_end(async move {
             // A connection error is also reported to each request.
             stop.run_until_cancelled(driver).await;
         });

@@ -5,10 +5,11 @@ mod sizes;
 mod tests;
 
 use std::convert::Infallible;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use portolan_client::Backoff;
+use portolan_runtime::Backoff;
+use portolan_runtime::clock::wall_time;
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -137,8 +138,8 @@ impl Mirror {
             }
             {
                 let mut status = self.handle.lock();
-                let since = *status.failing_since.get_or_insert_with(now);
-                if now().duration_since(since).unwrap_or_default() > MAX_RESUMABLE_OUTAGE {
+                let since = *status.failing_since.get_or_insert_with(wall_time);
+                if wall_time().duration_since(since).unwrap_or_default() > MAX_RESUMABLE_OUTAGE {
                     self.position = None;
                 }
                 status.last_error = Some(error);
@@ -354,11 +355,6 @@ async fn read_header(connection: &Connection, key: Vec<u8>) -> Result<(u64, i64)
 
 fn note_contact(handle: &MirrorHandle, connection: &Connection) {
     let mut status = handle.lock();
-    status.last_contact = Some(now());
+    status.last_contact = Some(wall_time());
     status.endpoint = Some(connection.url.clone());
-}
-
-#[expect(clippy::disallowed_methods, reason = "the task reads the clock")]
-fn now() -> SystemTime {
-    SystemTime::now()
 }

@@ -12,9 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::blocking::blocking;
 use crate::mounts::is_stale_mount;
@@ -94,7 +93,7 @@ impl FileMonitor {
                 self.directories.extend(below.iter().cloned());
             }
         }
-        let plan = self.files.observe(listings, clock());
+        let plan = self.files.observe(listings, clock::now());
         let loads = self.load(plan.reads, parse).await?;
         Ok(FileScanResult {
             loads,
@@ -240,7 +239,7 @@ impl FileMonitor {
             requests.into_iter().map(attempt).collect()
         })
         .await?;
-        let now = clock();
+        let now = clock::now();
         let mut loads = Vec::new();
         for (request, outcome, parsed) in attempts {
             if let FileReadStatus::Read(seen) = outcome {
@@ -290,18 +289,6 @@ fn stale_mounts(listings: &[PathListing]) -> Vec<Arc<str>> {
     stale.map(|file| Arc::clone(&file.path)).collect()
 }
 
-/// Spawns a task that is dropped when `cancel` fires.
-pub fn spawn(
-    task: impl Future<Output = ()> + Send + 'static,
-    tracker: &TaskTracker,
-    cancel: CancellationToken,
-) {
-    tracker.spawn(async move {
-        // Unfinished work can be discarded on cancellation.
-        cancel.run_until_cancelled(task).await;
-    });
-}
-
 /// Reads a file, and parses it if its content has changed. Blocks.
 fn read_and_parse<P>(
     request: &FileReadRequest,
@@ -310,7 +297,7 @@ fn read_and_parse<P>(
     writers: &OpenWriterDetector,
     parse: &impl Fn(&str, &[u8]) -> P,
 ) -> (FileReadStatus, Option<P>) {
-    let is_writing = || writers.is_writing(Path::new(&*request.path), clock());
+    let is_writing = || writers.is_writing(Path::new(&*request.path), clock::now());
     if is_writing() {
         return (FileReadStatus::OpenForWriting, None);
     }
@@ -329,11 +316,6 @@ fn read_and_parse<P>(
         Err(FileReadError::Io(error)) => (FileReadStatus::Failed(error.into()), None),
         Err(FileReadError::TooLarge(_)) => (FileReadStatus::Failed(PathErrorKind::TooLarge), None),
     }
-}
-
-/// Returns the current time from tokio's clock, which tests can control.
-fn clock() -> std::time::Instant {
-    Instant::now().into_std()
 }
 
 /// The maximum number of paths that one directive monitors.

@@ -34,7 +34,7 @@ mod watch_paths;
 mod write_watch;
 
 pub use blocking::blocking;
-pub use follow::{FileMonitor, FileScanResult, LoadedFile, spawn};
+pub use follow::{FileMonitor, FileScanResult, LoadedFile};
 pub use mounts::is_stale_mount;
 pub use read::FileVersion;
 pub use stamp::FileStamp;

@@ -5,6 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portolan_runtime::clock::wall_time;
+
 use crate::FileStamp;
 
 /// A request to read one file, with the state needed to detect unchanged or half-written content.
@@ -112,9 +114,8 @@ fn digest(text: &[u8]) -> u64 {
 }
 
 /// Returns whether a modification time is within the timestamp granularity of the present.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 fn is_recent(modified: SystemTime) -> bool {
-    let now = SystemTime::now();
+    let now = wall_time();
     let distance = now
         .duration_since(modified)
         .unwrap_or_else(|error| error.duration());

@@ -2,9 +2,7 @@
 //!
 //! Each file has a table `format`, which holds the version of its format under the key `version`.
 
-use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
@@ -12,6 +10,8 @@ use redb::{
     Builder, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableDefinition,
     WriteTransaction,
 };
+
+use crate::FileReplacement;
 
 /// An open database. Other processes cannot open the file meanwhile.
 #[derive(Debug)]
@@ -120,9 +120,7 @@ impl Database {
     /// full disk cannot leave a file that looks damaged.
     fn create(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
         let temporary = path.with_added_extension("new");
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        options.open(&temporary)?;
+        let replacement = FileReplacement::create(temporary.clone(), 0o600)?;
         let database = Self(builder(format).create(&temporary)?);
         database.write(|transaction| {
             transaction
@@ -130,10 +128,7 @@ impl Database {
                 .insert("version", format.version)?;
             (format.create_tables)(transaction)
         })?;
-        fs::rename(&temporary, path)?;
-        if let Some(directory) = path.parent() {
-            File::open(directory)?.sync_all()?;
-        }
+        replacement.commit(path)?;
         Ok(database)
     }
 }

@@ -15,7 +15,7 @@ mod database;
 mod directory;
 mod entry;
 mod error;
-mod pool;
+mod replacement;
 mod requests;
 mod settings;
 mod settings_file;
@@ -26,7 +26,7 @@ pub use self::database::{Database, DatabaseError, DatabaseFormat};
 pub use self::directory::StateDirectory;
 pub use self::entry::{MAX_KEY_BYTES, MAX_LIFETIME, MAX_VALUE_BYTES, SettingRecord};
 pub use self::error::SettingsError;
-pub use self::pool::UsagePool;
+pub use self::replacement::FileReplacement;
 pub use self::requests::{
     MAX_REPLY_BYTES, MAX_REQUEST_BYTES, MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason,
     MemberIdentity, MemberReplies, MemberReply, MemberRequest, MemberRequests, MemberTransport,

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use portolan_runtime::clock::now;
 use tokio::sync::{Mutex, watch};
 
 use crate::directory::StateDirectory;
 use crate::entry::{MAX_NAME_BYTES, SettingEntry, SettingRecord, milliseconds};
 use crate::error::SettingsError;
 use crate::snapshot::SettingsSnapshot;
-use crate::store::{SettingsStore, now};
+use crate::store::SettingsStore;
 
 /// A last-writer-wins map from keys to small values, which is stored in the state directory and
 /// shared with the members of a cluster. Clones share the same state.

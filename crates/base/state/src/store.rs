@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
 
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_runtime::clock::{now, unix_time};
 use tokio::sync::watch;
 
 use crate::database::DatabaseError;
@@ -182,16 +182,6 @@ fn not_stored(path: &Path, error: &DatabaseError) -> Problem {
         .with_remedy(remedy)
 }
 
-/// Returns the current monotonic time.
-pub(crate) fn now() -> Instant {
-    tokio::time::Instant::now().into_std()
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an expiry must outlast the process"
-)]
 fn wall_clock_ms() -> u64 {
-    let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    elapsed.map_or(0, milliseconds)
+    milliseconds(unix_time())
 }

@@ -35,14 +35,14 @@ pub struct ConsolidateRule {
     /// The pattern that an error's text must match.
     pub pattern: Regex,
     /// The level of the rule's lines.
-    pub level: ErrorLogLevel,
+    pub level: LogLevel,
     /// Whether the first error of each window is logged immediately.
     pub show_first: bool,
 }
 
-/// The log level of a line from the `errors` directive.
+/// A log level, as the configuration names it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum ErrorLogLevel {
+pub enum LogLevel {
     /// Logged at DEBUG.
     Debug,
     /// Logged at INFO.
@@ -71,7 +71,7 @@ pub struct QueryFailure<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ErrorLogLine {
     /// The log level.
-    pub level: ErrorLogLevel,
+    pub level: LogLevel,
     /// The message.
     pub text: String,
 }
@@ -117,7 +117,7 @@ impl ErrorConsolidator {
         let Some((index, rule)) = rule.and_then(|index| Some((index, self.rules.get(index)?)))
         else {
             return vec![ErrorLogLine {
-                level: ErrorLogLevel::Error,
+                level: LogLevel::Error,
                 text: failure.to_string(),
             }];
         };
@@ -126,7 +126,7 @@ impl ErrorConsolidator {
         let Some(window) = state.windows.get_mut(index).filter(|_| !closed) else {
             drop(state);
             return vec![ErrorLogLine {
-                level: ErrorLogLevel::Error,
+                level: LogLevel::Error,
                 text: failure.to_string(),
             }];
         };

@@ -18,4 +18,4 @@ pub mod log;
 pub mod metrics;
 pub mod query_log;
 pub mod readiness;
-pub mod readiness_gate;
+mod readiness_gate;

@@ -134,7 +134,7 @@ pub fn init(config: LogConfig) -> Result<LogGuard, LogInitError> {
 /// contains the details as typed fields.
 pub fn log_query(template: &Arc<QueryLogFormat>, entry: &QueryLogEntry<'_>) {
     if let Some(queue) = QUERY_QUEUE.get() {
-        queue.push_query(template, entry, layer::now());
+        queue.push_query(template, entry, portolan_runtime::clock::wall_time());
     }
 }
 

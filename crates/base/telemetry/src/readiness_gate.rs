@@ -2,27 +2,17 @@
 
 use std::time::Duration;
 
+use portolan_runtime::Tasks;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::readiness::{Readiness, ReadinessLatch};
-
-/// Registers conditions that must hold before the server reports ready.
-#[derive(Clone, Debug)]
-pub struct ReadinessGate {
-    /// The state that `/ready` reports.
-    pub readiness: Readiness,
-    /// Tracks the tasks that watch the conditions.
-    pub tasks: TaskTracker,
-}
 
 /// The time that a source of names, such as the Docker Engine, may be unreachable before the server
 /// reports not ready.
 const UNREACHABLE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-impl ReadinessGate {
+impl Readiness {
     /// Keeps the server unready until `loaded` is true. With continuous monitoring, it is unready
     /// again while `reachable` is false. Callers that have no connection to lose keep `reachable`
     /// true.
@@ -31,14 +21,14 @@ impl ReadinessGate {
         plugin: &'static str,
         loaded: &watch::Receiver<bool>,
         reachable: watch::Receiver<bool>,
-        stop: CancellationToken,
+        tasks: &Tasks,
     ) {
-        let latch = self.readiness.latch(plugin);
+        let latch = self.latch(plugin);
         if *loaded.borrow() {
             latch.release();
         }
         let held = drive_latch(loaded.clone(), reachable, latch);
-        self.tasks.spawn(stop.run_until_cancelled_owned(held));
+        tasks.spawn(held);
     }
 }
 

@@ -7,7 +7,6 @@
 #![forbid(unsafe_code)]
 
 mod algorithm;
-mod clock;
 mod exchange;
 mod key;
 pub mod key_file;
@@ -17,7 +16,6 @@ mod refusal;
 mod signer;
 
 pub use algorithm::{TsigAlgorithm, UnknownAlgorithmError};
-pub use clock::unix_seconds;
 pub use exchange::{TsigExchange, TsigVerifyError};
 pub use key::TsigKey;
 pub use keys::TsigKeyring;

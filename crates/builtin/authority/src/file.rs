@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_zone::ZoneMap;
 use tokio::sync::watch;
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
+use tokio_util::sync::DropGuard;
 
 use self::auto::ZoneDirectory;
 pub use self::loader::ZoneFileDiagnostic;
@@ -27,10 +27,8 @@ use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 /// the zones that it last served.
 pub(crate) struct ZoneFileTasks {
     running: Mutex<ZoneFileIndex>,
-    /// Tracks the tasks that watch the files.
-    tasks: TaskTracker,
-    /// Cancels all tasks that watch zone files.
-    stop: CancellationToken,
+    /// The tasks that watch the files.
+    tasks: Tasks,
 }
 
 /// The running zone file directives, indexed by their zones.
@@ -58,11 +56,10 @@ enum ZoneFileDirective {
 }
 
 impl ZoneFileTasks {
-    pub(crate) fn new(tasks: &TaskTracker, stop: &CancellationToken) -> Self {
+    pub(crate) fn new(tasks: &Tasks) -> Self {
         Self {
             running: Mutex::default(),
             tasks: tasks.clone(),
-            stop: stop.clone(),
         }
     }
 
@@ -101,12 +98,12 @@ impl ZoneFileTasks {
         if let Some(known) = known {
             return Ok(known);
         }
-        let stop = self.stop.child_token();
-        let task = ZoneFileTask::start(directive.files(), &self.tasks, stop.clone());
+        let tasks = self.tasks.child();
+        let task = ZoneFileTask::start(directive.files(), &tasks);
         let running = Arc::new(RunningZoneFiles {
             zones: task.await?,
             directive,
-            _stop: stop.drop_guard(),
+            _stop: tasks.cancel_on_drop(),
         });
         self.running.lock().insert(&running);
         Ok(running)

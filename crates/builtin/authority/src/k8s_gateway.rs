@@ -9,22 +9,20 @@ use portolan_corefile::position::Located;
 use portolan_kubernetes::directive::K8sGateway;
 use portolan_kubernetes::{KubernetesHandle, PLUGIN, ZoneRecords};
 use portolan_proto::{Class, ReplyRecord, Rtype, Section};
+use portolan_runtime::Tasks;
 use portolan_zone::{Zone, ZoneMap};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 use crate::zone;
 use crate::zone::{SoaTimerSettings, SynthesizedZone, ZoneNameServer};
 
 /// Returns the zones of a block's `k8s_gateway` directives, and keeps them in sync with `sources`
-/// until `stop` is cancelled.
+/// until `tasks` are cancelled.
 pub(crate) fn for_block(
     directives: &[&Located<K8sGateway>],
     sources: &[Arc<KubernetesHandle>],
-    tasks: &TaskTracker,
-    stop: &CancellationToken,
+    tasks: &Tasks,
 ) -> anyhow::Result<Vec<DirectiveZones>> {
     let mut directive_zones = Vec::new();
     for (&directive, source) in directives.iter().zip(sources) {
@@ -41,7 +39,7 @@ pub(crate) fn for_block(
             _origin: Arc::new(zones_tx.clone()),
         });
         let directive = directive.value.clone();
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        tasks.spawn(async move {
             while records.changed().await.is_ok() {
                 let before =
                     std::mem::replace(&mut cuts, delegations(&records.borrow_and_update()));
@@ -55,7 +53,7 @@ pub(crate) fn for_block(
                     }
                 });
             }
-        }));
+        });
     }
     Ok(directive_zones)
 }

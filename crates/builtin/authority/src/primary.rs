@@ -8,7 +8,8 @@ use std::time::Duration;
 use portolan_proto::{
     Class, Flags, Message, MessageError, Name, Qname, Rcode, ResponseWriter, RrsetRef, Rtype,
 };
-use portolan_tsig::{TsigExchange, TsigKey, TsigVerifyError, unix_seconds};
+use portolan_runtime::clock::unix_time;
+use portolan_tsig::{TsigExchange, TsigKey, TsigVerifyError};
 use portolan_zone::{TransferDecoder, TransferError, TransferProgress, Zone};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
@@ -155,7 +156,7 @@ impl PrimaryServer {
             octets.extend_from_slice(soa);
         }
         let key = self.key.as_ref();
-        let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_seconds()));
+        let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_time().as_secs()));
         PrimaryRequest {
             octets,
             id,
@@ -177,7 +178,7 @@ impl PrimaryRequest {
     /// Verifies the TSIG signature of a response, if one is required, and parses it.
     fn parse_response(&mut self, mut octets: Vec<u8>) -> Result<Message, PrimaryError> {
         if let Some(exchange) = &mut self.exchange {
-            exchange.verify(&mut octets, unix_seconds())?;
+            exchange.verify(&mut octets, unix_time().as_secs())?;
         }
         Ok(Message::parse(octets)?)
     }

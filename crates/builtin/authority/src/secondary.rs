@@ -8,18 +8,18 @@ mod zone_set;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
+use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::{NotifyHandler, ServerBlockId};
-use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_telemetry::readiness::Readiness;
 use portolan_tsig::TsigKeyring;
 use tokio::sync::watch;
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
+use tokio_util::sync::DropGuard;
 
 pub use self::setup::{FORM, PrimaryServerSettings, SecondaryZones, setup};
 pub use self::store::ZoneStore;
@@ -33,25 +33,21 @@ use crate::primary::PrimaryServer;
 pub(crate) struct SecondaryTasks {
     /// The limits and metrics that all secondary zones share.
     shared: SharedSecondaryResources,
-    /// The running directives. Dead entries are removed lazily.
-    running: Mutex<Vec<Weak<RunningSecondary>>>,
-    /// Tracks the refresh tasks.
-    tasks: TaskTracker,
-    /// Cancels all refresh tasks.
-    stop: CancellationToken,
+    running: UsagePool<SecondaryDirectiveKey, RunningSecondary>,
+    /// The refresh tasks.
+    tasks: Tasks,
 }
 
 /// The zones and refresh tasks of one `secondary` directive.
 struct RunningSecondary {
-    identity: SecondaryDirectiveKey,
     zone_set: Arc<SecondaryZoneSet>,
     /// The server blocks that have used these zones.
     blocks: Mutex<BTreeSet<ServerBlockId>>,
     /// Whether these zones have been registered with the readiness check.
     gates_readiness: AtomicBool,
-    /// Cancels the refresh tasks.
-    stop: CancellationToken,
-    /// Cancels `stop` when the last block releases these zones.
+    /// The refresh tasks.
+    tasks: Tasks,
+    /// Cancels `tasks` when the last block releases these zones.
     _guard: DropGuard,
 }
 
@@ -69,16 +65,11 @@ struct SecondaryDirectiveKey {
 struct NotifyDispatcher(Vec<Arc<SecondaryZoneSet>>);
 
 impl SecondaryTasks {
-    pub(crate) fn new(
-        shared: SharedSecondaryResources,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> Self {
+    pub(crate) fn new(shared: SharedSecondaryResources, tasks: &Tasks) -> Self {
         Self {
             shared,
-            running: Mutex::default(),
+            running: UsagePool::default(),
             tasks: tasks.clone(),
-            stop: stop.clone(),
         }
     }
 
@@ -109,14 +100,13 @@ impl SecondaryTasks {
     }
 
     /// Delays readiness until the zones of new directives have been transferred for the first time.
-    pub(crate) fn gate_readiness(&self, readiness: &ReadinessGate) {
-        let all = self.running.lock();
-        for running in all.iter().filter_map(Weak::upgrade) {
+    pub(crate) fn gate_readiness(&self, readiness: &Readiness) {
+        for running in self.running.values() {
             if !running.gates_readiness.swap(true, Ordering::Relaxed) {
                 let settled = running.zone_set.settled();
                 // Losing contact with a primary later does not affect readiness.
                 let always = watch::channel(true).1;
-                readiness.hold("secondary", &settled, always, running.stop.clone());
+                readiness.hold("secondary", &settled, always, &running.tasks);
             }
         }
     }
@@ -128,10 +118,7 @@ impl SecondaryTasks {
         identity: SecondaryDirectiveKey,
         block_id: &ServerBlockId,
     ) -> Arc<RunningSecondary> {
-        let mut all = self.running.lock();
-        all.retain(|running| running.strong_count() > 0);
-        let mut running = all.iter().filter_map(Weak::upgrade);
-        if let Some(known) = running.find(|running| running.identity == identity) {
+        if let Some(known) = self.running.get(&identity) {
             return known;
         }
         let SecondaryDirectiveKey {
@@ -140,8 +127,9 @@ impl SecondaryTasks {
             store,
         } = identity.clone();
         // Another block or view may have a different zone of the same name.
+        let all = self.running.values();
         let previous = |apex: &Name| {
-            let mut newest_first = all.iter().rev().filter_map(Weak::upgrade);
+            let mut newest_first = all.iter().rev();
             newest_first.find_map(|it| {
                 let snapshot = it.zone_set.snapshot(apex)?;
                 let is_same_zone =
@@ -153,22 +141,19 @@ impl SecondaryTasks {
         let zone_set = Arc::new(SecondaryZoneSet::new(
             zones, primaries, store, shared, previous,
         ));
-        let stop = self.stop.child_token();
+        let tasks = self.tasks.child();
         for index in 0..zone_set.count() {
             let refresh = Arc::clone(&zone_set).run_zone(index);
-            self.tasks
-                .spawn(stop.clone().run_until_cancelled_owned(refresh));
+            tasks.spawn(refresh);
         }
-        let running = Arc::new(RunningSecondary {
-            identity,
+        let running = RunningSecondary {
             zone_set,
             blocks: Mutex::default(),
             gates_readiness: AtomicBool::new(false),
-            _guard: stop.clone().drop_guard(),
-            stop,
-        });
-        all.push(Arc::downgrade(&running));
-        running
+            _guard: tasks.cancel_on_drop(),
+            tasks,
+        };
+        self.running.insert(identity, running)
     }
 }
 

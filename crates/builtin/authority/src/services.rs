@@ -7,6 +7,7 @@ use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
+use portolan_runtime::Tasks;
 use portolan_server::bind::BindDirective;
 use portolan_server::view::ViewDirective;
 use portolan_server::{
@@ -15,11 +16,10 @@ use portolan_server::{
 };
 use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_telemetry::readiness::Readiness;
 use portolan_tsig::TsigKeyring;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::active_zones::ActiveZones;
 use crate::assembly::metrics::ZoneMetrics;
@@ -123,13 +123,12 @@ impl ZoneServices {
         builder: TableBuilderHandle,
         build_time: &str,
         metrics: &Registry,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &Tasks,
     ) -> anyhow::Result<Self> {
         let transfers = TransferServices::register(metrics)?;
         Ok(Self {
-            files: ZoneFileTasks::new(tasks, stop),
-            secondary_zones: SecondaryTasks::new(transfers.secondary_shared(), tasks, stop),
+            files: ZoneFileTasks::new(tasks),
+            secondary_zones: SecondaryTasks::new(transfers.secondary_shared(), tasks),
             table,
             builder,
             serials: ZoneSerialRegistry::default(),
@@ -145,12 +144,12 @@ impl ZoneServices {
     }
 
     /// Delays readiness until new secondary zones have been transferred for the first time.
-    pub fn gate_readiness(&self, readiness: &ReadinessGate) {
+    pub fn gate_readiness(&self, readiness: &Readiness) {
         self.secondary_zones.gate_readiness(readiness);
     }
 
     /// Builds the zones of a block, merged with its local names, and keeps them updated until
-    /// `stop` is cancelled. Secondaries are not notified before `activated` is cancelled. Returns
+    /// `tasks` is cancelled. Secondaries are not notified before `activated` is cancelled. Returns
     /// `None` if the block has no zones.
     ///
     /// # Errors
@@ -162,8 +161,8 @@ impl ZoneServices {
         local: LocalNameSources<'_>,
         pools: Option<Arc<dyn ResponseFilter>>,
         keys: &TsigKeyring,
-        tasks: &TaskTracker,
-        (activated, stop): (&CancellationToken, &CancellationToken),
+        tasks: &Tasks,
+        activated: &CancellationToken,
     ) -> anyhow::Result<Option<ServerBlockZones>> {
         let block_id = ServerBlockId::new(block.keys, block.bind, block.view);
         // If several directives provide the same zone, the first one wins.
@@ -174,7 +173,7 @@ impl ZoneServices {
             self.files.for_block(block.file, block.auto).await?,
             secondary_zones,
             zone::for_block(block.zone)?,
-            k8s_gateway::for_block(&block.k8s_gateway, &local.gateways, tasks, stop)?,
+            k8s_gateway::for_block(&block.k8s_gateway, &local.gateways, tasks)?,
             feeds::default_zones(&local.feeds)?,
         ];
         let directive_zones: Vec<_> = directive_zones.into_iter().flatten().collect();
@@ -200,7 +199,7 @@ impl ZoneServices {
         };
         if has_file_or_secondary {
             let report = presigned::report_expiry(active.clone());
-            tasks.spawn(stop.clone().run_until_cancelled_owned(report));
+            tasks.spawn(report);
         }
         let names = LocalNameTracker::new(
             Arc::clone(&self.table),
@@ -226,7 +225,7 @@ impl ZoneServices {
                     is_clustered: local.versions.is_some(),
                     has_dynamic_names: block.has_dynamic_names,
                 };
-                let signing = self.signing.start(dnssec, &context, &served, tasks, stop);
+                let signing = self.signing.start(dnssec, &context, &served, tasks);
                 let it = signing.await?;
                 (Some(it.signers), Some(it.stage), it.transferred)
             }
@@ -249,7 +248,7 @@ impl ZoneServices {
             families,
             signers,
         );
-        let serving = updater::serve(assembly, secondaries.servers, &self.builder, tasks, stop);
+        let serving = updater::serve(assembly, secondaries.servers, &self.builder, tasks);
         active.other_sources = Some(serving.await);
         let stage = Arc::new(
             ZoneQueryStage::new(plugin, served.clone(), fallthrough)
@@ -259,7 +258,7 @@ impl ZoneServices {
         );
         let transfers =
             self.transfers
-                .handler(block.transfer, &transferred, keys, tasks, (activated, stop));
+                .handler(block.transfer, &transferred, keys, tasks, activated);
         Ok(Some(ServerBlockZones {
             transfers,
             active,

@@ -10,21 +10,19 @@ mod rules;
 pub(crate) mod secondaries;
 mod setup;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
 use portolan_corefile::position::Located;
 use portolan_metrics::{HeldGaugeVec, metrics};
 use portolan_proto::Name;
+use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::{ServedZones, ServerBlockId, TransferHandler, TransferLimiter};
 use portolan_tsig::TsigKeyring;
 use portolan_zone::ZoneJournalSet;
 use prometheus::IntCounterVec;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use self::notifier::ZoneNotifier;
 use self::notify_target::NotifyTarget;
@@ -52,7 +50,7 @@ metrics! {
             ["zone", "primaries"],
         ),
         /// The IXFR journals of each server block, which survive a reload.
-        journals: Mutex<BTreeMap<ServerBlockId, Weak<ArcSwap<ZoneJournalSet>>>>,
+        journals: UsagePool<ServerBlockId, ArcSwap<ZoneJournalSet>>,
     }
 }
 
@@ -80,19 +78,21 @@ impl TransferServices {
 
     /// Builds the handler of a block's outgoing transfers, or returns `None` if it has no
     /// `transfer` directive. Secondaries are notified from the time `activated` is cancelled until
-    /// `stop` is.
+    /// `tasks` is.
     pub(crate) fn handler(
         &self,
         directives: &[Located<TransferSettings>],
         zones: &TransferredZones,
         keys: &TsigKeyring,
-        tasks: &TaskTracker,
-        (activated, stop): (&CancellationToken, &CancellationToken),
+        tasks: &Tasks,
+        activated: &CancellationToken,
     ) -> Option<Arc<TransferHandler>> {
         if directives.is_empty() {
             return None;
         }
-        let journals = self.journals_of(&zones.block_id);
+        let journals = self
+            .journals
+            .get_or_start(zones.block_id.clone(), ArcSwap::default);
         let secondaries = directives
             .iter()
             .flat_map(|transfer| notify_targets(transfer, keys));
@@ -107,7 +107,7 @@ impl TransferServices {
             activated.cancelled().await;
             notifier.run(versions).await;
         };
-        tasks.spawn(stop.clone().run_until_cancelled_owned(notify));
+        tasks.spawn(notify);
         let rules: Vec<TransferSettings> = directives.iter().map(|it| it.value.clone()).collect();
         Some(Arc::new(TransferHandler {
             zones: zones.served.clone(),
@@ -119,18 +119,6 @@ impl TransferServices {
             limiter: Arc::clone(&self.limiter),
             count: self.transfers.clone(),
         }))
-    }
-
-    /// Returns the block's journals from the previous configuration, or new ones.
-    fn journals_of(&self, block_id: &ServerBlockId) -> Arc<ArcSwap<ZoneJournalSet>> {
-        let mut known = self.journals.lock();
-        known.retain(|_, journals| journals.strong_count() > 0);
-        if let Some(journals) = known.get(block_id).and_then(Weak::upgrade) {
-            return journals;
-        }
-        let journals = Arc::new(ArcSwap::default());
-        known.insert(block_id.clone(), Arc::downgrade(&journals));
-        journals
     }
 }
 

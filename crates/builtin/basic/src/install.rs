@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use portolan_runtime::Tasks;
 use portolan_server::{QueryFilter, QueryStage, ResponseFilter};
 use prometheus::{IntCounterVec, Opts, Registry};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// The services that a directive may use while its handlers are created.
 #[derive(Debug)]
@@ -17,10 +16,8 @@ pub struct DirectiveInstallContext<'a> {
     pub view: &'a str,
     /// The registry of the directives' metrics.
     pub counters: &'a CounterRegistry,
-    /// The tracker on which background tasks are spawned.
-    pub tasks: &'a TaskTracker,
-    /// Cancelled when the configuration is replaced. Background tasks must end then.
-    pub stop: &'a CancellationToken,
+    /// The tasks of the configuration, which are cancelled when it is replaced.
+    pub tasks: &'a Tasks,
 }
 
 /// The filters and stages of a server block, each list in execution order.

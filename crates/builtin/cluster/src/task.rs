@@ -16,6 +16,7 @@ use outgoing::AnnouncedTableLayer;
 use portolan_replication::{
     MemberId, MemberReplicationStatus, MemberStatus, ReplicationState, wire,
 };
+use portolan_runtime::clock::now;
 use start::{QUIET_PERIOD, StartupProgress};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -414,11 +415,6 @@ async fn start_gossip(
         "Cluster started"
     );
     Ok(gossip)
-}
-
-/// Returns tokio's current time as a standard `Instant`.
-fn now() -> std::time::Instant {
-    Instant::now().into_std()
 }
 
 /// Derives the keys of `secrets` on a blocking thread. Returns `None` if that task fails.

@@ -11,11 +11,10 @@ use hyper::Response;
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use portolan_client::read_body;
+use portolan_runtime::Tasks;
 use serde::Deserialize;
 use tokio::sync::Notify;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::config::DockerConfig;
 use crate::endpoint::EngineEndpoint;
@@ -100,13 +99,9 @@ impl EngineClient {
     /// # Errors
     ///
     /// Fails if the TLS certificates cannot be read.
-    pub(crate) fn new(
-        endpoint: &EngineEndpoint,
-        tracker: &TaskTracker,
-        cancel: &CancellationToken,
-    ) -> Result<Self, EngineError> {
+    pub(crate) fn new(endpoint: &EngineEndpoint, tasks: &Tasks) -> Result<Self, EngineError> {
         Ok(Self {
-            transport: EngineTransport::new(endpoint, tracker, cancel)?,
+            transport: EngineTransport::new(endpoint, tasks)?,
             prefix: Arc::new(Mutex::new(ApiVersionPrefix::for_engine(None))),
             subscribed: Arc::new(Notify::new()),
         })
@@ -395,8 +390,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("tcp://{}", listener.local_addr().unwrap());
         let endpoint = EngineEndpoint::parse(&url, None).unwrap();
-        let (tracker, cancel) = (TaskTracker::new(), CancellationToken::new());
-        let client = EngineClient::new(&endpoint, &tracker, &cancel).unwrap();
+        let tasks = Tasks::default();
+        let client = EngineClient::new(&endpoint, &tasks).unwrap();
         let refuse = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let head = b"HTTP/1.1 500 Out of order\r\nContent-Length: 100\r\n\r\n";

@@ -4,9 +4,8 @@
 
 use std::net::IpAddr;
 
+use portolan_runtime::Tasks;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::client::EngineClient;
 use crate::config::DockerConfig;
@@ -16,8 +15,7 @@ use crate::endpoint::EngineEndpoint;
 #[derive(Clone, Debug)]
 pub struct ContainerAddressReader {
     config: DockerConfig,
-    tracker: TaskTracker,
-    cancel: CancellationToken,
+    tasks: Tasks,
 }
 
 /// One address of a running container.
@@ -32,11 +30,7 @@ pub struct ContainerAddress {
 impl ContainerAddressReader {
     /// Creates the reader for an engine. Returns `None` for an engine behind SSH or TLS, which is on
     /// another host, where the same addresses mean other containers.
-    pub fn new(
-        config: &DockerConfig,
-        tracker: &TaskTracker,
-        cancel: &CancellationToken,
-    ) -> Option<Self> {
+    pub fn new(config: &DockerConfig, tasks: &Tasks) -> Option<Self> {
         // Plain HTTP is how a socket proxy on this host is reached.
         let is_local = matches!(
             config.endpoint,
@@ -44,8 +38,7 @@ impl ContainerAddressReader {
         );
         is_local.then(|| Self {
             config: config.clone(),
-            tracker: tracker.clone(),
-            cancel: cancel.clone(),
+            tasks: tasks.clone(),
         })
     }
 
@@ -58,7 +51,7 @@ impl ContainerAddressReader {
     /// have none. Returns `None` if the engine does not respond.
     pub async fn read(&self) -> Option<Vec<ContainerAddress>> {
         self.config.wait_until_may_connect().await;
-        let client = EngineClient::new(&self.config.endpoint, &self.tracker, &self.cancel).ok()?;
+        let client = EngineClient::new(&self.config.endpoint, &self.tasks).ok()?;
         let mut found = Vec::new();
         client.list(false).await.ok()?.for_each(|observed| {
             let addresses = observed.networks.iter().flat_map(|it| it.all_addresses());

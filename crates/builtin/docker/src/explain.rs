@@ -11,13 +11,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
+use portolan_runtime::clock::now;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
 use crate::client::EngineClient;
-use crate::clock::now;
 use crate::config::DockerConfig;
 use crate::inventory::ContainerInventory;
 use crate::list::ContainerList;
@@ -34,8 +33,7 @@ pub struct DockerExplainer(Arc<DockerExplainerState>);
 #[derive(Debug)]
 struct DockerExplainerState {
     config: Arc<DockerConfig>,
-    tracker: TaskTracker,
-    cancel: CancellationToken,
+    tasks: Tasks,
     /// The cached container list and its arrival time. The lock is held during a fetch, so
     /// concurrent callers share one request.
     list: Mutex<Option<(Instant, Arc<ContainerList>)>>,
@@ -72,18 +70,13 @@ pub(crate) struct ExplainRequestReceiver {
 
 impl DockerExplainer {
     /// Creates an explainer, and the receiver whose requests the engine's task must answer.
-    pub(crate) fn new(
-        config: &Arc<DockerConfig>,
-        tracker: &TaskTracker,
-        cancel: &CancellationToken,
-    ) -> (Self, ExplainRequestReceiver) {
+    pub(crate) fn new(config: &Arc<DockerConfig>, tasks: &Tasks) -> (Self, ExplainRequestReceiver) {
         let (requests, waiting) = mpsc::channel(MAX_PENDING_REQUESTS);
         let services = watch::Sender::default();
         let shared = DockerExplainerState {
             services: services.subscribe(),
             config: Arc::clone(config),
-            tracker: tracker.clone(),
-            cancel: cancel.clone(),
+            tasks: tasks.clone(),
             list: Mutex::default(),
             requests,
         };
@@ -179,14 +172,9 @@ impl DockerExplainer {
         {
             return Some(Arc::clone(list));
         }
-        let DockerExplainerState {
-            config,
-            tracker,
-            cancel,
-            ..
-        } = &*self.0;
+        let DockerExplainerState { config, tasks, .. } = &*self.0;
         config.wait_until_may_connect().await;
-        let client = EngineClient::new(&config.endpoint, tracker, cancel).ok()?;
+        let client = EngineClient::new(&config.endpoint, tasks).ok()?;
         let list = Arc::new(client.list_all().await.ok()?);
         *last = Some((now(), Arc::clone(&list)));
         Some(list)

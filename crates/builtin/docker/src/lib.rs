@@ -17,7 +17,6 @@
 
 mod checks;
 mod client;
-mod clock;
 mod config;
 mod container_addresses;
 mod details;

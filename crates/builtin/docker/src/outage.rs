@@ -172,8 +172,9 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
     use std::os::unix::net::UnixListener;
 
+    use portolan_runtime::clock::now;
+
     use super::*;
-    use crate::clock::now;
 
     fn error(kind: io::ErrorKind) -> EngineError {
         HttpError::from(io::Error::from(kind)).into()

@@ -16,13 +16,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
+use portolan_runtime::clock::{now, sleep_until, unix_time};
 use tokio::time::timeout;
 
 use self::inspections::{CompletedInspection, ContainerInspectQueue};
 use self::lists::{ContainerListScheduler, RELIST_DELAY};
 use self::service_lists::ServiceListScheduler;
 use crate::client::EngineClient;
-use crate::clock::{now, sleep_until, unix_time};
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::inventory::ContainerInventoryActions;
@@ -49,13 +49,13 @@ const MAX_LIST_FAILURES: u32 = 3;
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl EngineWatcher {
-    /// Tracks the engine's containers over one connection until it is lost. Stops watching the
+    /// The engine's containers over one connection until it is lost. Stops watching the
     /// socket file once a container list has arrived.
     pub(crate) async fn session(
         &mut self,
         watch: &mut Option<SocketWatch>,
     ) -> Result<Infallible, EngineDisconnectReason> {
-        let client = EngineClient::new(&self.config.endpoint, &self.tracker, &self.cancel)?;
+        let client = EngineClient::new(&self.config.endpoint, &self.tasks)?;
         self.await_answer(&client).await?;
         self.version = self.drive(client.version()).await?;
         let since = events_since(&self.config.endpoint);
@@ -82,7 +82,7 @@ impl EngineWatcher {
                 .min();
             tokio::select! {
                 biased;
-                () = self.cancel.cancelled() => return Err(EngineDisconnectReason::Stopped),
+                () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
                 () = sleep_until(wake) => {
                     if lists.due().is_some_and(|due| due <= now()) {
                         lists.begin(&client);

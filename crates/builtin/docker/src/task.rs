@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use portolan_runtime::Tasks;
 use portolan_table::RecordChangeBatch;
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::config::DockerConfig;
 use crate::explain::DockerExplainer;
@@ -29,7 +28,7 @@ pub struct DockerHandle {
 }
 
 impl DockerTask {
-    /// Follows the engine of `config` until `cancel` is cancelled or the receiver of `changes` is
+    /// Follows the engine of `config` until `tasks` are cancelled or the receiver of `changes` is
     /// dropped. The rows then stay in the table.
     ///
     /// [`InitialSyncState::Synced`] is reached once the `published` callback of the first list's
@@ -38,16 +37,15 @@ impl DockerTask {
         config: DockerConfig,
         changes: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
-        tracker: &TaskTracker,
-        cancel: CancellationToken,
+        tasks: &Tasks,
     ) -> DockerHandle {
         let (state, ready) = watch::channel(InitialSyncState::Starting);
         let (is_connected, connected) = watch::channel(false);
         let config = Arc::new(config);
         let sink = DockerRecordSink::new(&config, changes, metrics, state, is_connected);
-        let (explainer, requests) = DockerExplainer::new(&config, tracker, &cancel);
-        let watcher = EngineWatcher::new(config, sink, requests, tracker.clone(), cancel);
-        tracker.spawn(watcher.run());
+        let (explainer, requests) = DockerExplainer::new(&config, tasks);
+        let watcher = EngineWatcher::new(config, sink, requests, tasks.clone());
+        tasks.spawn_to_end(watcher.run());
         DockerHandle {
             ready,
             connected,

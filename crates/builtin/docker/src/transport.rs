@@ -5,8 +5,7 @@ use std::sync::Arc;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use portolan_client::{HttpClient, HttpError, ServerEndpoint, SshHttpClient};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use portolan_runtime::Tasks;
 
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
@@ -24,11 +23,7 @@ pub(crate) enum EngineTransport {
 impl EngineTransport {
     /// Creates a transport without connecting. Certificates are read on every call, so that renewed
     /// ones take effect.
-    pub(crate) fn new(
-        endpoint: &EngineEndpoint,
-        tracker: &TaskTracker,
-        cancel: &CancellationToken,
-    ) -> Result<Self, EngineError> {
+    pub(crate) fn new(endpoint: &EngineEndpoint, tasks: &Tasks) -> Result<Self, EngineError> {
         let address = match endpoint {
             EngineEndpoint::Unix(path) => ServerEndpoint::Unix(path.clone()),
             EngineEndpoint::Tcp(server) => ServerEndpoint::Tcp(server.clone()),
@@ -36,12 +31,11 @@ impl EngineTransport {
                 ServerEndpoint::Tls(server.clone(), Arc::new(tls::client_config(cert_path)?))
             }
             EngineEndpoint::Ssh(engine) => {
-                let ssh =
-                    SshHttpClient::new(engine.destination(), engine.command(), tracker, cancel);
+                let ssh = SshHttpClient::new(engine.destination(), engine.command(), tasks);
                 return Ok(Self::Ssh(ssh));
             }
         };
-        Ok(Self::Direct(HttpClient::new(address, tracker, cancel)))
+        Ok(Self::Direct(HttpClient::new(address, tasks)))
     }
 
     /// Returns a transport whose requests do not wait for those of this one.

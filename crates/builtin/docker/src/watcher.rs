@@ -11,16 +11,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::{now, sleep_until};
+use portolan_runtime::{Backoff, Tasks};
 use portolan_table::SourceRecordsUpdate;
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::checks::ContainerHealthChecks;
-use crate::clock::{now, sleep_until};
 use crate::config::DockerConfig;
 use crate::error::EngineError;
 use crate::explain::ExplainRequestReceiver;
@@ -60,8 +58,7 @@ pub(crate) struct EngineWatcher {
     /// Incoming requests from `DockerExplainer` for data from the container inventory.
     pub(crate) explain_requests: ExplainRequestReceiver,
     /// Tracks connection tasks, so that shutdown can wait for them.
-    pub(crate) tracker: TaskTracker,
-    pub(crate) cancel: CancellationToken,
+    pub(crate) tasks: Tasks,
     /// The time at which the current connection first synced.
     pub(crate) synced_at: Option<Instant>,
     /// Whether the containers have been synchronized with the engine at least once, on any
@@ -92,8 +89,7 @@ impl EngineWatcher {
         config: Arc<DockerConfig>,
         sink: DockerRecordSink,
         explain_requests: ExplainRequestReceiver,
-        tracker: TaskTracker,
-        cancel: CancellationToken,
+        tasks: Tasks,
     ) -> Self {
         Self {
             explain_requests,
@@ -106,8 +102,7 @@ impl EngineWatcher {
             sink,
             outage: EngineOutageReporter::default(),
             reporter: ProblemReporter::new(),
-            tracker,
-            cancel,
+            tasks,
             synced_at: None,
             was_synced: false,
             awaits_inspections: false,
@@ -211,7 +206,7 @@ impl EngineWatcher {
         loop {
             tokio::select! {
                 biased;
-                () = self.cancel.cancelled() => return Err(EngineDisconnectReason::Stopped),
+                () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
                 () = sleep_until(self.inventory.poll_timeout()) => {
                     let mut actions = self.inventory.handle_timeout(now());
                     self.sink.send_desired(&mut actions.desired);
@@ -251,7 +246,7 @@ impl EngineWatcher {
         self.checks.apply(&mut changes, &self.inventory);
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Err(EngineDisconnectReason::Stopped),
+            () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
             sent = self.sink.send_first(changes) => Ok(sent?),
         }
     }
@@ -263,7 +258,7 @@ impl EngineWatcher {
     ) -> Result<(), EngineDisconnectReason> {
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Err(EngineDisconnectReason::Stopped),
+            () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
             sent = self.sink.send(changes) => Ok(sent?),
         }
     }

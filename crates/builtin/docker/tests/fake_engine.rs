@@ -11,14 +11,13 @@ use portolan_docker::{
     DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint, InitialSyncState,
     NamePatternConfig,
 };
+use portolan_runtime::Tasks;
 use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, TableLayerId};
 use portolan_testkit::docker::{EngineControl, EngineRequest, FakeContainer, FakeDocker};
 use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 use prometheus::Registry;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 #[tokio::test]
 async fn containers_that_run_already_are_served_once_synced() {
@@ -667,9 +666,8 @@ async fn a_start_event_becomes_a_batch_without_delay() {
 async fn shutdown_ends_all_tasks_and_gauges() {
     let fixture = DockerFixture::with_one_container().await;
     assert_eq!(fixture.metric("portolan_docker_containers"), 1.0);
-    fixture.cancel.cancel();
-    fixture.tracker.close();
-    timeout(Duration::from_secs(2), fixture.tracker.wait())
+    fixture.tasks.cancel();
+    timeout(Duration::from_secs(2), fixture.tasks.wait())
         .await
         .unwrap();
     assert_eq!(fixture.metric("portolan_docker_containers"), 0.0);
@@ -720,8 +718,7 @@ struct DockerFixture {
     handle: DockerHandle,
     table: watch::Receiver<(usize, RowsBySource)>,
     registry: Registry,
-    tracker: TaskTracker,
-    cancel: CancellationToken,
+    tasks: Tasks,
     _directory: tempfile::TempDir,
 }
 
@@ -765,11 +762,11 @@ impl DockerFixture {
         adjust(&mut config);
         let registry = Registry::new();
         let families = DockerMetrics::register(&registry).unwrap();
-        let (tracker, cancel) = (TaskTracker::new(), CancellationToken::new());
+        let tasks = Tasks::default();
         let (changes, batches) = mpsc::channel(16);
-        let handle = DockerTask::spawn(config, changes, families, &tracker, cancel.clone());
+        let handle = DockerTask::spawn(config, changes, families, &tasks);
         let (sender, table) = watch::channel((0, RowsBySource::new()));
-        tracker.spawn(collect(batches, sender));
+        tasks.spawn_to_end(collect(batches, sender));
         tokio::task::yield_now().await;
         let control = docker.control();
         Self {
@@ -778,8 +775,7 @@ impl DockerFixture {
             handle,
             table,
             registry,
-            tracker,
-            cancel,
+            tasks,
             _directory: directory,
         }
     }
@@ -869,7 +865,7 @@ impl DockerFixture {
 
 impl Drop for DockerFixture {
     fn drop(&mut self) {
-        self.cancel.cancel();
+        self.tasks.cancel();
     }
 }
 

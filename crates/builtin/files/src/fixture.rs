@@ -4,12 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use portolan_runtime::Tasks;
 use portolan_table::{RecordChangeBatch, RecordSource, TableLayerId};
 use prometheus::Registry;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::sink::FileTaskHandle;
 
@@ -24,8 +23,7 @@ pub(crate) struct FilesFixture<F> {
 pub(crate) struct RunningTask {
     pub(crate) handle: FileTaskHandle,
     pub(crate) batches: mpsc::Receiver<RecordChangeBatch>,
-    pub(crate) tracker: TaskTracker,
-    pub(crate) cancel: CancellationToken,
+    pub(crate) tasks: Tasks,
     root: String,
 }
 
@@ -65,20 +63,14 @@ impl<F> FilesFixture<F> {
     pub(crate) fn spawn(
         &self,
         below: &str,
-        start: impl FnOnce(
-            mpsc::Sender<RecordChangeBatch>,
-            &TaskTracker,
-            CancellationToken,
-        ) -> FileTaskHandle,
+        start: impl FnOnce(mpsc::Sender<RecordChangeBatch>, &Tasks) -> FileTaskHandle,
     ) -> RunningTask {
         let (changes, batches) = mpsc::channel(4);
-        let tracker = TaskTracker::new();
-        let cancel = CancellationToken::new();
+        let tasks = Tasks::default();
         RunningTask {
-            handle: start(changes, &tracker, cancel.clone()),
+            handle: start(changes, &tasks),
             batches,
-            tracker,
-            cancel,
+            tasks,
             root: self.text(below),
         }
     }
@@ -142,7 +134,7 @@ impl RunningTask {
 
 impl Drop for RunningTask {
     fn drop(&mut self) {
-        self.cancel.cancel();
+        self.tasks.cancel();
     }
 }
 

@@ -7,10 +7,9 @@ use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, RETRY_AFTER, USER_AGENT};
 use portolan_client::{BodyLineReader, HttpClient, HttpError, read_body};
+use portolan_runtime::Tasks;
 use portolan_text::percent_encoded;
 use tokio::time::{Instant, timeout};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::access::ApiCredentialSource;
 use crate::exec::CredentialPlugin;
@@ -26,10 +25,8 @@ pub(crate) struct ApiServerClient {
     /// The keys of the labels and annotations to keep when objects are parsed. A key that ends in
     /// `/` is a prefix.
     pub(crate) keys: Vec<String>,
-    /// The tracker for connection and watcher tasks.
-    pub(crate) tasks: TaskTracker,
-    /// The token that cancels the connection and watcher tasks.
-    pub(crate) stop: CancellationToken,
+    /// The tasks for connection and watcher tasks.
+    pub(crate) tasks: Tasks,
 }
 
 /// The result of listing all objects of an API path.
@@ -156,8 +153,7 @@ impl ApiServerClient {
                 .body(String::new())
                 .map_err(HttpError::from)?;
             request.headers_mut().extend(endpoint.headers);
-            let client = HttpClient::new(endpoint.address, &self.tasks, &self.stop)
-                .with_proxy(endpoint.proxy);
+            let client = HttpClient::new(endpoint.address, &self.tasks).with_proxy(endpoint.proxy);
             let response = timeout(REQUEST_TIMEOUT, client.send(request))
                 .await
                 .map_err(|_| ApiRequestError::Timeout)??;

@@ -1,12 +1,11 @@
 //! Shares watchers between directives, and thereby across reloads.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
+use portolan_runtime::{Tasks, UsagePool};
 use prometheus::Registry;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::access::ApiCredentialSource;
 use crate::api::ApiServerClient;
@@ -22,22 +21,20 @@ pub struct KubernetesClients {
     registry: Registry,
     families: Mutex<Option<Arc<KubernetesMetrics>>>,
     /// The clients that are still used by a source.
-    clients: Mutex<Vec<Weak<KubernetesClient>>>,
+    clients: UsagePool<(), KubernetesClient>,
 }
 
 /// The watchers of one Kubernetes cluster. Directives share a client if it retains all label and
 /// annotation keys that their selectors use.
 pub struct KubernetesClient {
     pub(crate) shared: Arc<WatcherContext>,
-    /// The watches that are still used by a source.
-    watches: Mutex<Vec<Weak<WatchHandle>>>,
+    /// The watches that are still used by a source, by their kind and namespace.
+    watches: UsagePool<(ResourceKind, String), WatchHandle>,
 }
 
 /// A handle that keeps a watcher running and gives access to its objects.
 pub(crate) struct WatchHandle {
     pub(crate) kind: ResourceKind,
-    /// The watched namespace, or an empty string for all.
-    namespace: String,
     /// The watcher's current objects and connection state.
     pub(crate) listing: watch::Receiver<WatchSnapshot>,
 }
@@ -48,12 +45,12 @@ impl KubernetesClients {
         Self {
             registry: registry.clone(),
             families: Mutex::default(),
-            clients: Mutex::default(),
+            clients: UsagePool::default(),
         }
     }
 
     /// Returns a suitable existing client for a directive, or creates one. Its tasks end at the
-    /// latest when `stop` is cancelled. A credential plugin waits until `has_final_user` is true,
+    /// latest when `tasks` are cancelled. A credential plugin waits until `has_final_user` is true,
     /// so that it does not run with privileges that the process is about to drop.
     ///
     /// # Errors
@@ -64,17 +61,14 @@ impl KubernetesClients {
         access: ApiCredentialSource,
         config: &K8sGateway,
         has_final_user: watch::Receiver<bool>,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &Tasks,
     ) -> prometheus::Result<Arc<KubernetesClient>> {
         let keys = config.selected_keys();
-        let mut clients = self.clients.lock();
-        clients.retain(|it| it.strong_count() > 0);
         let fits = |it: &Arc<KubernetesClient>| {
             let api = &it.shared.api;
             api.access == access && keys.iter().all(|key| api.keys.contains(key))
         };
-        if let Some(client) = clients.iter().filter_map(Weak::upgrade).find(fits) {
+        if let Some(client) = self.clients.values().into_iter().find(fits) {
             return Ok(client);
         }
         let families = match &mut *self.families.lock() {
@@ -86,14 +80,12 @@ impl KubernetesClients {
             plugin: CredentialPlugin::new(has_final_user),
             keys,
             tasks: tasks.clone(),
-            stop: stop.clone(),
         };
-        let client = Arc::new(KubernetesClient {
+        let client = KubernetesClient {
             shared: Arc::new(WatcherContext::new(api, families)),
-            watches: Mutex::default(),
-        });
-        clients.push(Arc::downgrade(&client));
-        Ok(client)
+            watches: UsagePool::default(),
+        };
+        Ok(self.clients.insert((), client))
     }
 }
 
@@ -105,20 +97,10 @@ impl KubernetesClient {
         namespace: &str,
         is_required: bool,
     ) -> Arc<WatchHandle> {
-        let mut watches = self.watches.lock();
-        watches.retain(|it| it.strong_count() > 0);
-        let running = watches
-            .iter()
-            .filter_map(Weak::upgrade)
-            .find(|it| it.kind == kind && it.namespace == namespace);
-        running.unwrap_or_else(|| {
-            let watch = Arc::new(WatchHandle {
+        self.watches
+            .get_or_start((kind, namespace.to_owned()), || WatchHandle {
                 kind,
-                namespace: namespace.to_owned(),
                 listing: ResourceKindWatcher::spawn(&self.shared, kind, namespace, is_required),
-            });
-            watches.push(Arc::downgrade(&watch));
-            watch
-        })
+            })
     }
 }

@@ -12,6 +12,7 @@ use kube_client::config::ExecConfig;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use portolan_client::CertificateKeyPaths;
+use portolan_runtime::clock::wall_time;
 use secrecy::SecretString;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
@@ -78,8 +79,7 @@ impl CredentialPlugin {
     ) -> Result<PluginCredentials, String> {
         let (settings, asked) = (json!([plugin, plugin.cluster]), Instant::now());
         let mut last = self.last.lock().await;
-        #[expect(clippy::disallowed_methods, reason = "credentials expire by the clock")]
-        let now = SystemTime::now();
+        let now = wall_time();
         if let Some(run) = &*last
             && run.settings == settings
             && run.is_current(asked, now, refused)

@@ -3,7 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use portolan_client::{Backoff, HttpError};
+use portolan_client::HttpError;
+use portolan_runtime::Backoff;
 
 use crate::kubeconfig::ApiCredentialError;
 

@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
+use portolan_runtime::Tasks;
 use portolan_table::{DesiredRecordStore, RecordChangeBatch, SourceRecordsUpdate, TableLayerId};
 use portolan_target::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use crate::client::{KubernetesClient, WatchHandle};
@@ -77,13 +77,13 @@ const ROOT_HOLD_TIMEOUT: Duration = Duration::from_secs(5);
 /// lists are pending.
 const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Starts the task of a Kubernetes source, which runs until `stop` is cancelled.
+/// Starts the task of a Kubernetes source, which runs until `tasks` is cancelled.
 pub fn follow(
     mut config: K8sGateway,
     client: Arc<KubernetesClient>,
     public: watch::Receiver<PublicAddresses>,
     sink: KubernetesRecordSink,
-    stop: CancellationToken,
+    tasks: &Tasks,
 ) -> Arc<KubernetesHandle> {
     // With sorted namespaces, concatenating the objects of the watches keeps them sorted by key.
     for namespaces in [&mut config.namespaces, &mut config.gateway_namespaces] {
@@ -95,7 +95,7 @@ pub fn follow(
         Arc::clone(client.shared.cluster()),
         Instant::now(),
     ));
-    let tasks = client.shared.api.tasks.clone();
+
     let mut task = KubernetesTask {
         handle: Arc::clone(&handle),
         client,
@@ -107,7 +107,8 @@ pub fn follow(
         reporter: ProblemReporter::new(),
     };
     task.watch();
-    tasks.spawn(async move {
+    let stop = tasks.token().clone();
+    tasks.spawn_to_end(async move {
         stop.run_until_cancelled(task.run(public)).await;
         task.update_gauges(&[KindStats::default(); ResourceKind::COUNT]);
     });

@@ -61,7 +61,7 @@ impl ResourceKindWatcher {
         is_required: bool,
     ) -> watch::Receiver<WatchSnapshot> {
         let (listing, receiver) = watch::channel(WatchSnapshot::default());
-        let (sender, stop) = (listing.clone(), shared.api.stop.clone());
+        let (sender, stop) = (listing.clone(), shared.api.tasks.token().clone());
         let mut watcher = Self {
             shared: Arc::clone(shared),
             kind,
@@ -72,7 +72,7 @@ impl ResourceKindWatcher {
             reporter: ProblemReporter::new(),
         };
         shared.record_transition(kind, &WatcherState::Absent, &WatcherState::Starting);
-        shared.api.tasks.spawn(async move {
+        shared.api.tasks.spawn_to_end(async move {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}

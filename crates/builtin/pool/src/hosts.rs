@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_client::{HostAddresses, look_up};
+use portolan_runtime::Backoff;
 use portolan_target::{MAX_HOST_ADDRESSES, PoolDefinition};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -69,7 +70,7 @@ async fn poll_host<F: Future<Output = io::Result<HostAddresses>>>(
     hosts: watch::Sender<HostLookups>,
     lookup: impl Fn() -> F,
 ) {
-    let mut retry = FIRST_RETRY;
+    let mut backoff = Backoff::new(FIRST_RETRY.min(interval), interval);
     loop {
         let result = lookup().await;
         let ttl = result.as_ref().ok().and_then(|found| found.ttl);
@@ -78,13 +79,12 @@ async fn poll_host<F: Future<Output = io::Result<HostAddresses>>>(
         let is_ok = addresses.is_ok();
         hosts.send_if_modified(|all| all.get_mut(&name).is_some_and(|it| update(it, addresses)));
         if is_ok {
-            retry = FIRST_RETRY;
+            backoff.reset();
             // A TTL only shortens the interval: Docker's DNS gives containers ten minutes, although
             // their addresses can change at any time.
             sleep(ttl.map_or(interval, |ttl| ttl.max(MIN_INTERVAL).min(interval))).await;
         } else {
-            sleep(retry).await;
-            retry = (retry * 2).min(interval);
+            sleep(backoff.next(0.0)).await;
         }
     }
 }

@@ -1,7 +1,5 @@
 //! Prometheus metrics for the public address, mostly with the names that esddns uses.
 
-use std::time::UNIX_EPOCH;
-
 use portolan_metrics::metrics;
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGaugeVec};
 
@@ -53,9 +51,5 @@ metrics! {
 
 /// Returns the current Unix time in seconds.
 pub(crate) fn timestamp() -> i64 {
-    UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_secs()
-        .cast_signed()
+    portolan_runtime::clock::unix_time().as_secs().cast_signed()
 }

@@ -2,19 +2,19 @@
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::wall_time;
+use portolan_runtime::{Backoff, Tasks};
 use portolan_target::{
     InterfaceAddress, PublicAddressRecord, PublicAddresses, WanDiscoverySettings,
 };
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
+use tokio_util::sync::DropGuard;
 
 use crate::family::{PublicAddressState, WanLookupResult};
 use crate::metrics::{WanMetrics, timestamp};
@@ -74,12 +74,7 @@ impl WanMonitor {
 
     /// Restarts discovery if the settings have changed, keeping the known address meanwhile. `None`
     /// stops discovery and forgets the address.
-    pub fn configure(
-        &self,
-        settings: Option<&WanDiscoverySettings>,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) {
+    pub fn configure(&self, settings: Option<&WanDiscoverySettings>, tasks: &Tasks) {
         let mut state = self.0.state.lock();
         if state.task.as_ref().map(|(settings, _)| settings) == settings {
             return;
@@ -88,12 +83,9 @@ impl WanMonitor {
         metrics.health.reset();
         metrics.success.reset();
         state.task = settings.map(|settings| {
-            let stop = stop.child_token();
-            tasks.spawn(
-                stop.clone()
-                    .run_until_cancelled_owned(self.clone().run(settings.clone())),
-            );
-            (settings.clone(), stop.drop_guard())
+            let tasks = tasks.child();
+            tasks.spawn(self.clone().run(settings.clone()));
+            (settings.clone(), tasks.cancel_on_drop())
         });
         if settings.is_none() {
             state.families = Default::default();
@@ -164,7 +156,6 @@ impl WanMonitor {
 
     /// Records the results of a round of address lookups, unless the settings have changed since it
     /// began.
-    #[expect(clippy::disallowed_methods, reason = "people want to know when")]
     fn record_round(
         &self,
         answers: [Vec<WanLookupResult>; 2],
@@ -181,7 +172,7 @@ impl WanMonitor {
         }
         for ((known, answers), family) in state.families.iter_mut().zip(answers).zip(FAMILY_NAMES) {
             let before = known.address.map(tracing::field::display);
-            known.last_round = Some(SystemTime::now());
+            known.last_round = Some(wall_time());
             if known.record_round(answers, settings.quorum, began) {
                 known.since = known.last_round;
                 metrics.changes.inc_by(before.is_some().into());

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_runtime::clock::now;
 use portolan_server::{DnsRequest, QueryEvent, QueryLog};
 
 use crate::configured::ConfiguredClients;
@@ -12,7 +13,7 @@ use crate::name::ClientName;
 use crate::origin::ClientOrigin;
 use crate::snapshot::ClientSnapshot;
 use crate::table::summary::ClientSummary;
-use crate::task::{ClientDirectoryState, now};
+use crate::task::ClientDirectoryState;
 use crate::tracker::ClientSources;
 
 /// The clients of this process. Clones share their state.

@@ -1,10 +1,11 @@
 //! The background task that keeps the snapshot up to date, and the state that it shares with workers.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
+use portolan_runtime::clock::now;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
@@ -93,8 +94,4 @@ impl Default for ClientDirectoryState {
             tracker: Mutex::new(ClientTracker::new(reports)),
         }
     }
-}
-
-pub(crate) fn now() -> Instant {
-    tokio::time::Instant::now().into_std()
 }

@@ -12,13 +12,12 @@ use portolan_clients::{
 };
 use portolan_forward::{ForwardContext, ForwardMetrics};
 use portolan_proto::{Flags, Query};
+use portolan_runtime::Tasks;
 use portolan_server::{DnsRequest, QueryEvent, QueryLog as _, Transport};
 use portolan_table::RecordTable;
 use prometheus::Registry;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use tokio::runtime::Handle;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -34,7 +33,7 @@ async fn identifying_a_client_allocates_nothing() {
         reverse: ReverseLookups {
             table: Arc::new(RecordTable::new()),
             blocks: Vec::new(),
-            context: ForwardContext::new(TaskTracker::new(), CancellationToken::new(), metrics),
+            context: ForwardContext::new(&Tasks::default(), metrics),
         },
         queries: Handle::current(),
         is_in_bridged_container: false,

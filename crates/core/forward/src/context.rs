@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_runtime::Tasks;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -49,11 +50,11 @@ pub struct ForwardContext {
 impl ForwardContext {
     /// Creates a context that allows [`MAX_IN_FLIGHT`] queries. Background tasks run on the tokio
     /// runtime in which this is called.
-    pub fn new(tracker: TaskTracker, token: CancellationToken, families: ForwardMetrics) -> Self {
+    pub fn new(tasks: &Tasks, families: ForwardMetrics) -> Self {
         Self {
-            tracker,
-            shutdown: token.clone(),
-            token,
+            tracker: tasks.tracker().clone(),
+            shutdown: tasks.token().clone(),
+            token: tasks.token().clone(),
             families,
             runtime: Handle::try_current().ok(),
             in_flight: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),

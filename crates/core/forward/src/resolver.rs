@@ -11,10 +11,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fetcher::{UpstreamFetcher, clock};
+use fetcher::UpstreamFetcher;
 pub use inline_query::UnfinishedQuery;
 pub(crate) use inline_query::{InlineUpstreamQuery, UpstreamDatagramKind};
 use portolan_proto::{Qname, Rtype};
+use portolan_runtime::clock;
 pub use preview::ForwardPreview;
 
 use crate::cache::{CacheEntry, CacheLookup};
@@ -167,7 +168,7 @@ impl Resolver {
         if matches!(question.qtype, Rtype::AXFR | Rtype::IXFR) {
             return Err(ForwardError::transfer());
         }
-        if self.fetcher.loops.intercepts(question, clock().into()) {
+        if self.fetcher.loops.intercepts(question, clock::now().into()) {
             return Err(ForwardError::looped());
         }
         if let Some(answer) = self.fetcher.special_use_answer(question) {
@@ -177,7 +178,7 @@ impl Resolver {
             return self.fetcher.fetch(question, Some(origin)).await;
         };
         cache.count_miss(question);
-        let Some(entry) = cache.stale(question, clock()) else {
+        let Some(entry) = cache.stale(question, clock::now()) else {
             return self.fetcher.fetch(question, Some(origin)).await;
         };
         // The attempt continues after the timeout, so that its answer is cached for the next
@@ -188,13 +189,13 @@ impl Resolver {
         let attempt = self.fetcher.context.tracker.spawn(async move {
             let result = fetcher.fetch(&shared_question, Some(origin)).await;
             let is_better = fetcher.refreshes(&stale_entry, &shared_question, &result);
-            stale_entry.end_refresh(is_better, clock(), fetcher.recheck());
+            stale_entry.end_refresh(is_better, clock::now(), fetcher.recheck());
             result.ok().filter(|_| is_better)
         });
         match tokio::time::timeout(self.fetcher.verify_timeout(), attempt).await {
             Ok(Ok(Some(answer))) => return Ok(answer),
             Ok(_) => {}
-            Err(_) => entry.postpone_refresh(clock(), self.fetcher.recheck()),
+            Err(_) => entry.postpone_refresh(clock::now(), self.fetcher.recheck()),
         }
         Ok(cache.stale_answer(&entry))
     }
@@ -244,6 +245,7 @@ impl Resolver {
 
 impl Drop for CacheRefreshGuard {
     fn drop(&mut self) {
-        self.entry.end_refresh(self.success, clock(), self.recheck);
+        self.entry
+            .end_refresh(self.success, clock::now(), self.recheck);
     }
 }

@@ -560,9 +560,8 @@ fn scope(from: &Name, block: &[Name]) -> Vec<Name> {
 
 #[cfg(test)]
 mod tests {
+    use portolan_runtime::Tasks;
     use prometheus::Registry;
-    use tokio_util::sync::CancellationToken;
-    use tokio_util::task::TaskTracker;
 
     use super::*;
     use crate::stanza::resolv_conf::CHECK_INTERVAL;
@@ -574,7 +573,7 @@ mod tests {
         let path = directory.path().join("resolv.conf");
         std::fs::write(&path, "nameserver 192.0.2.1\n").unwrap();
         let families = ForwardMetrics::register(&Registry::new()).unwrap();
-        let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+        let context = ForwardContext::new(&Tasks::default(), families);
         let config = ForwardConfig {
             upstreams: vec![
                 UpstreamConfig::File(path.clone()),

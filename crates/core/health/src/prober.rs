@@ -7,12 +7,11 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use portolan_runtime::Tasks;
 use portolan_target::{HealthCheck, HealthCheckTiming};
 use prometheus::Registry;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::metrics::ProbeMetrics;
 use crate::probe::{HealthProbe, ProbeKey};
@@ -37,8 +36,7 @@ struct ProberState {
     /// Ensures that the task is spawned only once.
     start: Once,
     registry: Registry,
-    tasks: TaskTracker,
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 /// Maximum number of concurrent probes.
@@ -60,12 +58,7 @@ const SLOW_THRESHOLD: Duration = Duration::from_secs(1);
 impl HealthProber {
     /// Creates a prober that uses at most a quarter of the process's file descriptor limit,
     /// `descriptors`.
-    pub fn new(
-        descriptors: u64,
-        registry: &Registry,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> Self {
+    pub fn new(descriptors: u64, registry: &Registry, tasks: &Tasks) -> Self {
         Self(Arc::new(ProberState {
             schedule: Mutex::default(),
             added: Notify::new(),
@@ -76,7 +69,6 @@ impl HealthProber {
             start: Once::new(),
             registry: registry.clone(),
             tasks: tasks.clone(),
-            stop: stop.clone(),
         }))
     }
 
@@ -88,7 +80,7 @@ impl HealthProber {
         timing: HealthCheckTiming,
     ) -> Arc<HealthProbe> {
         self.0.start.call_once(|| {
-            self.0.tasks.spawn(self.clone().run());
+            self.0.tasks.spawn_to_end(self.clone().run());
         });
         let key = ProbeKey {
             address,
@@ -106,7 +98,7 @@ impl HealthProber {
         self.0.changed.subscribe()
     }
 
-    /// Sends probes until `stop` is cancelled.
+    /// Sends probes until `tasks` are cancelled.
     async fn run(self) {
         let families = ProbeMetrics::register(&self.0.registry).expect("a process has one prober");
         let mut busy = FuturesUnordered::new();
@@ -116,7 +108,7 @@ impl HealthProber {
             let due = self.0.schedule.lock().due().map(|due| due.max(next_round));
             tokio::select! {
                 biased;
-                () = self.0.stop.cancelled() => return,
+                () = self.0.tasks.cancelled() => return,
                 () = sleep_until(next_batch), if has_changes => {
                     self.0.changed.send_replace(());
                     (has_changes, next_batch) = (false, Instant::now() + NOTIFY_INTERVAL);

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The ID of one member process: its name plus a random number drawn at start, so that restarts and
@@ -11,7 +12,8 @@ use serde::{Deserialize, Serialize};
 pub struct MemberId(Arc<str>);
 
 /// The status of a cluster member as this server sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Member")]
 pub struct MemberStatus {
     /// The ID of the member's process.
     pub id: String,
@@ -20,6 +22,7 @@ pub struct MemberStatus {
     /// The member's UDP and TCP address.
     pub address: Option<String>,
     /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
+    #[schemars(extend("enum" = ["self", "alive", "leaving", "failed", "silent"]))]
     pub state: String,
     /// The epoch of the member's record set, which is incremented when its version numbers can no
     /// longer be trusted.

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use portolan_tsig::unix_seconds;
+use portolan_runtime::clock::unix_time;
 
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 pub(crate) fn now() -> Instant {
@@ -11,5 +11,5 @@ pub(crate) fn now() -> Instant {
 
 /// Returns the Unix time in seconds as the 32-bit value that RRSIG records use.
 pub(crate) fn signature_time() -> u32 {
-    u32::try_from(unix_seconds()).unwrap_or(u32::MAX)
+    u32::try_from(unix_time().as_secs()).unwrap_or(u32::MAX)
 }

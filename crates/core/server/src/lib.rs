@@ -42,7 +42,7 @@ pub use block::tsig::{TsigPolicy, setup as tsig};
 pub use block::view::{ViewConditions, setup as view};
 pub use block::{RuntimeServerBlock, ServerBlockComponents, ServerBlockTelemetry, cancel};
 pub use host_name::host_name;
-pub use listen::address::{BindError, ListenAddr, ListenScheme};
+pub use listen::address::{BindError, ListenAddr};
 pub use listen::discovery::{DesignatedResolver, ResolverDiscoveryStage};
 pub use listen::https::setup as https;
 pub use listen::inherited::InheritedSockets;

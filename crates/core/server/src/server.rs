@@ -9,6 +9,7 @@ use std::{fmt, thread};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_table::RecordTable;
@@ -29,8 +30,8 @@ use crate::multisocket::SocketOptions;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::ServerState;
 use crate::{
-    BindError, ClientLimits, InheritedSockets, ListenAddr, ListenScheme, ListenerRouting,
-    QueryTrace, QueryTraceRequest, ServerMetrics, trace,
+    BindError, ClientLimits, InheritedSockets, ListenAddr, ListenerRouting, QueryTrace,
+    QueryTraceRequest, ServerMetrics, trace,
 };
 
 /// The running DNS server: its listeners and their shared state.
@@ -298,7 +299,7 @@ impl Server {
             limits: self.limits,
             stop: stop.clone(),
         });
-        let (udp, workers) = if addr.scheme == ListenScheme::Quic {
+        let (udp, workers) = if addr.scheme == ServerBlockScheme::Quic {
             let udp: Vec<_> = sockets.udp.into_iter().map(Arc::new).collect();
             for socket in &udp {
                 self.run_listener(quic::listen(Arc::clone(&context), Arc::clone(socket)));

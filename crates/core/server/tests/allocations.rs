@@ -9,12 +9,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_forward::{
     CacheConfig, CacheMetricLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
     ResponseCache, UpstreamConfig,
 };
 use portolan_proto::{Name, Rdata};
+use portolan_runtime::Tasks;
 use portolan_server::{
     ClientLimits, ListenAddr, ListenerRouting, LocalRecordLayer, RuntimeServerBlock, ServedZones,
     Server, ServerBlockComponents, ServerBlockTelemetry, ServerMetrics, ZoneQueryStage,
@@ -28,8 +30,6 @@ use portolan_testkit::upstream::FakeUpstream;
 use portolan_zone::{InputFile, Zone, ZoneMap};
 use prometheus::Registry;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -156,7 +156,7 @@ fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
         ip,
         scope: 0,
         port,
-        scheme: portolan_server::ListenScheme::Dns,
+        scheme: ServerBlockScheme::Dns,
     }
 }
 
@@ -164,7 +164,7 @@ fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
 async fn resolver(upstream: &FakeUpstream) -> Resolver {
     let families = portolan_forward::ForwardMetrics::register(&Registry::new())
         .expect("the registry is empty");
-    let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+    let context = ForwardContext::new(&Tasks::default(), families);
     let config = ForwardConfig {
         upstreams: vec![UpstreamConfig::Addr(upstream.addr())],
         ..ForwardConfig::default()

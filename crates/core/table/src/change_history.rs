@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use portolan_proto::Name;
+use portolan_runtime::clock::wall_time;
 use tokio::sync::watch;
 
 use crate::{MAX_NAME_CHANGES, NameChange};
@@ -41,7 +42,7 @@ pub struct ChangeLogEntry {
 impl NameChangeLog {
     /// Appends changes with the current time, dropping the oldest entries if the log is full.
     pub fn record(&self, changes: impl Iterator<Item = NameChange>) {
-        let time = now();
+        let time = wall_time();
         let mut state = self.state.lock();
         for change in changes {
             state.count += 1;
@@ -106,12 +107,6 @@ impl NameChangeLog {
             .filter(|it| is_wanted(&it.change.name));
         wanted.take(count).cloned().collect()
     }
-}
-
-/// Returns the wall-clock time.
-#[expect(clippy::disallowed_methods, reason = "people want to know when")]
-pub fn now() -> SystemTime {
-    SystemTime::now()
 }
 
 #[cfg(test)]

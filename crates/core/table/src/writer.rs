@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use portolan_metrics::{gauge_value, metrics};
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use prometheus::{Histogram, IntCounter, IntGauge, Registry, exponential_buckets};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::change_history::NameChangeLog;
 use crate::{
@@ -55,8 +56,8 @@ enum TableBuilderCommand {
 
 /// A component that derives its state from the record table and is notified of each new snapshot.
 pub trait TableObserver: Send + Sync {
-    /// Updates the observer from the current record table. Called after each change, before the
-    /// callbacks that wait for the change to be served.
+    /// Updates the observer from the current record table. Called on a blocking thread after each
+    /// change, or once for several, before the callbacks that wait for the change to be served.
     fn on_table_change(&self);
 }
 
@@ -82,11 +83,22 @@ struct TableBuilderTask {
     families: TableBuilderMetrics,
     /// Callbacks of batches that are applied and not yet published.
     unpublished: Vec<Box<dyn FnOnce() + Send>>,
+    /// The published changes of which the observers have not been told yet.
+    unobserved: PublishedChanges,
+    /// The thread that is updating the observers. New snapshots do not wait for it.
+    observing: JoinSet<()>,
     /// Whether changes were applied since the last snapshot.
     applied: bool,
     /// Whether a replaced snapshot may still need to be freed.
     retired: bool,
     change_log: NameChangeLog,
+}
+
+/// The work that follows new snapshots, once the observers have seen them.
+#[derive(Default)]
+struct PublishedChanges {
+    has_new_snapshot: bool,
+    callbacks: Vec<Box<dyn FnOnce() + Send>>,
 }
 
 metrics! {
@@ -120,11 +132,10 @@ impl TableBuilderHandle {
     pub fn spawn(
         builder: TableBuilder,
         registry: &Registry,
-        tasks: &TaskTracker,
-        stop: CancellationToken,
+        tasks: &Tasks,
     ) -> prometheus::Result<Self> {
         let (handle, task) = Self::new(builder, registry)?;
-        tasks.spawn(task.run(stop));
+        tasks.spawn_to_end(task.run(tasks.token().clone()));
         Ok(handle)
     }
 
@@ -143,6 +154,8 @@ impl TableBuilderHandle {
             observers: Vec::new(),
             families: TableBuilderMetrics::register(registry)?,
             unpublished: Vec::new(),
+            unobserved: PublishedChanges::default(),
+            observing: JoinSet::new(),
             applied: false,
             retired: false,
             change_log: change_log.clone(),
@@ -234,7 +247,21 @@ impl TableBuilderTask {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                Some(command) = self.commands.recv() => self.execute(command),
+                Some(result) = self.observing.join_next() => {
+                    if result.is_err() {
+                        // An observer has panicked, and would never be current again.
+                        return;
+                    }
+                    // Frequent changes must not keep the commands waiting.
+                    while let Ok(command) = self.commands.try_recv() {
+                        self.execute(command);
+                    }
+                    self.notify_observers();
+                }
+                // A report on the table waits, so that it is not ahead of the zones.
+                Some(command) = self.commands.recv(), if self.observing.is_empty() => {
+                    self.execute(command);
+                }
                 Some(batch) = self.batches.recv() => {
                     self.apply(batch);
                     if Instant::now() >= quiet_at {
@@ -312,20 +339,40 @@ impl TableBuilderTask {
             self.retired = true;
             self.families.swaps.inc();
             self.families.update_gauges(&self.builder);
-            self.observers.retain(|observer| {
-                let observer = observer.upgrade();
-                observer.is_some_and(|observer| {
-                    observer.on_table_change();
-                    true
-                })
-            });
-            self.change_log.record(self.builder.take_name_changes());
+            let (log, changes) = (self.change_log.clone(), self.builder.take_name_changes());
+            self.unobserved.has_new_snapshot = true;
+            self.unobserved
+                .callbacks
+                .push(Box::new(move || log.record(changes)));
         } else {
             timer.stop_and_discard();
         }
-        for published in self.unpublished.drain(..) {
-            published();
+        self.unobserved.callbacks.append(&mut self.unpublished);
+        self.notify_observers();
+    }
+
+    /// Starts to tell the observers about the published changes, unless they are still busy.
+    fn notify_observers(&mut self) {
+        if !self.observing.is_empty() {
+            return;
         }
+        let PublishedChanges {
+            has_new_snapshot,
+            callbacks,
+        } = std::mem::take(&mut self.unobserved);
+        let finish = || callbacks.into_iter().for_each(|callback| callback());
+        self.observers
+            .retain(|observer| observer.strong_count() > 0);
+        if !has_new_snapshot || self.observers.is_empty() {
+            return finish();
+        }
+        let observers = self.observers.clone();
+        self.observing.spawn_blocking(move || {
+            for observer in observers.iter().filter_map(Weak::upgrade) {
+                observer.on_table_change();
+            }
+            finish();
+        });
     }
 }
 
@@ -348,12 +395,11 @@ mod tests {
     use crate::{RecordRow, RecordSource, RecordTable, SourceRecordsUpdate};
 
     /// Starts a builder task, and returns its handle, its table and the token that stops it.
-    fn start() -> (TableBuilderHandle, Arc<RecordTable>, CancellationToken) {
+    fn start() -> (TableBuilderHandle, Arc<RecordTable>, Tasks) {
         let table = Arc::new(RecordTable::new());
         let builder = TableBuilder::new(Arc::clone(&table));
-        let stop = CancellationToken::new();
-        let tasks = TaskTracker::new();
-        let handle = TableBuilderHandle::spawn(builder, &Registry::new(), &tasks, stop.clone());
+        let stop = Tasks::default();
+        let handle = TableBuilderHandle::spawn(builder, &Registry::new(), &stop);
         (handle.unwrap(), table, stop)
     }
 
@@ -394,6 +440,44 @@ mod tests {
         tokio::time::sleep(COALESCE_INTERVAL).await;
         assert_eq!(published.load(Ordering::Relaxed), 3);
         assert_eq!(table.load().serial(), before + 2);
+    }
+
+    /// An observer that takes as long as the test wants.
+    struct SlowObserver(tokio::sync::Semaphore);
+
+    impl TableObserver for SlowObserver {
+        fn on_table_change(&self) {
+            drop(tokio::runtime::Handle::current().block_on(self.0.acquire()));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_slow_observer_delays_the_callbacks_but_no_snapshot() {
+        let (handle, table, _stop) = start();
+        handle
+            .add_layer(TableLayerId(0), TableLayerOptions::default(), None)
+            .await;
+        let observer = Arc::new(SlowObserver(tokio::sync::Semaphore::new(0)));
+        handle
+            .add_observer(Arc::<SlowObserver>::downgrade(&observer))
+            .await;
+        let published = Arc::new(AtomicUsize::new(0));
+        for owner in ["a.test", "b.test"] {
+            let before = table.load().serial();
+            handle
+                .batches()
+                .send(batch(TableLayerId(0), owner, &published))
+                .await
+                .unwrap();
+            while table.load().serial() == before {
+                tokio::time::sleep(COALESCE_INTERVAL).await;
+            }
+        }
+        assert_eq!(published.load(Ordering::Relaxed), 0);
+        observer.0.add_permits(1);
+        while published.load(Ordering::Relaxed) < 2 {
+            tokio::time::sleep(COALESCE_INTERVAL).await;
+        }
     }
 
     /// An observer that remembers the serial of the last snapshot that it has read.

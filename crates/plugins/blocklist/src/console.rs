@@ -4,6 +4,7 @@ mod allow;
 mod change;
 mod explain;
 pub(crate) mod items;
+mod operations;
 mod page;
 pub(crate) mod text;
 
@@ -12,7 +13,7 @@ use portolan_console::http::parameters::paginated;
 use portolan_console::http::{get, handler, respond};
 use portolan_console::page::render;
 use portolan_console::{
-    ActiveConfigSnapshot, BoxFuture, Console, ConsolePlugin, ExplainContext, PageLink,
+    ActiveConfigSnapshot, BoxFuture, Console, ConsolePlugin, ExplainContext, Operation, PageLink,
     QueryExplanation, ServerStatus,
 };
 use portolan_telemetry::admin::{AdminRequest, AdminRoute, RouteMethod};
@@ -84,6 +85,10 @@ impl ConsolePlugin for BlocklistService {
             routes.push(console.authorized_route(RouteMethod::Post, path, change));
         }
         routes
+    }
+
+    fn operations(&self) -> Vec<Operation> {
+        operations::all()
     }
 
     fn link(&self) -> Option<PageLink> {

@@ -25,7 +25,6 @@
 #![forbid(unsafe_code)]
 
 mod budget;
-mod clock;
 mod command;
 mod console;
 pub mod directive;

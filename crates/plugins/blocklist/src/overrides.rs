@@ -13,9 +13,9 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use portolan_clients::{ClientId, ClientIdentity, ClientPattern};
 use portolan_proto::{Name, SuffixMap};
+use portolan_runtime::clock::now;
 use portolan_state::{ActiveSetting, SharedSettings};
 
-use crate::clock::now;
 use crate::status::{BlockingPause, RuleAction, RuntimeRule};
 
 /// The shared settings, with an index of their rules and pauses for queries.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use portolan_config::Located;
 use portolan_console::ConsolePlugin;
 use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
+use portolan_runtime::Tasks;
 use tokio::runtime::Handle;
-use tokio_util::sync::CancellationToken;
 
 use crate::directive::BlocklistSettings;
 use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
@@ -27,7 +27,6 @@ impl Plugin for BlocklistPlugin {
             clients: services.clients.clone(),
             memory_limit: services.memory_limit,
             tasks: services.tasks.clone(),
-            stop: services.stop.clone(),
         };
         Ok(Self {
             service: BlocklistService::new(dependencies, &services.registry)?,
@@ -57,8 +56,8 @@ impl Plugin for BlocklistPlugin {
         Ok(())
     }
 
-    fn activate(&mut self, plan: &mut Self::Plan, stop: &CancellationToken) {
-        self.service.activate(plan.clone(), stop);
+    fn activate(&mut self, plan: &mut Self::Plan, tasks: &Tasks) {
+        self.service.activate(plan.clone(), tasks);
     }
 
     fn console(&self) -> Option<Arc<dyn ConsolePlugin>> {

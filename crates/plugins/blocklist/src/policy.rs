@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use portolan_clients::ClientDirectory;
 use portolan_proto::{Message, Name};
+use portolan_runtime::clock::now;
 use portolan_server::{
     BlockReason, BlockResponseKind, BlockedResponse, DnsRequest, ForwardPolicy, ResponseVerdict,
 };
 use prometheus::IntCounter;
 
-use crate::clock::now;
 use crate::filter::{AnswerFinding, BlockFilter, ClientFilter, RuleOrigin, RuleVerdict};
 use crate::metrics::BlocklistMetrics;
 use crate::overrides::OverrideStore;

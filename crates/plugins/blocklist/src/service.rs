@@ -7,15 +7,14 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portolan_clients::ClientDirectory;
+use portolan_runtime::Tasks;
+use portolan_runtime::clock::now;
 use portolan_state::{SharedSettings, StateDirectory};
 use prometheus::Registry;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::changes::BlockChangeError;
 pub use self::plan::BlocklistPlan;
 use crate::budget::ListBudget;
-use crate::clock::now;
 use crate::explanation::{BlockExplainQuery, BlockExplanation};
 use crate::metrics::BlocklistMetrics;
 use crate::overrides::OverrideStore;
@@ -40,10 +39,8 @@ pub struct BlocklistDependencies {
     pub clients: ClientDirectory,
     /// The memory that the process may use, in bytes.
     pub memory_limit: u64,
-    /// Tracks the tasks of the lists.
-    pub tasks: TaskTracker,
-    /// Cancels the tasks at shutdown.
-    pub stop: CancellationToken,
+    /// The tasks of the lists.
+    pub tasks: Tasks,
 }
 
 #[derive(Debug)]
@@ -53,7 +50,6 @@ struct BlocklistServiceState {
     clients: ClientDirectory,
     metrics: BlocklistMetrics,
     updates: ListUpdateContext,
-    stop: CancellationToken,
 }
 
 impl BlocklistService {
@@ -78,7 +74,6 @@ impl BlocklistService {
                 state_directory: dependencies.state_directory,
                 tasks: dependencies.tasks,
             },
-            stop: dependencies.stop,
         })))
     }
 

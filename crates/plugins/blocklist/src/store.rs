@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use portolan_state::FileReplacement;
 use serde::{Deserialize, Serialize};
 
 /// The validators with which a server can tell whether a list has changed (RFC 9110 §8.8).
@@ -48,7 +49,7 @@ pub(crate) enum CopyWriter {
 
 /// A copy that is being written. Its file is removed unless it is completed.
 pub(crate) struct PartialCopy {
-    file: File,
+    replacement: FileReplacement,
     path: PathBuf,
     body_bytes: usize,
 }
@@ -144,26 +145,23 @@ impl CopyWriter {
 impl PartialCopy {
     fn create(path: &Path, validators: &HttpValidators) -> io::Result<Self> {
         fs::create_dir_all(path.parent().unwrap_or(path))?;
-        let partial = partial_path(path);
-        // A crash may have left the file behind. A new one cannot be a link to somewhere else.
-        drop(fs::remove_file(&partial));
-        let mut copy = Self {
-            file: File::create_new(partial)?,
+        let copy = Self {
+            replacement: FileReplacement::create(path.with_extension("part"), 0o666)?,
             path: path.to_owned(),
             body_bytes: 0,
         };
         let validators = serde_json::to_string(validators)?;
         let header = format!("{VERSION}{:0LENGTH_DIGITS$}\n{validators}\n", 0);
-        copy.file.write_all(header.as_bytes())?;
+        copy.replacement.file().write_all(header.as_bytes())?;
         Ok(copy)
     }
 
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all(bytes)?;
+        self.replacement.file().write_all(bytes)?;
         let flushes = self.body_bytes / FLUSH_BYTES;
         self.body_bytes += bytes.len();
         if self.body_bytes / FLUSH_BYTES > flushes {
-            self.file.sync_data()?;
+            self.replacement.file().sync_data()?;
         }
         Ok(())
     }
@@ -171,22 +169,12 @@ impl PartialCopy {
     fn commit(self) -> io::Result<ListText> {
         let length = format!("{:0LENGTH_DIGITS$}", self.body_bytes);
         let offset = VERSION.len() as u64;
-        self.file.write_all_at(length.as_bytes(), offset)?;
-        self.file.sync_all()?;
-        fs::rename(partial_path(&self.path), &self.path)?;
-        Ok(ListText::Stored(self.path.clone()))
+        self.replacement
+            .file()
+            .write_all_at(length.as_bytes(), offset)?;
+        self.replacement.commit(&self.path)?;
+        Ok(ListText::Stored(self.path))
     }
-}
-
-impl Drop for PartialCopy {
-    fn drop(&mut self) {
-        // After a commit there is no such file.
-        drop(fs::remove_file(partial_path(&self.path)));
-    }
-}
-
-fn partial_path(path: &Path) -> PathBuf {
-    path.with_extension("part")
 }
 
 #[cfg(test)]

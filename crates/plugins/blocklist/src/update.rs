@@ -8,13 +8,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portolan_client::Backoff;
 use portolan_metrics::gauge_value;
 use portolan_problems::ProblemReporter;
+use portolan_runtime::{Backoff, Tasks};
 use portolan_server::BlockedResponse;
 use portolan_state::StateDirectory;
 use tokio::sync::Mutex;
-use tokio_util::task::TaskTracker;
 
 use crate::budget::{ListBudget, ListBudgetShare};
 use crate::list::SharedList;
@@ -32,7 +31,7 @@ pub(crate) struct ListUpdateContext {
     /// Held during a download that makes progress, so that only one list grows in memory at a time.
     pub(crate) download_turn: Arc<Mutex<()>>,
     pub(crate) state_directory: StateDirectory,
-    pub(crate) tasks: TaskTracker,
+    pub(crate) tasks: Tasks,
 }
 
 /// The only writer of a list. Its problems and its share of the budget end with it.

@@ -7,9 +7,8 @@ use std::time::Duration;
 use portolan_client::{HostPort, look_up, look_up_at};
 use portolan_forward::{QueryOrigin, Question, Resolver};
 use portolan_proto::{Class, Message, Name, Qname, Rtype, Section, address_from_rdata};
+use portolan_runtime::clock::now;
 use tokio::runtime::Handle;
-
-use crate::clock::now;
 
 /// The cache and the upstreams of a server block.
 #[derive(Clone, Debug)]

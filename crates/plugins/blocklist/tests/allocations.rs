@@ -13,14 +13,13 @@ use portolan_clients::ClientDirectory;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_forward::{ForwardContext, ForwardMetrics, Resolver};
 use portolan_proto::{Message, Name, Query};
+use portolan_runtime::Tasks;
 use portolan_server::{DnsRequest, ForwardPolicy, ResponseVerdict, Transport};
 use portolan_state::{SharedSettings, StateDirectory};
 use prometheus::Registry;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use tempfile::NamedTempFile;
 use tokio::runtime::Handle;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -81,13 +80,9 @@ fn response_with_alias(question: &[u8]) -> Message {
 }
 
 async fn start(list: ListLocation) -> (BlocklistService, Arc<dyn ForwardPolicy>) {
-    let (registry, tasks, stop) = (
-        Registry::new(),
-        TaskTracker::new(),
-        CancellationToken::new(),
-    );
+    let (registry, tasks) = (Registry::new(), Tasks::default());
     let metrics = ForwardMetrics::register(&registry).expect("the registry is new");
-    let context = ForwardContext::new(tasks.clone(), stop.clone(), metrics);
+    let context = ForwardContext::new(&tasks, metrics);
     let upstreams = BlockUpstreams {
         resolver: Resolver::new(None, Vec::new(), &context),
         runtime: Handle::current(),
@@ -99,7 +94,6 @@ async fn start(list: ListLocation) -> (BlocklistService, Arc<dyn ForwardPolicy>)
         clients: ClientDirectory::default(),
         memory_limit: u64::MAX,
         tasks,
-        stop,
     };
     let service = BlocklistService::new(dependencies, &registry).expect("the registry is new");
     let position = SourcePosition::start_of("Corefile");
@@ -118,6 +112,6 @@ async fn start(list: ListLocation) -> (BlocklistService, Arc<dyn ForwardPolicy>)
     service
         .wait_until_loaded(&plan, tokio::time::Instant::now() + Duration::from_mins(1))
         .await;
-    service.activate(plan, &CancellationToken::new());
+    service.activate(plan, &Tasks::default());
     (service, policy)
 }

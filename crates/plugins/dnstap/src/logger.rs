@@ -2,13 +2,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use anyhow::Context as _;
 use portolan_client::{HostPort, ServerEndpoint, client_config, system_authorities};
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
+use portolan_runtime::clock::wall_time;
 use portolan_server::{QueryEvent, QueryLog};
 
 use crate::directive::{DnstapEndpoint, DnstapSettings};
@@ -65,12 +65,8 @@ impl DnstapLogger {
 }
 
 impl QueryLog for DnstapLogger {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "messages contain the time of day"
-    )]
     fn log(&self, event: &QueryEvent<'_>) {
-        let response_time = SystemTime::now();
+        let response_time = wall_time();
         let frames = self.format.encode(&ClientExchange {
             client: event.client,
             local: event.local,

@@ -7,18 +7,17 @@ use std::time::Duration;
 use std::{io, mem};
 
 use parking_lot::Mutex;
-use portolan_client::{Backoff, ServerEndpoint};
+use portolan_client::ServerEndpoint;
 use portolan_config::Located;
 use portolan_daemon::{Plugin, PluginBlock, PluginServices};
 use portolan_metrics::Metric as _;
 use portolan_problems::ProblemReporter;
-use portolan_state::UsagePool;
+use portolan_runtime::{Backoff, Tasks, UsagePool};
 use prometheus::IntCounter;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
 
 use crate::directive::DnstapSettings;
 use crate::file::DnstapFile;
@@ -35,8 +34,7 @@ pub(crate) struct DnstapOutputs {
     open: UsagePool<String, DnstapOutput>,
     /// The counter `portolan_dnstap_dropped_total`, of queries that could not be logged.
     dropped: IntCounter,
-    tasks: TaskTracker,
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 /// A handle for queueing dnstap frames to one destination. Dropping it ends the stream.
@@ -99,7 +97,6 @@ impl Plugin for DnstapOutputs {
                 ("portolan_dnstap_dropped_total", help),
             )?,
             tasks: services.tasks.clone(),
-            stop: services.stop.clone(),
         })
     }
 
@@ -140,23 +137,23 @@ impl DnstapOutputs {
             filled: Notify::new(),
             dropped: self.dropped.clone(),
         });
-        let stop = self.stop.child_token();
+        let tasks = self.tasks.child();
         let writer = DnstapWriter {
             name: name.clone(),
             buffer: Arc::clone(&buffer),
             is_failing: false,
             reporter: ProblemReporter::new(),
-            stop: stop.clone(),
+            stop: tasks.token().clone(),
         };
         match destination {
             DnstapDestination::File(path) => {
-                self.tasks.spawn(writer.run_file(DnstapFile::open(&path)?))
+                tasks.spawn_to_end(writer.run_file(DnstapFile::open(&path)?))
             }
-            DnstapDestination::Socket(address) => self.tasks.spawn(writer.run_socket(address)),
+            DnstapDestination::Socket(address) => tasks.spawn_to_end(writer.run_socket(address)),
         };
         let output = DnstapOutput {
             buffer,
-            _stop: stop.drop_guard(),
+            _stop: tasks.cancel_on_drop(),
         };
         Ok(self.open.insert(name, output))
     }

@@ -6,6 +6,7 @@ mod export;
 mod form;
 mod input;
 pub(crate) mod items;
+mod operations;
 mod page;
 mod requests;
 mod zones;
@@ -17,7 +18,7 @@ use portolan_console::http::{get, handler};
 use portolan_console::records::filter::RecordPageBuilder;
 use portolan_console::{
     ActiveConfigSnapshot, ActiveServerBlock, BoxFuture, Console, ConsolePlugin, ExplainContext,
-    QueryExplanation, RecordControls, RecordItem, ServerStatus,
+    Operation, QueryExplanation, RecordControls, RecordItem, ServerStatus,
 };
 use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
@@ -68,6 +69,10 @@ impl ConsolePlugin for DynupdateConsole {
             routes.push(console.authorized_route(method, RRSET_PATH, change));
         }
         routes
+    }
+
+    fn operations(&self) -> Vec<Operation> {
+        operations::all()
     }
 
     fn explain<'a>(

@@ -7,8 +7,8 @@ use portolan_config::Located;
 use portolan_console::ConsolePlugin;
 use portolan_corefile::location::ConfigLocation;
 use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
-use portolan_telemetry::readiness_gate::ReadinessGate;
-use tokio_util::sync::CancellationToken;
+use portolan_runtime::Tasks;
+use portolan_telemetry::readiness::Readiness;
 
 use crate::console::DynupdateConsole;
 use crate::directive::DynupdateSettings;
@@ -16,7 +16,7 @@ use crate::{BlockSources, DynupdatePlan, DynupdateService, PLUGIN, PlannedZones}
 
 pub(crate) struct DynupdatePlugin {
     service: DynupdateService,
-    readiness: ReadinessGate,
+    readiness: Readiness,
 }
 
 #[derive(Default)]
@@ -32,18 +32,10 @@ impl Plugin for DynupdatePlugin {
 
     fn new(services: &PluginServices) -> anyhow::Result<Self> {
         let PluginServices {
-            registry,
-            tasks,
-            stop,
-            ..
+            registry, tasks, ..
         } = services;
         Ok(Self {
-            service: DynupdateService::new(
-                services.state_directory.clone(),
-                registry,
-                tasks,
-                stop,
-            )?,
+            service: DynupdateService::new(services.state_directory.clone(), registry, tasks)?,
             readiness: services.readiness.clone(),
         })
     }
@@ -87,7 +79,7 @@ impl Plugin for DynupdatePlugin {
         })
     }
 
-    fn activate(&mut self, plan: &mut Self::Plan, _: &CancellationToken) {
+    fn activate(&mut self, plan: &mut Self::Plan, _: &Tasks) {
         plan.zones.gate_readiness(&self.readiness);
         self.service.activate(&plan.zones);
     }

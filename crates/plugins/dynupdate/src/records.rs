@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
+use portolan_runtime::clock::wall_time;
 
 /// A dynamic RRset with the origin of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,11 +76,10 @@ impl DynamicRrset {
 
 impl ChangeOrigin {
     /// Creates the origin of a change that is made now.
-    #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
     pub(crate) fn now(author: impl Into<String>, client: Option<IpAddr>) -> Arc<Self> {
         Arc::new(Self {
             author: author.into(),
-            time: UNIX_EPOCH + Duration::from_secs(unix_seconds(SystemTime::now())),
+            time: UNIX_EPOCH + Duration::from_secs(unix_seconds(wall_time())),
             client: client.map(|address| address.to_canonical()),
         })
     }

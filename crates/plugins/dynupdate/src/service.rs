@@ -6,14 +6,14 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Mutex, RwLock};
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_server::{ZoneFeed, ZoneFeedKind};
 use portolan_state::StateDirectory;
-use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_telemetry::readiness::Readiness;
 use prometheus::Registry;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::PLUGIN;
 use crate::directive::{DynupdateSettings, EtcdStoreSettings, StoreSettings};
@@ -38,8 +38,7 @@ pub struct DynupdateService {
     metrics: DynupdateMetrics,
     /// The writers that are running or stopping.
     writers: Vec<WriterEntry>,
-    tasks: TaskTracker,
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 /// The dynamic zones of one configuration. Those that no other one uses stop when this is dropped.
@@ -68,7 +67,7 @@ struct PlannedZone {
 /// A handle that keeps a writer running until it is dropped.
 struct WriterLease {
     zone: Arc<SharedZone>,
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 struct WriterEntry {
@@ -88,7 +87,7 @@ struct ZoneKey {
 }
 
 impl DynupdateService {
-    /// Creates the service. Its tasks end when `stop` is cancelled.
+    /// Creates the service. Its tasks end when `tasks` are cancelled.
     ///
     /// # Errors
     ///
@@ -96,8 +95,7 @@ impl DynupdateService {
     pub fn new(
         state_directory: StateDirectory,
         registry: &Registry,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &Tasks,
     ) -> prometheus::Result<Self> {
         Ok(Self {
             state_directory,
@@ -106,7 +104,6 @@ impl DynupdateService {
             writers: Vec::new(),
 
             tasks: tasks.clone(),
-            stop: stop.clone(),
         })
     }
 
@@ -191,11 +188,11 @@ impl DynupdateService {
             permits: Arc::new(Semaphore::new(MAX_WAITING_UPDATES)),
             metrics: self.metrics.add_zone(apex),
         });
-        let (stop, ended) = (self.stop.child_token(), CancellationToken::new());
+        let (tasks, ended) = (self.tasks.child(), CancellationToken::new());
         let store = self.store(&zone, &settings.store);
-        let run = ZoneWriter::new(Arc::clone(&zone), store, jobs).run(stop.clone());
+        let run = ZoneWriter::new(Arc::clone(&zone), store, jobs).run(tasks.token().clone());
         let (files, on_end) = (self.files.clone(), ended.clone().drop_guard());
-        self.tasks.spawn(async move {
+        self.tasks.spawn_to_end(async move {
             // An earlier writer of the zone may still be committing its last updates.
             for predecessor in predecessors {
                 predecessor.cancelled().await;
@@ -204,7 +201,7 @@ impl DynupdateService {
             drop(blocking(move || files.close_unused()).await);
             drop(on_end);
         });
-        let writer = Arc::new(WriterLease { zone, stop });
+        let writer = Arc::new(WriterLease { zone, tasks });
         let lease = Arc::downgrade(&writer);
         self.writers.push(WriterEntry { key, lease, ended });
         writer
@@ -250,12 +247,12 @@ impl DynupdateService {
 
 impl DynupdatePlan {
     /// Delays readiness until all zones have loaded.
-    pub fn gate_readiness(&self, gate: &ReadinessGate) {
+    pub fn gate_readiness(&self, gate: &Readiness) {
         let writers = self.0.iter().map(|planned| &planned.writer);
         for writer in writers.filter(|it| !*it.zone.is_loaded.borrow()) {
             // Queries are answered from memory, so a store that fails later does not matter.
             let (loaded, reachable) = (writer.zone.is_loaded.subscribe(), watch::channel(true).1);
-            gate.hold(PLUGIN, &loaded, reachable, writer.stop.clone());
+            gate.hold(PLUGIN, &loaded, reachable, &writer.tasks);
         }
     }
 }
@@ -302,7 +299,7 @@ impl PlannedZone {
 
 impl Drop for WriterLease {
     fn drop(&mut self) {
-        self.stop.cancel();
+        self.tasks.cancel();
     }
 }
 

@@ -2,7 +2,7 @@
 
 use portolan_etcd_client::ConnectionSettings;
 use portolan_metrics::{ScrapedGauges, gauge_value};
-use portolan_state::UsagePool;
+use portolan_runtime::UsagePool;
 use prometheus::Registry;
 
 use crate::source::EtcdSource;

@@ -8,14 +8,12 @@ use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
 use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
 use portolan_etcd_client::ConnectionSettings;
+use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::{LocalRecordLayer, QueryStage};
-use portolan_state::UsagePool;
 use portolan_table::RecordTable;
-use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_telemetry::readiness::Readiness;
 use tokio::sync::watch;
 use tokio::time::timeout_at;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::console::EtcdConsole;
 use crate::directive::{EtcdDirective, PLUGIN};
@@ -32,9 +30,8 @@ pub struct EtcdService {
     /// The copies, by their path and connection.
     sources: UsagePool<(String, ConnectionSettings), EtcdSource>,
     table: Arc<RecordTable>,
-    readiness: ReadinessGate,
-    tasks: TaskTracker,
-    stop: CancellationToken,
+    readiness: Readiness,
+    tasks: Tasks,
 }
 
 /// An `etcd` directive with its copy of the keys.
@@ -60,7 +57,6 @@ impl Plugin for EtcdService {
             table: Arc::clone(&services.table),
             readiness: services.readiness.clone(),
             tasks: services.tasks.clone(),
-            stop: services.stop.clone(),
         })
     }
 
@@ -93,12 +89,12 @@ impl Plugin for EtcdService {
         Ok(())
     }
 
-    fn activate(&mut self, plan: &mut Self::Plan, stop: &CancellationToken) {
+    fn activate(&mut self, plan: &mut Self::Plan, tasks: &Tasks) {
         for etcd in plan {
             // A later outage does not affect readiness, because the copy is still served.
             let (_, reachable) = watch::channel(true);
             self.readiness
-                .hold(PLUGIN, &etcd.source.loaded, reachable, stop.clone());
+                .hold(PLUGIN, &etcd.source.loaded, reachable, tasks);
         }
     }
 
@@ -119,7 +115,7 @@ impl EtcdService {
         directive.connection.check_files().with_context(location)?;
         let key = (directive.prefix.clone(), directive.connection.clone());
         let has_new_source = self.sources.get(&key).is_none();
-        let start = || EtcdSource::start(directive, &self.tasks, self.stop.child_token());
+        let start = || EtcdSource::start(directive, &self.tasks.child());
         let source = self.sources.get_or_start(key, start);
         let mut zones = Vec::new();
         for apex in directive.zones.iter().filter(|_| directive.is_exact) {

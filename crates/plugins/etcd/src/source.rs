@@ -14,11 +14,11 @@ use portolan_etcd_client::{
     EtcdClient, EtcdError, KeyChange, KeyValue, Mirror, MirrorConsumer, MirrorHandle, MirrorLimits,
     MirrorStatus,
 };
+use portolan_runtime::Tasks;
 use tokio::sync::{Notify, watch};
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
+use tokio_util::sync::DropGuard;
 use tracing::info;
 
 use self::writer::CopyWriter;
@@ -55,15 +55,11 @@ struct CopyUpdater {
 
 impl EtcdSource {
     /// Starts to read and watch the path of a directive.
-    pub(crate) fn start(
-        directive: &EtcdDirective,
-        tasks: &TaskTracker,
-        stop: CancellationToken,
-    ) -> Self {
+    pub(crate) fn start(directive: &EtcdDirective, tasks: &Tasks) -> Self {
         let (prefix, connection) = (&directive.prefix, directive.connection.clone());
         let name = format!("{prefix} at {}", connection.urls().join(", "));
         let writer = Arc::new(CopyWriter::new(prefix, name));
-        let client = EtcdClient::new(&connection, tasks, &stop);
+        let client = EtcdClient::new(&connection, tasks);
         let mirror = Mirror::new(client.clone(), prefix, MirrorLimits::DEFAULT);
         let updater = CopyUpdater {
             writer: Arc::clone(&writer),
@@ -75,11 +71,11 @@ impl EtcdSource {
             writer: Arc::clone(&writer),
             mirror: mirror.handle(),
             loaded: updater.loaded.subscribe(),
-            _stop: stop.clone().drop_guard(),
+            _stop: tasks.cancel_on_drop(),
         };
         let leases = look_up_leases(client, writer, Arc::clone(&updater.changed));
-        tasks.spawn(stop.clone().run_until_cancelled_owned(leases));
-        tasks.spawn(stop.run_until_cancelled_owned(mirror.run(updater)));
+        tasks.spawn(leases);
+        tasks.spawn(mirror.run(updater));
         source
     }
 

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rtype};
+use portolan_runtime::Tasks;
 use portolan_table::{
     DesiredRecord, DesiredRecordsBySource, PublishPrecedence, PublishedRecordSource,
     RecordFeedSubscription, RecordRow, RecordSource as Origin,
 };
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::report::problems::{SOURCE_GRACE, names_not_gathered};
 
@@ -47,9 +47,9 @@ impl DesiredRecordCollector {
 
     /// Spawns this collector once that of the previous configuration has been cancelled. The old
     /// result covers other zones and sources, so new publishers wait for this collector's.
-    pub(crate) fn spawn(self, tasks: &TaskTracker, stop: CancellationToken) {
+    pub(crate) fn spawn(self, tasks: &Tasks) {
         self.lead.is_collected.send_replace(false);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(self.run(stop)));
+        tasks.spawn(self.run(tasks.token().clone()));
     }
 
     /// Waits until all sources have loaded, then merges their records after each change.

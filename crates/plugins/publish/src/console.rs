@@ -6,18 +6,26 @@ use portolan_console::http::parameters::{self, UrlParameterError, paginated};
 use portolan_console::http::{get, respond};
 use portolan_console::page::render;
 use portolan_console::{
-    BoxFuture, Console, ConsolePlugin, ExplainContext, ListPage, QueryExplanation, ServerStatus,
+    BoxFuture, Console, ConsolePlugin, ExplainContext, ListPage, Operation, QueryExplanation,
+    ServerStatus,
 };
 use portolan_proto::Name;
 use portolan_telemetry::admin::{AdminRoute, RouteAccessLevel, RouteMethod};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
-use crate::{NamePublishState, PublisherManager, PublisherZoneStatus};
+use crate::{NamePublishState, PublishedZoneReport, PublisherManager, PublisherZoneStatus};
 
 #[derive(Template)]
 #[template(path = "home.html")]
 struct HomeSection {
     zones: Vec<PublisherZoneStatus>,
+}
+
+/// The publisher whose deletions were confirmed.
+#[derive(Serialize, JsonSchema)]
+struct Confirmed {
+    name: String,
 }
 
 impl ConsolePlugin for PublisherManager {
@@ -46,6 +54,16 @@ impl ConsolePlugin for PublisherManager {
             )),
         ]);
         routes
+    }
+
+    fn operations(&self) -> Vec<Operation> {
+        vec![
+Operation::list::<PublishedZoneReport>("/publish", "The published zones and the state of each name"),
+Operation::new::<Confirmed>("post", "/publish/confirm", "Lets a publisher delete the names that it holds; from the host itself, or with \
+                 the token").query("name", "The publisher").required(),
+Operation::new::<ListPage<NamePublishExplanation>>("post", "/publish/take-over", "Takes over the existing records of a name; from the host itself, or with the token")
+.query("name", "The name").required().query("publisher", "The publisher; all without it"),
+]
     }
 
     fn explain<'a>(
@@ -91,14 +109,14 @@ async fn take_over(
 
 /// Allows the publisher named in the query string to carry out the deletions that it is holding
 /// back.
-fn confirm(manager: &PublisherManager, query: &str) -> Result<Value, UrlParameterError> {
+fn confirm(manager: &PublisherManager, query: &str) -> Result<Confirmed, UrlParameterError> {
     let mut name = String::new();
     parameters::for_each_parameter(query, &["name"], |_, value| {
         name = value;
         Ok(())
     })?;
     match manager.confirm(&name) {
-        true => Ok(json!({ "name": name })),
+        true => Ok(Confirmed { name }),
         false => Err(UrlParameterError::new(
             "name",
             format!("there is no publisher {name:?}"),

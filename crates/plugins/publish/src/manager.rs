@@ -9,13 +9,12 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_table::{DesiredRecordStore, DesiredRecordsBySource, PublisherElection, TableLayerId};
 use portolan_wan::WanMonitor;
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::routes::routes;
 pub use self::status::{PublishedNameReport, PublishedZoneReport};
@@ -43,11 +42,9 @@ struct PublisherManagerState {
     on_change: Arc<ZoneChangeCallback>,
     wan: WanMonitor,
     running: Mutex<Vec<RunningPublisher>>,
-    /// Cancels the active configuration's tasks that merge the records to publish.
-    collectors_stop: Mutex<CancellationToken>,
-    tasks: TaskTracker,
-    /// Cancels all publishers and collectors.
-    stop: CancellationToken,
+    /// The active configuration's tasks that merge the records to publish.
+    collectors: Mutex<Tasks>,
+    tasks: Tasks,
 }
 
 /// A publisher that a configuration requests, before it is started.
@@ -77,8 +74,8 @@ struct RunningPublisher {
     /// Counts the operator's confirmations of deletions above `max_delete`.
     confirmed: watch::Sender<u64>,
     takeovers: RecordTakeoverHandle,
-    stop: CancellationToken,
-    task: JoinHandle<()>,
+    tasks: Tasks,
+    task: JoinHandle<Option<()>>,
 }
 
 impl PublisherManager {
@@ -88,8 +85,7 @@ impl PublisherManager {
         registry: &Registry,
         on_change: impl Fn(&Name, &[&Name]) + Send + Sync + 'static,
         wan: &WanMonitor,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &Tasks,
     ) -> Self {
         Self(Arc::new(PublisherManagerState {
             reports: PublishReports::default(),
@@ -98,9 +94,8 @@ impl PublisherManager {
             on_change: Arc::new(on_change),
             wan: wan.clone(),
             running: Mutex::default(),
-            collectors_stop: Mutex::default(),
+            collectors: Mutex::default(),
             tasks: tasks.clone(),
-            stop: stop.clone(),
         }))
     }
 
@@ -117,14 +112,14 @@ impl PublisherManager {
         }
         let ended = std::mem::replace(&mut *running, kept);
         for ended in &ended {
-            ended.stop.cancel();
+            ended.tasks.cancel();
         }
         if new.is_empty() {
             return;
         }
         // A stopped publisher of the same name may still be running, so new ones wait for it.
         let (over, is_over) = watch::channel(ended.is_empty());
-        self.0.tasks.spawn(async move {
+        self.0.tasks.spawn_to_end(async move {
             for ended in ended {
                 drop(ended.task.await);
             }
@@ -145,10 +140,10 @@ impl PublisherManager {
 
     /// Stops the running tasks that merge the records to publish, and starts `collectors` instead.
     pub fn replace_collectors(&self, collectors: impl IntoIterator<Item = DesiredRecordCollector>) {
-        let mut stop = self.0.collectors_stop.lock();
-        std::mem::replace(&mut *stop, self.0.stop.child_token()).cancel();
+        let mut tasks = self.0.collectors.lock();
+        std::mem::replace(&mut *tasks, self.0.tasks.child()).cancel();
         for collector in collectors {
-            collector.spawn(&self.0.tasks, stop.clone());
+            collector.spawn(&tasks);
         }
     }
 
@@ -247,7 +242,7 @@ impl PublisherManager {
         let wanted = desired.subscribe();
         let takeovers = publisher.takeovers();
         let (confirmed, confirmations) = watch::channel(0);
-        let stop = self.0.stop.child_token();
+        let tasks = self.0.tasks.child();
         let work = async move {
             drop(is_over.wait_for(|is_over| *is_over).await);
             let complete = async move {
@@ -262,17 +257,14 @@ impl PublisherManager {
             let _desired = desired;
             publisher.run(complete, confirmations).await;
         };
-        let work = stop.clone().run_until_cancelled_owned(work);
-        let task = self.0.tasks.spawn(async move {
-            Box::pin(work).await;
-        });
+        let task = tasks.spawn(Box::pin(work));
         Some(RunningPublisher {
             directive,
             layer,
             wanted,
             confirmed,
             takeovers,
-            stop,
+            tasks,
             task,
         })
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use portolan_config::{Located, ServerBlock};
 use portolan_console::ConsolePlugin;
 use portolan_daemon::{Plugin, PluginBlock, PluginServices, RunningRecordSource};
+use portolan_runtime::Tasks;
 use portolan_target::AddressTarget;
-use tokio_util::sync::CancellationToken;
 
 use crate::validate::publishers;
 use crate::{DesiredRecordCollector, PlannedPublisher, PublisherConfig, PublisherManager};
@@ -20,7 +20,6 @@ impl Plugin for PublisherManager {
             registry,
             wan,
             tasks,
-            stop,
             ..
         } = services;
         let caches = services.caches.clone();
@@ -29,7 +28,6 @@ impl Plugin for PublisherManager {
             move |zone, names| caches.invalidate(zone, names),
             wan,
             tasks,
-            stop,
         ))
     }
 
@@ -43,7 +41,7 @@ impl Plugin for PublisherManager {
         Ok(())
     }
 
-    fn activate(&mut self, planned: &mut Self::Plan, _: &CancellationToken) {
+    fn activate(&mut self, planned: &mut Self::Plan, _: &Tasks) {
         self.replace(std::mem::take(planned));
     }
 

@@ -11,12 +11,12 @@ mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use leader::PublisherCandidacy;
 pub use once::PublishRunResult;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
+use portolan_runtime::clock::wall_time;
 use portolan_table::{DesiredRecord, DesiredRecordsBySource, PeerPublishState};
 use public::PublicAddressTracker;
 pub use takeover::RecordTakeoverHandle;
@@ -259,7 +259,7 @@ impl<P: DnsProvider> Publisher<P> {
         zone.report = Arc::new(ZonePublishStatus {
             names: self.name_statuses(zone, &wanted, &desired, &cycle),
             dropped_ownership_records,
-            success: Some(wall_clock()),
+            success: Some(wall_time()),
             ..ZonePublishStatus::default()
         });
         self.store_report(zone);
@@ -372,11 +372,6 @@ fn drop_overridden(wanted: &mut DesiredRecordsBySource, publisher: &str) {
     for records in wanted.values_mut().filter(|it| !it.iter().all(applies)) {
         *records = records.iter().filter(|it| applies(it)).cloned().collect();
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "people want to know when")]
-fn wall_clock() -> SystemTime {
-    SystemTime::now()
 }
 
 #[cfg(test)]

@@ -31,11 +31,11 @@ pub use gandi::GandiApi;
 pub use listing::ProviderZoneListing;
 use listing::{ProviderRecord, ProviderRecordMap, RrsetKey};
 use portolan_proto::{Name, Rdata, Rtype};
+use portolan_runtime::Tasks;
 use portolan_table::DesiredRecordsBySource;
 use properties::SourceRrsetProperties;
 use step::RrsetWriteStep;
 use tokio::time::Instant;
-use tokio_util::task::TaskTracker;
 pub use webhook::WebhookApi;
 
 use crate::error::PublishError;
@@ -80,7 +80,7 @@ pub enum ProviderApi {
 impl HttpProvider {
     /// Creates the provider of a publisher without sending any request. Returns `None` for RFC
     /// 2136.
-    pub fn new(publish: &PublisherConfig, tasks: &TaskTracker) -> Option<Self> {
+    pub fn new(publish: &PublisherConfig, tasks: &Tasks) -> Option<Self> {
         let api = match publish.provider {
             PublishProviderKind::Rfc2136 => return None,
             PublishProviderKind::Cloudflare => ProviderApi::Cloudflare(CloudflareApi::new(

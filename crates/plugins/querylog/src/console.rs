@@ -2,6 +2,7 @@
 
 mod explain;
 pub(crate) mod items;
+mod operations;
 mod page;
 mod parameters;
 pub(crate) mod text;
@@ -9,7 +10,7 @@ pub(crate) mod text;
 use portolan_console::http::error::RequestError;
 use portolan_console::http::{get, handler, json, respond};
 use portolan_console::{
-    BoxFuture, Console, ConsolePlugin, ExplainContext, PageLink, QueryExplanation,
+    BoxFuture, Console, ConsolePlugin, ExplainContext, Operation, PageLink, QueryExplanation,
 };
 use portolan_telemetry::admin::{AdminRequest, AdminRoute, RouteMethod, ServerSentEvent};
 use tokio::sync::mpsc;
@@ -55,6 +56,10 @@ impl ConsolePlugin for QueryHistoryService {
             console.authorized_route(RouteMethod::Get, "/api/v1/queries/top", top),
             console.authorized_route(RouteMethod::Post, "/api/v1/queries/clear", clear),
         ]
+    }
+
+    fn operations(&self) -> Vec<Operation> {
+        operations::all()
     }
 
     fn link(&self) -> Option<PageLink> {
@@ -157,7 +162,7 @@ impl QueryLogConsole {
         }
         let identity = request.identity.clone();
         // In a task of its own, the change is logged even if the sender disconnects.
-        let task = self.console.handles().tasks.spawn(async move {
+        let task = self.console.handles().tasks.spawn_to_end(async move {
             let cleared = history.clear(selected).await;
             tracing::info!(
                 plugin = "querylog",

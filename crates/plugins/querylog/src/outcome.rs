@@ -5,10 +5,12 @@ use std::str::FromStr;
 
 use portolan_proto::{ExtendedDnsError, Rcode};
 use portolan_server::QueryEvent;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The outcome of a query. The numbers are part of the stored format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 #[serde(rename_all = "lowercase")]
 pub enum RecordedOutcome {
     /// This server answered from its own data.

@@ -8,9 +8,9 @@ use portolan_console::ConsolePlugin;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_daemon::{Plugin, PluginBlock, PluginServices};
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_table::RecordSource;
 use portolan_table::writer::TableBuilderHandle;
-use tokio_util::sync::CancellationToken;
 
 use crate::directive::{HistorySettings, QueryLogDirective};
 use crate::{QueryHistoryHandles, QueryHistoryService};
@@ -30,7 +30,6 @@ impl Plugin for QueryHistoryService {
             memory_limit: services.memory_limit,
             threads: services.threads,
             tasks: services.tasks.clone(),
-            stop: services.stop.clone(),
         }))
     }
 
@@ -50,7 +49,7 @@ impl Plugin for QueryHistoryService {
         Ok(())
     }
 
-    fn activate(&mut self, plan: &mut Self::Plan, _: &CancellationToken) {
+    fn activate(&mut self, plan: &mut Self::Plan, _: &Tasks) {
         // The configuration has been validated, so the directives agree.
         let settings =
             HistorySettings::combine(&Vec::from_iter(&*plan), &mut Diagnostics::default());

@@ -12,12 +12,11 @@ use std::{fmt, io};
 
 use portolan_clients::ClientDirectory;
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_state::{MemberRequests, StateDirectory};
 use prometheus::{IntCounter, IntGauge, Registry};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Semaphore, mpsc, watch};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use self::storage::StorageState;
 use crate::directive::{HistorySettings, HistoryStorage, MIN_SIZE, QueryLogDirective};
@@ -49,10 +48,8 @@ pub struct QueryHistoryHandles {
     pub memory_limit: u64,
     /// The number of threads that answer queries.
     pub threads: usize,
-    /// Tracks the background tasks.
-    pub tasks: TaskTracker,
-    /// Cancels the background tasks at shutdown.
-    pub stop: CancellationToken,
+    /// The background tasks.
+    pub tasks: Tasks,
 }
 
 /// A function that returns the name of the container that provides a DNS name.
@@ -214,10 +211,8 @@ impl QueryHistoryService {
         let running = shared
             .running
             .get_or_init(|| RunningCollector { collector, buffers });
-        handles
-            .tasks
-            .spawn(handles.stop.clone().run_until_cancelled_owned(naming));
-        handles.tasks.spawn(self.clone().save_periodically());
+        handles.tasks.spawn(naming);
+        handles.tasks.spawn_to_end(self.clone().save_periodically());
         Ok(running)
     }
 

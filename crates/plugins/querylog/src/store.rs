@@ -8,9 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, BufWriter, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+use portolan_state::FileReplacement;
 
 use crate::encoding::ByteReader;
 use crate::history::chunk::SealedChunk;
@@ -152,8 +154,7 @@ impl SegmentStore {
             return Err(io::Error::new(ErrorKind::ResourceBusy, message));
         }
         // This shows a directory that is not writable at once, and removes what a crash has left.
-        self.replace_temporary_file(&[])?;
-        remove_file(&self.directory.join(TEMPORARY_NAME))?;
+        drop(self.write_temporary_file(&[])?);
         self.lock = Some(lock);
         Ok(())
     }
@@ -168,31 +169,20 @@ impl SegmentStore {
             Some([]) => {}
             Some(added) => write_chunks(&OpenOptions::new().append(true).open(path)?, added)?,
             None => {
-                let temporary = self.directory.join(TEMPORARY_NAME);
-                let written = self.replace_temporary_file(&segment.chunks);
-                written
-                    .and_then(|()| fs::rename(&temporary, path))
-                    .inspect_err(|_| drop(remove_file(&temporary)))?;
+                self.write_temporary_file(&segment.chunks)?.commit(&path)?;
             }
         }
         self.files.insert(segment.number, Some(wanted));
         Ok(())
     }
 
-    fn replace_temporary_file(&self, chunks: &[Arc<SealedChunk>]) -> io::Result<()> {
-        let path = self.directory.join(TEMPORARY_NAME);
-        remove_file(&path)?;
-        let mut options = OpenOptions::new();
-        let mut file = options
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)?;
-        if chunks.is_empty() {
-            return Ok(());
+    fn write_temporary_file(&self, chunks: &[Arc<SealedChunk>]) -> io::Result<FileReplacement> {
+        let replacement = FileReplacement::create(self.directory.join(TEMPORARY_NAME), 0o600)?;
+        if !chunks.is_empty() {
+            replacement.file().write_all(&FILE_HEADER)?;
+            write_chunks(replacement.file(), chunks)?;
         }
-        file.write_all(&FILE_HEADER)?;
-        write_chunks(&file, chunks)
+        Ok(replacement)
     }
 }
 

@@ -9,6 +9,7 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
+pub use portolan_telemetry::errors::LogLevel;
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("errors [stdout]").properties(&[
     PropertySyntax::flag("stacktrace"),
@@ -42,23 +43,9 @@ pub struct ErrorConsolidationRule {
     /// characters.
     pub pattern: String,
     /// The log level of the report. Default error.
-    pub level: ConfiguredLogLevel,
+    pub level: LogLevel,
     /// Whether the first error of a period is logged as well.
     pub show_first: bool,
-}
-
-/// A log level, as written in the configuration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum ConfiguredLogLevel {
-    /// The level for failures: something is broken.
-    #[default]
-    Error,
-    /// The level for conditions that deserve an alert.
-    Warning,
-    /// The level for informational messages about normal operation.
-    Info,
-    /// Useful only for troubleshooting.
-    Debug,
 }
 
 pub(crate) fn note(_: &ErrorLogSettings) -> String {
@@ -113,16 +100,16 @@ fn read_consolidate(
     let mut consolidate = ErrorConsolidationRule {
         period: scope.duration_or_zero(words, period)?,
         pattern: read_pattern(words, pattern)?,
-        level: ConfiguredLogLevel::default(),
+        level: LogLevel::default(),
         show_first: false,
     };
     let mut has_level = false;
     for option in options {
         let level = match option.text.as_str() {
-            "warning" => ConfiguredLogLevel::Warning,
-            "error" => ConfiguredLogLevel::Error,
-            "info" => ConfiguredLogLevel::Info,
-            "debug" => ConfiguredLogLevel::Debug,
+            "warning" => LogLevel::Warning,
+            "error" => LogLevel::Error,
+            "info" => LogLevel::Info,
+            "debug" => LogLevel::Debug,
             "show_first" if consolidate.show_first => return Err(words.argument_error()),
             "show_first" => {
                 consolidate.show_first = true;

@@ -12,6 +12,7 @@ use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::{list, parse_zones};
 use portolan_proto::Name;
+pub use portolan_telemetry::query_log::ResponseClass;
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("log [NAMES...] [FORMAT]")
     .shaped(DirectiveTomlShape::Tables)
@@ -31,31 +32,6 @@ pub struct QueryLoggingRule {
     pub format: String,
     /// The response classes to log. Empty means all.
     pub classes: BTreeSet<ResponseClass>,
-}
-
-/// A class of responses that a `log` rule can select.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ResponseClass {
-    /// Every response.
-    All,
-    /// An answer, or a referral.
-    Success,
-    /// The name or the type does not exist.
-    Denial,
-    /// Any other outcome, including no response.
-    Error,
-}
-
-impl ResponseClass {
-    fn parse(text: &str) -> Option<Self> {
-        Some(match text {
-            "all" => Self::All,
-            "success" => Self::Success,
-            "denial" => Self::Denial,
-            "error" => Self::Error,
-            _ => return None,
-        })
-    }
 }
 
 pub(crate) fn note(rule: &QueryLoggingRule) -> String {
@@ -175,16 +151,21 @@ fn read_classes(
     classes: &mut BTreeSet<ResponseClass>,
 ) -> Result<(), ConfigError> {
     for token in words.expect_rest()? {
-        let class = ResponseClass::parse(&token.text).ok_or_else(|| {
-            words.error_at(
-                token,
-                format!(
-                    "invalid Class: {} (valid: success, denial, error, all)",
-                    token.text
-                ),
-            )
-        })?;
-        classes.insert(class);
+        classes.extend(match token.text.as_str() {
+            "success" => &[ResponseClass::Success][..],
+            "denial" => &[ResponseClass::Denial],
+            "error" => &[ResponseClass::Error],
+            "all" => &[
+                ResponseClass::Success,
+                ResponseClass::Denial,
+                ResponseClass::Error,
+            ],
+            other => {
+                let message =
+                    format!("invalid Class: {other} (valid: success, denial, error, all)");
+                return Err(words.error_at(token, message));
+            }
+        });
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_endpoint;
+pub use portolan_telemetry::readiness::ReadinessMode;
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("ready [ADDRESS]")
     .arguments(&[ArgumentSyntax::word("address")])
@@ -17,17 +18,7 @@ pub struct ReadinessSettings {
     /// The listen address. Defaults to `:8181`.
     pub address: ListenAddress,
     /// Whether the endpoint keeps checking a directive's readiness after it has been ready once.
-    pub monitor: ReadinessMonitorMode,
-}
-
-/// The policy for how long the `ready` endpoint keeps checking the readiness of directives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum ReadinessMonitorMode {
-    /// Checks only until every directive has been ready once. The default.
-    #[default]
-    UntilReady,
-    /// Checks on every request for as long as the server runs.
-    Continuously,
+    pub monitor: ReadinessMode,
 }
 
 /// Parses the `ready` directive of a server block.
@@ -44,15 +35,15 @@ pub(crate) fn setup(
         .unwrap_or_else(|| ListenAddress::any(8181));
     let mut ready = ReadinessSettings {
         address,
-        monitor: ReadinessMonitorMode::default(),
+        monitor: ReadinessMode::default(),
     };
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "monitor" => {
                 let token = words.expect()?;
                 ready.monitor = match token.text.as_str() {
-                    "until-ready" => ReadinessMonitorMode::UntilReady,
-                    "continuously" => ReadinessMonitorMode::Continuously,
+                    "until-ready" => ReadinessMode::UntilReady,
+                    "continuously" => ReadinessMode::Continuously,
                     other => {
                         return Err(words.error(format!(
                         "monitor type '{other}' not supported (valid: until-ready, continuously)"

@@ -7,11 +7,10 @@ use portolan_docker as docker;
 use portolan_files as files;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_pool::ServerBlockPools;
+use portolan_runtime::Tasks;
+use portolan_runtime::clock::wall_time;
 use portolan_table::TableLayerId;
-use portolan_table::change_history::now;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 /// A description of a running source of DNS records, such as a `hosts` or `docker-cluster`
 /// directive.
@@ -117,12 +116,11 @@ impl ContainerEngineHandle {
         addresses: Option<docker::ContainerAddressReader>,
         failing: watch::Receiver<Vec<docker::FailingContainerCheck>>,
         connected: watch::Receiver<bool>,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &Tasks,
     ) -> Self {
-        let (sender, unreachable_since) = watch::channel(Some(now()));
+        let (sender, unreachable_since) = watch::channel(Some(wall_time()));
         let follow = track_connection(connected, sender);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(follow));
+        tasks.spawn(follow);
         Self {
             name,
             explainer,
@@ -149,7 +147,7 @@ async fn track_connection(
         unreachable_since.send_if_modified(|since| {
             let has_changed = since.is_some() != is_unreachable;
             if has_changed {
-                *since = is_unreachable.then(now);
+                *since = is_unreachable.then(wall_time);
             }
             has_changed
         });

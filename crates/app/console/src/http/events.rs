@@ -59,9 +59,7 @@ impl Console {
         let last_change_id = last.filter(|last| *last <= count).unwrap_or(count);
         streams.push(Box::pin(subscriber.run(last_change_id)));
         for stream in streams {
-            self.0
-                .tasks
-                .spawn(self.0.stop.clone().run_until_cancelled_owned(stream));
+            self.0.tasks.spawn(stream);
         }
         Ok(AdminResponse::Events(receiver))
     }

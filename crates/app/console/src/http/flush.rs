@@ -9,6 +9,7 @@ use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::{
     AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::url::{escaped, unescaped};
@@ -25,7 +26,8 @@ const MAX_INDIVIDUAL_NAMES: usize = 8;
 pub struct ActiveCaches(Arc<ArcSwap<Vec<Arc<ResponseCache>>>>);
 
 /// The JSON response to a flush request.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "Flushed")]
 pub struct CacheFlushReport {
     name: String,
     /// The record type, or `None` for all types.

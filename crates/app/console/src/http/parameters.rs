@@ -44,7 +44,7 @@ pub(crate) enum ExplainClientParam {
 pub const DEFAULT_LIMIT: usize = 100;
 
 /// The maximum page size of a list.
-const MAX_LIMIT: usize = 1_000;
+pub(crate) const MAX_LIMIT: usize = 1_000;
 
 /// The maximum length of a parameter value in octets: enough for the longest name with every octet
 /// escaped.
@@ -312,7 +312,9 @@ mod tests {
             "state: \"x\" is neither served nor hidden"
         );
         assert_eq!(
-            event_kinds("only=status,news", &[]).unwrap_err().detail,
+            event_kinds("only=status,news", &["query"])
+                .unwrap_err()
+                .detail,
             "only: \"news\" is not one of status, change, query"
         );
         assert_eq!(

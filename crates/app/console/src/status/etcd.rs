@@ -1,11 +1,13 @@
 //! The field `etcd` of the status.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::text::count;
 
 /// The state of the copy of one path in etcd.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EtcdSource")]
 pub struct EtcdSourceItem {
     /// The path and the configured endpoints.
     pub name: String,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::etcd::EtcdSourceItem;
@@ -11,9 +12,11 @@ use crate::text::{count, join_list};
 
 /// The health and key statistics of the server. The structure is flat and its texts are short, to
 /// suit dashboard widgets.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Status")]
 pub struct ServerStatus {
     /// The server's overall state: `healthy`, `degraded`, `starting` or `stopping`.
+    #[schemars(extend("enum" = ["healthy", "degraded", "starting", "stopping"]))]
     pub state: String,
     /// The title of the worst problem, or a statement that there is none.
     pub title: String,

@@ -2,36 +2,67 @@
 
 use std::future::ready;
 
-use portolan_table::change_history::now;
+use portolan_runtime::clock::wall_time;
 use portolan_telemetry::admin::{
     AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 use portolan_wan::WanMonitor;
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::text::format_timestamp;
 
-/// Returns the full state of public IP address discovery as JSON.
-pub(crate) fn document(wan: &WanMonitor) -> Value {
+/// The state of the discovery of the public addresses.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Wan")]
+pub(crate) struct WanReport {
+    wan4: WanFamily,
+    wan6: WanFamily,
+}
+
+/// The public address of one family.
+#[derive(Serialize, JsonSchema)]
+struct WanFamily {
+    address: Option<String>,
+    /// A new address that a later lookup has to confirm.
+    pending: Option<String>,
+    /// The time at which the address was first seen.
+    since: Option<String>,
+    /// The time of the last lookup.
+    last_round: Option<String>,
+    /// Whether enough servers agreed in the last lookup.
+    quorum: bool,
+    answers: Vec<WanAnswer>,
+}
+
+/// The result of one server in the last lookup.
+#[derive(Serialize, JsonSchema)]
+struct WanAnswer {
+    server: String,
+    address: Option<String>,
+    error: Option<String>,
+    seconds: f64,
+}
+
+pub(crate) fn document(wan: &WanMonitor) -> WanReport {
     let [wan4, wan6] = wan.families().map(|family| {
-        let answers = family.answers.iter().map(|answer| {
-            json!({
-                "server": answer.server,
-                "address": answer.address.as_ref().ok().map(ToString::to_string),
-                "error": answer.address.clone().err(),
-                "seconds": answer.took.as_secs_f64(),
-            })
+        let answers = family.answers.iter().map(|answer| WanAnswer {
+            server: answer.server.to_string(),
+            address: answer.address.as_ref().ok().map(ToString::to_string),
+            error: answer.address.as_ref().err().map(ToString::to_string),
+            seconds: answer.took.as_secs_f64(),
         });
-        json!({
-            "address": family.address.map(|it| it.to_string()),
-            "pending": family.pending().map(|it| it.to_string()),
-            "since": family.since.map(format_timestamp),
-            "last_round": family.last_round.map(format_timestamp),
-            "quorum": family.has_quorum,
-            "answers": answers.collect::<Value>(),
-        })
+        WanFamily {
+            address: family.address.map(|it| it.to_string()),
+            pending: family.pending().map(|it| it.to_string()),
+            since: family.since.map(format_timestamp),
+            last_round: family.last_round.map(format_timestamp),
+            quorum: family.has_quorum,
+            answers: answers.collect(),
+        }
     });
-    json!({ "wan4": wan4, "wan6": wan6 })
+    WanReport { wan4, wan6 }
 }
 
 /// Returns the `/raw` route, which reports the public IP address in the format of the dynamic DNS
@@ -106,7 +137,7 @@ fn raw(wan: &WanMonitor) -> Value {
     let address = family
         .address
         .map_or_else(|| json!({}), |it| it.to_string().into());
-    let polled = format_timestamp(family.last_round.unwrap_or_else(now)).replace('T', " ");
+    let polled = format_timestamp(family.last_round.unwrap_or_else(wall_time)).replace('T', " ");
     json!({
         "wan_ip_state": { "usable": family.address.is_some(), "IP": address },
         "record_state": { "in_sync": is_in_sync == Some(true), "record_data": data },

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use portolan_certificates::{
     CertificateSource, CertificateStore, CertificateWarning, ServerCertificate,
 };
 use portolan_client::system_authorities;
+use portolan_runtime::clock::wall_time;
 use portolan_server::tls::{DdrPolicy, DdrSettings, TlsDirective};
 
 use crate::tls;
@@ -40,13 +40,11 @@ pub(super) fn warnings(directive: &TlsDirective) -> Vec<String> {
 
 /// Returns each distinct certificate warning once, because a proxy may have dozens of certificates
 /// with the same one.
-#[expect(clippy::disallowed_methods, reason = "the check is about this moment")]
 fn certificate_warnings(certificates: &[Arc<ServerCertificate>]) -> impl Iterator<Item = String> {
     let authorities = system_authorities().ok().flatten();
     let mut counts = BTreeMap::new();
     for certificate in certificates {
-        for warning in CertificateWarning::all(certificate, authorities.as_ref(), SystemTime::now())
-        {
+        for warning in CertificateWarning::all(certificate, authorities.as_ref(), wall_time()) {
             counts
                 .entry(warning)
                 .and_modify(|(_, more)| *more += 1)

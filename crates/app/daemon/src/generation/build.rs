@@ -153,9 +153,9 @@ impl<'a> ConfigGenerationBuilder<'a> {
             startup: local.startup.clone(),
             versions: member.map(|member| member.versions()),
         };
-        let (tasks, stop) = (&self.services.tasks, &self.next.stop);
+        let tasks = &self.next.tasks;
         let mut pipeline =
-            ServerBlockPipeline::new(block, counters, &zone_context, names, tasks, stop).await?;
+            ServerBlockPipeline::new(block, counters, &zone_context, names, tasks).await?;
         (self.services.plugins).connect(&mut for_plugins, &pipeline.active_zones);
         let mut added = for_plugins.additions;
         pipeline
@@ -277,7 +277,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
             before,
             next,
             self.services,
-            &self.next.stop,
+            &self.next.tasks,
         )
         .await
     }
@@ -301,7 +301,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
         if let Some(ready) = &block.ready {
             let location = ConfigLocation::directive("ready", ready);
             add(&ready.value.address, EndpointKind::Ready, location);
-            if ready.value.monitor == config::ReadinessMonitorMode::Continuously {
+            if ready.value.monitor == ReadinessMode::Continuously {
                 self.next.plan.monitor = ReadinessMode::Continuously;
             }
         }
@@ -385,10 +385,10 @@ impl<'a> ConfigGenerationBuilder<'a> {
     /// Creates and starts the reporter for a block's `errors` directive.
     fn error_reporter(&mut self, directive: &config::ErrorLogSettings) -> Arc<QueryErrorLogger> {
         let reporter = Arc::new(hooks::reporter(directive));
-        let (running, stop) = (Arc::clone(&reporter), self.next.stop.clone());
+        let (running, stop) = (Arc::clone(&reporter), self.next.tasks.token().clone());
         self.services
             .tasks
-            .spawn(async move { running.run(stop).await });
+            .spawn_to_end(async move { running.run(stop).await });
         self.next.reporters.push(Arc::clone(&reporter));
         reporter
     }

@@ -8,8 +8,8 @@ use portolan_clients::{ClientSettings, ClientSources, ReverseLookupBlock, Revers
 use portolan_config::{ServerBlock, ValidatedConfig};
 use portolan_forward::{ForwardContext, Resolver};
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_server::{QueryStage, RuntimeServerBlock};
-use tokio_util::sync::CancellationToken;
 
 use crate::privileges::container;
 use crate::services::SharedServices;
@@ -62,17 +62,17 @@ impl ClientDirectoryPlan {
         }
     }
 
-    /// Applies the plan, and starts the directory's tasks if it is needed. They run until `stop` is
+    /// Applies the plan, and starts the directory's tasks if it is needed. They run until `tasks` are
     /// cancelled. Call this once the configuration's sources are active.
-    pub(super) fn start(self, services: &SharedServices, stop: &CancellationToken) {
-        let (directory, tasks) = (&services.clients, &services.tasks);
+    pub(super) fn start(self, services: &SharedServices, tasks: &Tasks) {
+        let directory = &services.clients;
         if !self.is_needed {
             return directory.stop();
         }
         let context = {
             let _queries = services.queries.enter();
             let families = services.forward_families.clone();
-            ForwardContext::new(tasks.clone(), stop.clone(), families)
+            ForwardContext::new(tasks, families)
         };
         let sources = ClientSources {
             reverse: ReverseLookups {
@@ -85,12 +85,12 @@ impl ClientDirectoryPlan {
                 && portolan_docker::is_default_route_veth(),
         };
         let maintain = directory.start(&self.settings.unwrap_or_default(), sources);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(maintain));
+        tasks.spawn(maintain);
         let active = services.active_config.load();
         let sources = active.sources.iter();
         let engines = sources.flat_map(|source| source.inspector.container_addresses());
         let follow = containers::follow(directory.clone(), engines.collect());
-        tasks.spawn(stop.clone().run_until_cancelled_owned(follow));
+        tasks.spawn(follow);
     }
 }
 

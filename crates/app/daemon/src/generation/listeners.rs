@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use portolan_config::{Located, ServerBlock, ValidatedConfig};
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::location::ConfigLocation;
 use portolan_forward::{AllowedClients, HostInterfaceAddress};
 use portolan_proto::Name;
 use portolan_server::multisocket::SocketOptions;
 use portolan_server::{
-    DesignatedResolver, ListenAddr, ListenScheme, ListenerRouting, ListenerSettings, QueryStage,
-    RateLimiter, ResolverDiscoveryStage, bind,
+    DesignatedResolver, ListenAddr, ListenerRouting, ListenerSettings, QueryStage, RateLimiter,
+    ResolverDiscoveryStage, bind,
 };
 
 use crate::services::SharedServices;
@@ -40,7 +41,7 @@ impl ListenerSetup {
         let mut designated = Vec::new();
         for (addr, blocks) in blocks_by_listener(config, &listeners.interfaces)? {
             let mut settings = settings(addr.scheme, &blocks);
-            if addr.scheme == ListenScheme::Dns {
+            if addr.scheme == ServerBlockScheme::Dns {
                 settings.rate_limiter = Some(rate_limiter(&blocks, services));
             } else {
                 let directive = first(&blocks, |block| &block.tls).with_context(|| {
@@ -65,7 +66,7 @@ impl ListenerSetup {
         let is_encrypted = listeners
             .settings
             .keys()
-            .any(|addr| addr.scheme != ListenScheme::Dns);
+            .any(|addr| addr.scheme != ServerBlockScheme::Dns);
         listeners.discovery =
             is_encrypted.then(|| Arc::new(ResolverDiscoveryStage::new(designated)));
         Ok(listeners)
@@ -133,7 +134,7 @@ fn serves_root(addr: ListenAddr, blocks: &[&ServerBlock]) -> bool {
 }
 
 /// Builds the settings of a listener, except for TLS and rate limiting.
-fn settings(scheme: ListenScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
+fn settings(scheme: ServerBlockScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
     let timeouts = first(blocks, |block| &block.timeouts);
     let https = first(blocks, |block| &block.https)
         .map(|it| it.value)
@@ -145,7 +146,7 @@ fn settings(scheme: ListenScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
         proxies: first(blocks, |block| &block.proxyproto).map(|it| it.value.clone()),
         max_connections: https
             .max_connections
-            .filter(|_| scheme == ListenScheme::Https),
+            .filter(|_| scheme == ServerBlockScheme::Https),
         max_streams: first(blocks, |block| &block.quic).and_then(|it| it.max_streams),
     }
 }

@@ -50,7 +50,7 @@ impl ServerBlockSources {
             derived.extend(config.derived_layer(layer, network));
         }
         layers.append(&mut derived);
-        let startup = awaited.track(&services.tasks, &services.stop);
+        let startup = awaited.track(&services.tasks);
         let progress = startup.progress.clone();
         next.startups.push(startup);
         Ok(Self {

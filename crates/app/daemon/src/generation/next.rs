@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use portolan_console::ActiveServerBlock;
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_server::{ListenAddr, ListenerRouting};
 use portolan_target::WanDiscoverySettings;
 use portolan_telemetry::admin::AdminEndpoint;
@@ -37,8 +38,8 @@ pub(crate) struct PendingConfigGeneration {
     pub(super) retained: StateKeptAcrossReloads,
     /// The identities of all record sources that this configuration uses, new or reused.
     pub(super) identities: HashSet<RecordSourceIdentity>,
-    /// Cancels the tasks that belong only to this configuration and do not survive a reload.
-    pub(super) stop: CancellationToken,
+    /// The tasks that belong only to this configuration and do not survive a reload.
+    pub(super) tasks: Tasks,
     /// A signal that is cancelled when this configuration starts serving queries, which wakes the
     /// tasks that wait for that moment.
     pub(super) activated: CancellationToken,
@@ -74,12 +75,12 @@ pub(crate) struct ListenPlan {
 }
 
 impl PendingConfigGeneration {
-    /// Creates the empty state for a new configuration, whose tasks are also cancelled by `stop`.
-    pub(super) fn new(stop: &CancellationToken) -> Self {
+    /// Creates the empty state for a new configuration, whose tasks are cancelled with those of the process.
+    pub(super) fn new(process: &Tasks) -> Self {
         Self {
             retained: StateKeptAcrossReloads::default(),
             identities: HashSet::new(),
-            stop: stop.child_token(),
+            tasks: process.child(),
             activated: CancellationToken::new(),
             plan: ListenPlan::default(),
             startups: Vec::new(),

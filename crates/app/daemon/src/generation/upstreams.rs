@@ -8,7 +8,7 @@ use portolan_config::ServerBlock;
 use portolan_corefile::location::ConfigLocation;
 use portolan_forward as forward;
 use portolan_proto::Name;
-use tokio_util::sync::CancellationToken;
+use portolan_runtime::Tasks;
 
 use crate::services::SharedServices;
 
@@ -59,7 +59,7 @@ pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousFo
     Arc::new(resolvers.flat_map(|it| it.stanzas()).cloned().collect())
 }
 
-/// Builds the cache and upstreams of a block, which run until `stop` is cancelled. The cache is
+/// Builds the cache and upstreams of a block, which run until `tasks` are cancelled. The cache is
 /// reused from `before` if possible, and is added to `next`. Returns `None` if the block has no
 /// `forward` directive.
 pub(super) async fn resolver(
@@ -68,7 +68,7 @@ pub(super) async fn resolver(
     before: &RetainedCaches,
     next: &mut RetainedCaches,
     services: &SharedServices,
-    stop: &CancellationToken,
+    tasks: &Tasks,
 ) -> anyhow::Result<Option<forward::Resolver>> {
     if block.forward.is_empty() {
         return Ok(None);
@@ -77,15 +77,11 @@ pub(super) async fn resolver(
     let context = {
         // The background tasks of the forwarder must run on the query runtime.
         let _queries = services.queries.enter();
-        forward::ForwardContext::new(
-            services.tasks.clone(),
-            stop.clone(),
-            services.forward_families.clone(),
-        )
-        .with_shutdown(services.stop.clone())
-        .with_max_in_flight(services.pending)
-        .with_socket_budget(services.socket_budget.clone())
-        .with_neighbors(services.sources.network.neighbors())
+        forward::ForwardContext::new(tasks, services.forward_families.clone())
+            .with_shutdown(services.tasks.token().clone())
+            .with_max_in_flight(services.pending)
+            .with_socket_budget(services.socket_budget.clone())
+            .with_neighbors(services.sources.network.neighbors())
     };
     let mut stanzas = Vec::new();
     for directive in &block.forward {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use portolan_authority::active_zones::ActiveZones;
 use portolan_console::ConsolePlugin;
-use tokio_util::sync::CancellationToken;
+use portolan_runtime::Tasks;
 
 use super::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
 
@@ -36,7 +36,7 @@ trait AnyPlugin {
     ) -> LocalFuture<'a, anyhow::Result<()>>;
     fn connect(&mut self, block: &mut PluginBlock<'_>, zones: &ActiveZones);
     fn ready(&self, deadlines: LoadDeadlines) -> LocalFuture<'_, anyhow::Result<()>>;
-    fn activate(&mut self, stop: &CancellationToken);
+    fn activate(&mut self, tasks: &Tasks);
     fn discard(&mut self);
     fn shut_down(&self) -> LocalFuture<'_, ()>;
     fn console(&self) -> Option<Arc<dyn ConsolePlugin>>;
@@ -86,8 +86,8 @@ impl RunningPlugins {
         Ok(())
     }
 
-    pub(crate) fn activate(&mut self, stop: &CancellationToken) {
-        self.0.iter_mut().for_each(|plugin| plugin.activate(stop));
+    pub(crate) fn activate(&mut self, tasks: &Tasks) {
+        self.0.iter_mut().for_each(|plugin| plugin.activate(tasks));
     }
 
     /// Drops the plans that have not been activated.
@@ -135,8 +135,8 @@ impl<P: Plugin> AnyPlugin for PlannedPlugin<P> {
         Box::pin(self.plugin.ready(&self.plan, deadlines))
     }
 
-    fn activate(&mut self, stop: &CancellationToken) {
-        self.plugin.activate(&mut self.plan, stop);
+    fn activate(&mut self, tasks: &Tasks) {
+        self.plugin.activate(&mut self.plan, tasks);
         self.previous = None;
     }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use portolan_server::{ListenAddr, ListenScheme, Server};
+use portolan_corefile::key::ServerBlockScheme;
+use portolan_server::{ListenAddr, Server};
 use portolan_telemetry::admin::{AdminServer, EndpointKind};
 
 /// The listeners that have been logged, so that a reload logs only those that it opens.
@@ -19,10 +20,10 @@ impl LoggedListeners {
         let dns: BTreeSet<_> = server.listeners().into_iter().collect();
         for listener in dns.difference(&self.dns) {
             let protocol = match listener.scheme {
-                ListenScheme::Dns => "UDP and TCP",
-                ListenScheme::Https => "HTTPS",
-                ListenScheme::Tls => "TLS",
-                ListenScheme::Quic => "QUIC",
+                ServerBlockScheme::Dns => "UDP and TCP",
+                ServerBlockScheme::Https => "HTTPS",
+                ServerBlockScheme::Tls => "TLS",
+                ServerBlockScheme::Quic => "QUIC",
             };
             let port = listener.port;
             let inherited = server.inherited_addresses(port);

@@ -3,13 +3,12 @@
 use portolan_docker::HostAddressContext;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
+use portolan_runtime::Tasks;
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordChangeFeed, TableLayerId, TableLayerOptions, WildcardDepth};
-use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::clusters::RunningClusterMember;
 use crate::network::NetworkMonitor;
@@ -25,15 +24,13 @@ pub(crate) struct RecordSourceServices {
     /// Sends the probes of health checks.
     pub(crate) prober: HealthProber,
     pub(crate) pools: PoolRegistry,
-    /// The gate that delays `/ready` until sources have loaded.
-    pub(crate) readiness: ReadinessGate,
+    /// The state of `/ready`, which is held until sources have loaded.
+    pub(crate) readiness: Readiness,
     /// Whether the process has switched to its final user, or has no switch to make. Sources start
     /// no other program before that.
     pub(crate) has_final_user: watch::Sender<bool>,
-    /// Tracks the tasks of all sources.
-    pub(crate) tasks: TaskTracker,
-    /// Cancels all sources.
-    pub(crate) stop: CancellationToken,
+    /// The tasks of all sources.
+    pub(crate) tasks: Tasks,
 }
 
 /// The context in which one name source is started.
@@ -43,8 +40,8 @@ pub(crate) struct RecordSourceContext<'a> {
     /// The running cluster members, one of which may share this source's names with other servers.
     pub(crate) clusters: &'a [RunningClusterMember],
     pub(crate) parts: &'a RecordSourceServices,
-    /// Cancels this source.
-    pub(crate) stop: CancellationToken,
+    /// The tasks of this source.
+    pub(crate) tasks: Tasks,
 }
 
 impl RecordSourceContext<'_> {
@@ -54,8 +51,7 @@ impl RecordSourceContext<'_> {
             detected: self.parts.network.addresses(),
             lost: self.parts.network.lost(),
             public: self.parts.wan.public(),
-            tasks: self.parts.tasks.clone(),
-            stop: self.stop.clone(),
+            tasks: self.tasks.clone(),
         }
     }
 

@@ -279,17 +279,17 @@ fn share_on_served(
     let attachment = Arc::new(attachment);
     let mut engines: Vec<_> = loads.iter().map(|load| load.is_complete.clone()).collect();
     engines.extend(publish_input.map(|it| it.is_collected.subscribe()));
-    let (tasks, stop) = (context.parts.tasks.clone(), context.stop.clone());
+    let tasks = context.tasks.clone();
     Box::new(move || {
         attachment.publish();
         let (attachment, engines) = (Arc::clone(&attachment), engines.clone());
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        tasks.spawn(async move {
             for mut engine in engines {
                 if engine.wait_for(|is_complete| *is_complete).await.is_err() {
                     return;
                 }
             }
             attachment.complete();
-        }));
+        });
     })
 }

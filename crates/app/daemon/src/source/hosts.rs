@@ -91,8 +91,7 @@ impl RecordSourceConfig for HostsSourceConfig {
                 context.layer,
                 context.parts.builder.batches(),
                 self.families.clone(),
-                &context.parts.tasks,
-                context.stop.clone(),
+                &context.tasks,
             );
             Ok(RecordSourceHandles {
                 publish_input: publish_input.map(|it| PublishedRecordSource {

@@ -97,7 +97,6 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
                 &config,
                 parts.has_final_user.subscribe(),
                 &parts.tasks,
-                &parts.stop,
             )?;
             context.add_layer(WildcardDepth::Any, None).await;
             let publish_input = (!self.publishers.is_empty()).then(PublishedRecordSource::default);
@@ -111,7 +110,7 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
                 client,
                 parts.wan.public(),
                 sink,
-                context.stop.clone(),
+                &context.tasks,
             );
             let load = SourceLoadProgress {
                 is_finished: handle.has_begun(),

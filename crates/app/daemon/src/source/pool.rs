@@ -102,9 +102,7 @@ impl RecordSourceConfig for PoolSourceConfig {
             };
             let group = parts.pools.group(&self.pools);
             let work = parts.pools.clone().run(Arc::clone(&group), sink);
-            parts
-                .tasks
-                .spawn(context.stop.clone().run_until_cancelled_owned(work));
+            context.tasks.spawn(work);
             // The first rows do not wait for probes, and the first query must find them.
             drop(is_loaded.wait_for(|is| *is).await);
             Ok(RecordSourceHandles {

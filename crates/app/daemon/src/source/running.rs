@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use portolan_console::{RecordSourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
+use portolan_runtime::Tasks;
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{DesiredRecordStore, PublishedRecordSource, PublisherElection, TableLayerId};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 use super::context::{RecordSourceContext, RecordSourceServices};
 use super::directive::{RecordSourceConfig, RecordSourceHandles, SourceLoadProgress};
@@ -26,8 +26,7 @@ pub struct RunningRecordSource {
     /// The time at which the source was started.
     pub(crate) began: Instant,
     handles: RecordSourceHandles,
-    /// Cancels the source's tasks.
-    stop: CancellationToken,
+    tasks: Tasks,
 }
 
 /// The delay before a stopped source's records are removed after a reload, because queries routed
@@ -44,12 +43,12 @@ impl RunningRecordSource {
         clusters: &[RunningClusterMember],
         parts: &RecordSourceServices,
     ) -> anyhow::Result<Self> {
-        let (began, stop) = (Instant::now(), parts.stop.child_token());
+        let (began, tasks) = (Instant::now(), parts.tasks.child());
         let context = RecordSourceContext {
             layer,
             clusters,
             parts,
-            stop: stop.clone(),
+            tasks: tasks.clone(),
         };
         Ok(Self {
             plugin: config.plugin(),
@@ -57,7 +56,7 @@ impl RunningRecordSource {
             layer,
             began,
             handles: config.start(&context).await?,
-            stop,
+            tasks,
         })
     }
 
@@ -139,21 +138,20 @@ impl RunningRecordSource {
             let is_ready = handle.is_ready();
             parts
                 .readiness
-                .hold(self.plugin, &is_ready, is_ready.clone(), self.stop.clone());
+                .hold(self.plugin, &is_ready, is_ready.clone(), &self.tasks);
         }
         for load in self.loads() {
             if let Some(reachable) = load.reachable.clone() {
-                let stop = self.stop.clone();
                 parts
                     .readiness
-                    .hold(self.plugin, &load.is_finished, reachable, stop);
+                    .hold(self.plugin, &load.is_finished, reachable, &self.tasks);
             }
         }
     }
 
     /// Stops a source that never served queries, and removes its layers from the record table.
     pub(crate) async fn discard(self, parts: &RecordSourceServices) {
-        self.stop.cancel();
+        self.tasks.cancel();
         remove(&parts.builder, self.layer).await;
     }
 
@@ -161,9 +159,13 @@ impl RunningRecordSource {
     /// queries routed before the reload have finished, because those would otherwise miss its
     /// names.
     pub(crate) fn retire(self, parts: &RecordSourceServices) {
-        self.stop.cancel();
-        let (builder, stop, layer) = (parts.builder.clone(), parts.stop.clone(), self.layer);
-        parts.tasks.spawn(async move {
+        self.tasks.cancel();
+        let (builder, stop, layer) = (
+            parts.builder.clone(),
+            parts.tasks.token().clone(),
+            self.layer,
+        );
+        parts.tasks.spawn_to_end(async move {
             stop.run_until_cancelled(tokio::time::sleep(LAYER_REMOVAL_DELAY))
                 .await;
             remove(&builder, layer).await;

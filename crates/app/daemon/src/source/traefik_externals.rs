@@ -110,8 +110,7 @@ impl RecordSourceConfig for TraefikSourceConfig {
                 inputs,
                 context.parts.builder.batches(),
                 self.families.clone(),
-                &context.parts.tasks,
-                context.stop.clone(),
+                &context.tasks,
             );
             let inspector = RecordSourceInspector::Traefik(config, handle.clone());
             Ok(RecordSourceHandles {

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use portolan_runtime::Tasks;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::*;
 use crate::settings::Credentials;
@@ -50,7 +49,7 @@ impl MirrorConsumer for Copied {
 impl Running {
     fn start(settings: &ConnectionSettings, limits: MirrorLimits) -> Self {
         let runtime = Runtime::new().unwrap();
-        let client = EtcdClient::new(settings, &TaskTracker::new(), &CancellationToken::new());
+        let client = EtcdClient::new(settings, &Tasks::default());
         let (mirror, copy) = (
             Mirror::new(client.clone(), "/p/", limits),
             Copied::default(),

@@ -7,10 +7,10 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use portolan_client::GetRequest;
 use portolan_metrics::metrics;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use prometheus::{Histogram, IntCounter};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{
@@ -133,18 +133,20 @@ fn failure(target: SocketAddr, error: &io::Error) -> Problem {
 
 /// Requests `/health` from `target`, and fails unless the status is 200.
 async fn request(target: SocketAddr) -> io::Result<()> {
-    let mut stream = TcpStream::connect(target).await?;
-    let request = format!("GET {HEALTH} HTTP/1.1\r\nHost: {target}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut head = [0; STATUS_OK.len()];
-    stream.read_exact(&mut head).await?;
-    if head == *STATUS_OK {
-        // The status line is all that matters.
-        Ok(())
-    } else {
-        Err(io::Error::other(
-            String::from_utf8_lossy(&head).into_owned(),
-        ))
+    let host = &target.ip().to_string();
+    let request = GetRequest {
+        host,
+        path: HEALTH,
+        tls: None,
+        max_body: 0,
+    };
+    match request
+        .send(TcpStream::connect(target).await?)
+        .await
+        .map_err(io::Error::other)?
+    {
+        (200, _) => Ok(()),
+        (status, _) => Err(io::Error::other(format!("HTTP/1.1 {status}"))),
     }
 }
 
@@ -161,9 +163,6 @@ fn reachable(local: SocketAddr) -> SocketAddr {
     target.set_ip(ip);
     target
 }
-
-/// The start of a successful response.
-const STATUS_OK: &[u8; 12] = b"HTTP/1.1 200";
 
 /// The time between two probes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

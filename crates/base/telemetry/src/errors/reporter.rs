@@ -8,7 +8,7 @@ use tokio::time;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
-use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLevel, ErrorLogLine, QueryFailure};
+use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLine, LogLevel, QueryFailure};
 
 /// A thread-safe logger of failed queries that consolidates similar errors.
 #[derive(Debug, Default)]
@@ -77,10 +77,10 @@ impl QueryErrorLogger {
 fn emit(lines: Vec<ErrorLogLine>) {
     for ErrorLogLine { level, text } in lines {
         match level {
-            ErrorLogLevel::Debug => debug!(target: "plugin", plugin = "errors", "{text}"),
-            ErrorLogLevel::Info => info!(target: "plugin", plugin = "errors", "{text}"),
-            ErrorLogLevel::Warning => warn!(target: "plugin", plugin = "errors", "{text}"),
-            ErrorLogLevel::Error => error!(target: "plugin", plugin = "errors", "{text}"),
+            LogLevel::Debug => debug!(target: "plugin", plugin = "errors", "{text}"),
+            LogLevel::Info => info!(target: "plugin", plugin = "errors", "{text}"),
+            LogLevel::Warning => warn!(target: "plugin", plugin = "errors", "{text}"),
+            LogLevel::Error => error!(target: "plugin", plugin = "errors", "{text}"),
         }
     }
 }

@@ -12,10 +12,7 @@ fn an_error_without_a_rule_is_logged_at_once() {
 
     assert_eq!(
         lines,
-        [line(
-            ErrorLogLevel::Error,
-            "2 example.org. A: no route to host"
-        )]
+        [line(LogLevel::Error, "2 example.org. A: no route to host")]
     );
     assert_eq!(log.poll_timeout(), None);
 }
@@ -23,7 +20,7 @@ fn an_error_without_a_rule_is_logged_at_once() {
 #[test]
 fn matching_errors_are_summed_up_at_the_end_of_the_window() {
     let log = ErrorConsolidator::new(vec![ConsolidateRule {
-        level: ErrorLogLevel::Warning,
+        level: LogLevel::Warning,
         ..rule("timeout$", 300)
     }]);
     let start = start();
@@ -38,7 +35,7 @@ fn matching_errors_are_summed_up_at_the_end_of_the_window() {
     let expected = "3 errors like 'timeout$' occurred in last 5m0s";
     assert_eq!(
         log.handle_timeout(start + secs(300)),
-        [line(ErrorLogLevel::Warning, expected)]
+        [line(LogLevel::Warning, expected)]
     );
     assert_eq!(log.poll_timeout(), None);
     assert_eq!(log.handle_timeout(start + secs(600)), []);
@@ -62,12 +59,12 @@ fn the_first_matching_rule_wins() {
 
     assert_eq!(log.poll_timeout(), Some(start + secs(30)));
     let expected = [line(
-        ErrorLogLevel::Error,
+        LogLevel::Error,
         "1 errors like 'udp' occurred in last 30s",
     )];
     assert_eq!(log.handle_timeout(start + secs(30)), expected);
     let expected = [line(
-        ErrorLogLevel::Error,
+        LogLevel::Error,
         "1 errors like 'timeout' occurred in last 1m0s",
     )];
     assert_eq!(log.handle_timeout(start + secs(60)), expected);
@@ -77,7 +74,7 @@ fn the_first_matching_rule_wins() {
 fn show_first_logs_the_first_error_of_each_window() {
     let shown = ConsolidateRule {
         show_first: true,
-        level: ErrorLogLevel::Info,
+        level: LogLevel::Info,
         ..rule("timeout", 30)
     };
     let log = ErrorConsolidator::new(vec![shown]);
@@ -88,15 +85,12 @@ fn show_first_logs_the_first_error_of_each_window() {
     let end = log.handle_timeout(start + secs(30));
     let next = log.report(&failure("timeout"), start + secs(31));
 
-    assert_eq!(
-        first,
-        [line(ErrorLogLevel::Info, "2 example.org. A: timeout")]
-    );
+    assert_eq!(first, [line(LogLevel::Info, "2 example.org. A: timeout")]);
     assert_eq!(second, []);
     assert_eq!(
         end,
         [line(
-            ErrorLogLevel::Info,
+            LogLevel::Info,
             "2 errors like 'timeout' occurred in last 30s"
         )]
     );
@@ -128,7 +122,7 @@ fn an_error_after_the_end_opens_a_new_window() {
     assert_eq!(
         lines,
         [line(
-            ErrorLogLevel::Error,
+            LogLevel::Error,
             "1 errors like 'timeout' occurred in last 30s"
         )]
     );
@@ -146,14 +140,11 @@ fn flush_sums_up_and_ends_consolidation() {
     assert_eq!(
         flushed,
         [line(
-            ErrorLogLevel::Error,
+            LogLevel::Error,
             "1 errors like 'timeout' occurred in last 30s"
         )]
     );
-    assert_eq!(
-        late,
-        [line(ErrorLogLevel::Error, "2 example.org. A: timeout")]
-    );
+    assert_eq!(late, [line(LogLevel::Error, "2 example.org. A: timeout")]);
     assert_eq!(log.flush(), []);
 }
 
@@ -212,7 +203,7 @@ fn rule(pattern: &str, seconds: u64) -> ConsolidateRule {
     ConsolidateRule {
         period: secs(seconds),
         pattern: Regex::new(pattern).expect("a valid pattern"),
-        level: ErrorLogLevel::Error,
+        level: LogLevel::Error,
         show_first: false,
     }
 }
@@ -226,7 +217,7 @@ fn failure(text: &str) -> QueryFailure<'_> {
     }
 }
 
-fn line(level: ErrorLogLevel, text: &str) -> ErrorLogLine {
+fn line(level: LogLevel, text: &str) -> ErrorLogLine {
     ErrorLogLine {
         level,
         text: text.to_owned(),

@@ -1,8 +1,8 @@
 //! The `tracing` layer that turns events into queued lines.
 
 use std::sync::{Arc, OnceLock};
-use std::time::SystemTime;
 
+use portolan_runtime::clock::wall_time;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
@@ -32,7 +32,7 @@ impl LogLineLayer {
 impl<S: Subscriber> Layer<S> for LogLineLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let line = match self.format {
-            LogFormat::Json => json::format(event, now()),
+            LogFormat::Json => json::format(event, wall_time()),
             LogFormat::Text => text::format(event),
         };
         match REDACTOR.get() {
@@ -43,9 +43,4 @@ impl<S: Subscriber> Layer<S> for LogLineLayer {
             _ => self.queue.push(&line),
         }
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-pub(super) fn now() -> SystemTime {
-    SystemTime::now()
 }

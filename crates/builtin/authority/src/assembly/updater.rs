@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use portolan_cluster::ZoneVersion;
 use portolan_proto::Name;
+use portolan_runtime::{Backoff, Tasks, run_blocking};
 use portolan_server::{OtherZoneSources, ZoneFeedObserver};
 use portolan_table::writer::{TableBuilderHandle, TableObserver};
 use portolan_zone::OtherRrsets;
@@ -15,7 +16,6 @@ use tokio::runtime::Handle;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -31,20 +31,18 @@ struct ZoneUpdater {
     assembler: Mutex<ZoneAssembler>,
     /// The time at which the next zone version is due, or `None` if none is pending.
     due: watch::Sender<Option<Instant>>,
-    tasks: TaskTracker,
+    tasks: Tasks,
     /// The runtime of the tasks. Feeds may call from threads that have none.
     runtime: Handle,
-    stop: CancellationToken,
 }
 
-/// Serves the assembler's zones, and keeps them updated until `stop` is cancelled. Returns the
+/// Serves the assembler's zones, and keeps them updated until `tasks` is cancelled. Returns the
 /// view of the zones' sources that `dynupdate` needs.
 pub(crate) async fn serve(
     mut assembler: ZoneAssembler,
     secondaries: Vec<(Arc<ZoneApexSet>, SocketAddr)>,
     builder: &TableBuilderHandle,
-    tasks: &TaskTracker,
-    stop: &CancellationToken,
+    tasks: &Tasks,
 ) -> Arc<dyn OtherZoneSources> {
     if !secondaries.is_empty() {
         assembler.begin_secondary_wait();
@@ -58,7 +56,6 @@ pub(crate) async fn serve(
         due,
         tasks: tasks.clone(),
         runtime: Handle::current(),
-        stop: stop.clone(),
     });
     let weak: Weak<ZoneUpdater> = Arc::downgrade(&updater);
     for feed in feeds {
@@ -74,7 +71,7 @@ pub(crate) async fn serve(
     }
     if let Some(versions) = versions {
         let (mut announcements, updater) = (versions.subscribe(), Arc::clone(&updater));
-        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        tasks.spawn(async move {
             loop {
                 match announcements.recv().await {
                     Ok((member, version)) => updater.on_member_version(&member, &version),
@@ -83,13 +80,13 @@ pub(crate) async fn serve(
                     Err(RecvError::Closed) => return,
                 }
             }
-        }));
+        });
     }
     updater.on_table_change();
     updater.query_secondaries(secondaries);
     let catch_up = Arc::clone(&updater).catch_up();
-    tasks.spawn(stop.clone().run_until_cancelled_owned(catch_up));
-    tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+    tasks.spawn(catch_up);
+    tasks.spawn(async move {
         loop {
             let due = *is_due.borrow_and_update();
             match due {
@@ -101,23 +98,29 @@ pub(crate) async fn serve(
                 None => drop(is_due.changed().await),
             }
         }
-    }));
+    });
     other_sources
 }
 
 impl ZoneUpdater {
+    /// Locks the assembler. Another thread may hold it for as long as a large zone takes.
+    fn assembler(&self) -> MutexGuard<'_, ZoneAssembler> {
+        self.assembler
+            .try_lock()
+            .unwrap_or_else(|| run_blocking(|| self.assembler.lock()))
+    }
+
     /// Spawns a task that updates the zones whenever `changes` signals.
     fn update_on_change<T: Send + Sync + 'static>(
         self: &Arc<Self>,
         mut changes: watch::Receiver<T>,
     ) {
         let updater = Arc::clone(self);
-        self.tasks
-            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
-                while changes.changed().await.is_ok() {
-                    updater.on_table_change();
-                }
-            }));
+        self.tasks.spawn(async move {
+            while changes.changed().await.is_ok() {
+                updater.on_table_change();
+            }
+        });
     }
 
     /// Starts to query the secondary servers for the SOA serials of their zones.
@@ -128,18 +131,16 @@ impl ZoneUpdater {
         let first_round = TaskTracker::new();
         for (within, server) in secondaries {
             let query = Arc::clone(self).query_secondary(within, server, first_round.token());
-            self.tasks
-                .spawn(self.stop.clone().run_until_cancelled_owned(query));
+            self.tasks.spawn(query);
         }
         first_round.close();
         let updater = Arc::clone(self);
-        self.tasks
-            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
-                // A later answer leads to another version.
-                drop(tokio::time::timeout(FIRST_QUERY_WAIT, first_round.wait()).await);
-                updater.assembler.lock().end_secondary_wait();
-                updater.on_table_change();
-            }));
+        self.tasks.spawn(async move {
+            // A later answer leads to another version.
+            drop(tokio::time::timeout(FIRST_QUERY_WAIT, first_round.wait()).await);
+            updater.assembler().end_secondary_wait();
+            updater.on_table_change();
+        });
     }
 
     /// Queries a secondary for its SOA serials until it has answered once for each zone, including
@@ -150,15 +151,13 @@ impl ZoneUpdater {
         server: SocketAddr,
         first_round: TaskTrackerToken,
     ) {
-        let mut published = self.assembler.lock().published();
-        let (mut first_round, mut pause) = (Some(first_round), INITIAL_RETRY_DELAY);
+        let mut published = self.assembler().published();
+        let mut first_round = Some(first_round);
+        let mut backoff = Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY);
         loop {
-            let zones = self.assembler.lock().unanswered(&within, server);
+            let zones = self.assembler().unanswered(&within, server);
             let answered = |apex, serial| {
-                let matters = self
-                    .assembler
-                    .lock()
-                    .secondary_answered(server, &apex, serial);
+                let matters = self.assembler().secondary_answered(server, &apex, serial);
                 if matters {
                     self.on_table_change();
                 }
@@ -166,8 +165,7 @@ impl ZoneUpdater {
             let is_complete = query_serials(server, zones, answered).await;
             drop(first_round.take());
             if !is_complete {
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(MAX_RETRY_DELAY);
+                tokio::time::sleep(backoff.next(0.0)).await;
             } else if published.changed().await.is_err() {
                 return;
             }
@@ -178,18 +176,18 @@ impl ZoneUpdater {
     /// be queried may have a serial ahead of the clock, and would otherwise stay stale until the
     /// zone changes after the clock has passed that serial.
     async fn catch_up(self: Arc<Self>) {
-        let (started, configured) = (self.assembler.lock().started(), now());
+        let (started, configured) = (self.assembler().started(), now());
         let times = (0..CATCH_UP_ROUNDS).map(|round| started + Duration::from_mins(1 << round));
         for time in times.filter(|time| *time > configured) {
             tokio::time::sleep_until(time).await;
-            self.assembler.lock().catch_up();
+            self.assembler().catch_up();
             self.on_table_change();
         }
     }
 
     /// Handles a zone version announced by another cluster member.
     fn on_member_version(&self, member: &Arc<str>, version: &ZoneVersion) {
-        let mut assembler = self.assembler.lock();
+        let mut assembler = self.assembler();
         assembler.on_member_version(member, version, now());
         drop(assembler);
         self.on_table_change();
@@ -198,8 +196,9 @@ impl ZoneUpdater {
 
 impl TableObserver for ZoneUpdater {
     fn on_table_change(&self) {
-        let mut assembler = self.assembler.lock();
-        let ZoneUpdateResult { due, replaced } = assembler.update(ClockReading::now());
+        let mut assembler = self.assembler();
+        let ZoneUpdateResult { due, replaced } =
+            run_blocking(|| assembler.update(ClockReading::now()));
         self.due.send_replace(due);
         drop(assembler);
         if !replaced.is_empty() {
@@ -208,8 +207,9 @@ impl TableObserver for ZoneUpdater {
                 tokio::time::sleep(FREE_DELAY).await;
                 drop(replaced);
             };
-            let free = self.stop.clone().run_until_cancelled_owned(free);
-            self.tasks.spawn_on(free, &self.runtime);
+
+            let _runtime = self.runtime.enter();
+            self.tasks.spawn(free);
         }
     }
 }
@@ -222,7 +222,7 @@ impl ZoneFeedObserver for ZoneUpdater {
 
 impl OtherZoneSources for ZoneUpdater {
     fn rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets> {
-        self.assembler.lock().other_rrsets(apex, name)
+        self.assembler().other_rrsets(apex, name)
     }
 }
 

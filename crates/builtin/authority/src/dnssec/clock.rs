@@ -2,10 +2,11 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use portolan_runtime::clock::wall_time;
+
 /// Returns the current time in seconds since 1970.
-#[expect(clippy::disallowed_methods, reason = "this is a shell")]
 pub fn now() -> u32 {
-    unix_seconds(SystemTime::now())
+    unix_seconds(wall_time())
 }
 
 /// Returns the earliest plausible current time in Unix seconds, derived from `build_time`, an RFC

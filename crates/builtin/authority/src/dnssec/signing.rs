@@ -4,8 +4,7 @@ mod metrics;
 mod signers;
 mod versions;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -13,6 +12,7 @@ use parking_lot::Mutex;
 use portolan_corefile::position::Located;
 use portolan_metrics::GaugeShare;
 use portolan_problems::ProblemReporter;
+use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::{
     LocalRecordLayer, ServedZones, ServerBlockId, SigningQueue, ZoneSigningContext,
 };
@@ -21,8 +21,6 @@ use portolan_zone::dnssec::{RENEWAL_PERIOD, SignatureCache, SigningPolicy, ZoneK
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::warn;
 
 use self::metrics::SigningMetrics;
@@ -39,7 +37,7 @@ pub(crate) struct SigningServices {
     /// The queue of the signing thread, which is started on first use.
     queue: Mutex<Option<SigningQueue>>,
     /// The state of each block that survives a reload.
-    retained: Mutex<BTreeMap<ServerBlockId, Weak<RetainedSigningState>>>,
+    retained: UsagePool<ServerBlockId, RetainedSigningState>,
     families: SigningMetrics,
     /// The earliest plausible current time, in Unix seconds. A clock that shows an earlier time is
     /// wrong.
@@ -101,20 +99,19 @@ impl SigningServices {
     pub(crate) fn new(metrics: &Registry, build_time: &str) -> prometheus::Result<Self> {
         Ok(Self {
             queue: Mutex::default(),
-            retained: Mutex::default(),
+            retained: UsagePool::default(),
             families: SigningMetrics::register(metrics)?,
             earliest: earliest_plausible(build_time),
         })
     }
 
-    /// Loads a block's keys and watches them until `stop` is cancelled.
+    /// Loads a block's keys and watches them until `tasks` are cancelled.
     pub(crate) async fn start(
         &self,
         dnssec: &DnssecSettings,
         block: &SigningContext<'_>,
         served: &ServedZones,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &Tasks,
     ) -> anyhow::Result<ServerBlockSigning> {
         let (directive, before) = (dnssec.clone(), self.known_keys());
         let keys = spawn_blocking(move || LoadedDnssecKey::load(&directive, &before)).await?;
@@ -144,9 +141,9 @@ impl SigningServices {
                 move |zones| resize_cache(&cache, zones, capacity),
                 served.versions(),
                 transferred.clone(),
-                stop.clone(),
+                tasks.token().clone(),
             );
-            tasks.spawn(stop.clone().run_until_cancelled_owned(follow));
+            tasks.spawn(follow);
         }
         let (keys_tx, keys_rx) = watch::channel(Vec::new());
         let mut maintenance = DnssecKeyReloader {
@@ -161,7 +158,7 @@ impl SigningServices {
         };
         maintenance.report();
         maintenance.send_keys();
-        tasks.spawn(stop.clone().run_until_cancelled_owned(maintenance.run()));
+        tasks.spawn(maintenance.run());
         Ok(ServerBlockSigning {
             signers: SignerFactory::new(
                 dnssec.clone(),
@@ -181,28 +178,22 @@ impl SigningServices {
 
     /// Returns the keys currently loaded by any block.
     fn known_keys(&self) -> Vec<LoadedDnssecKey> {
-        let all = self.retained.lock();
-        all.values()
-            .filter_map(Weak::upgrade)
+        self.retained
+            .values()
+            .iter()
             .flat_map(|retained| retained.keys.lock().clone())
             .collect()
     }
 
     /// Returns a block's state from before the reload, or empty state if the block is new.
     fn retained_for(&self, block: &SigningContext<'_>) -> Arc<RetainedSigningState> {
-        let mut all = self.retained.lock();
-        all.retain(|_, retained| retained.strong_count() > 0);
-        let known = all.entry(block.id.clone()).or_default();
-        let retained = known.upgrade().unwrap_or_else(|| {
-            Arc::new(RetainedSigningState {
+        self.retained
+            .get_or_start(block.id.clone(), || RetainedSigningState {
                 keys: Mutex::default(),
                 cache: Arc::default(),
                 entries: self.families.entries(block.server),
                 versions: Arc::new(SignedZoneVersions::new(self.families.expiries.clone())),
             })
-        });
-        *known = Arc::downgrade(&retained);
-        retained
     }
 
     /// Returns the queue of the signing thread, starting the thread if necessary.

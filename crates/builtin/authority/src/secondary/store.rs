@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use portolan_proto::Name;
+use portolan_state::FileReplacement;
 use portolan_zone::{InputFile, LoadedZone, MAX_OCTETS, ParseError, Zone};
 
 /// A directory in which the latest version of each secondary zone is stored.
@@ -62,12 +63,10 @@ impl ZoneStore {
     pub(crate) fn save(&self, zone: &Zone, confirmed: u64) -> io::Result<()> {
         let path = self.path(zone.apex());
         fs::create_dir_all(&self.directory)?;
-        with_temporary_file(&path, |temporary| {
-            write(temporary, zone, confirmed, MAX_BYTES)?;
-            fs::rename(temporary, &path)
-        })?;
-        // Sync the directory, so that the rename is durable too.
-        File::open(&self.directory)?.sync_all()
+        let _guard = TEMPORARY_FILES.lock();
+        let replacement = FileReplacement::create(path.with_extension("tmp"), 0o666)?;
+        write(replacement.file(), zone, confirmed, MAX_BYTES)?;
+        replacement.commit(&path)
     }
 
     /// Overwrites the confirmation time in the file of a stored zone.
@@ -80,8 +79,11 @@ impl ZoneStore {
     /// Loads a stored zone, or returns `Ok(None)` if it has no file.
     pub(crate) fn load(&self, apex: &Name) -> Result<Option<StoredZone>, ZoneStoreError> {
         let path = self.path(apex);
-        // This removes any temporary file left by a crash.
-        with_temporary_file(&path, |_| ());
+        {
+            // A crash may have left a temporary file.
+            let _guard = TEMPORARY_FILES.lock();
+            drop(fs::remove_file(path.with_extension("tmp")));
+        }
         match portolan_text::file::read(&path, MAX_BYTES) {
             Ok(octets) => read(apex, &path, octets).map(Some),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -90,35 +92,26 @@ impl ZoneStore {
     }
 }
 
-/// Runs `work` with the path of the temporary file for `path`. That file exists neither before nor
-/// afterwards, so a failed write does not keep the disk full.
-fn with_temporary_file<T>(path: &Path, work: impl FnOnce(&Path) -> T) -> T {
-    // During a reload, the old and the new configuration may save the same zone.
-    static IN_USE: Mutex<()> = Mutex::new(());
-    let _guard = IN_USE.lock();
-    let temporary = path.with_extension("tmp");
-    drop(fs::remove_file(&temporary));
-    let result = work(&temporary);
-    drop(fs::remove_file(&temporary));
-    result
-}
+/// Held while a temporary file is used. During a reload, the old and the new configuration may save
+/// the same zone.
+static TEMPORARY_FILES: Mutex<()> = Mutex::new(());
 
 /// Writes a zone to a new file. Exceeding `limit` bytes is an error, because the file could not be
 /// loaded again.
-fn write(path: &Path, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()> {
-    let mut out = BufWriter::new(File::create_new(path)?);
+fn write(file: &File, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()> {
+    let mut out = BufWriter::new(file);
     write!(
         out,
         "{VERSION_PREFIX}{VERSION}\n{CONFIRMED_PREFIX}{confirmed:020}\n"
     )?;
     writeln!(out, "{RECORDS_PREFIX}{}", zone.record_count())?;
     zone.write_text(&mut out)?;
-    let file = out.into_inner()?;
+    out.flush()?;
     if file.metadata()?.len() > limit {
         let message = format!("file too large: the limit is {} MiB", limit >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
-    file.sync_all()
+    Ok(())
 }
 
 /// Parses the contents of a stored zone's file and checks that it is complete.

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Flags, Message, Name, Opcode, Rcode, RrsetRef, Rtype};
-use portolan_tsig::{TsigExchange, unix_seconds};
+use portolan_runtime::clock::unix_time;
+use portolan_tsig::TsigExchange;
 use portolan_zone::{Zone, ZoneJournalSet, ZoneMap};
 use prometheus::IntCounterVec;
 use tokio::net::UdpSocket;
@@ -168,7 +169,7 @@ impl ZoneNotifier {
         };
         let mut message = build_notify(notice.id, journal.zone());
         if let Some(key) = &secondary.key {
-            let exchange = TsigExchange::begin(key, &mut message, unix_seconds());
+            let exchange = TsigExchange::begin(key, &mut message, unix_time().as_secs());
             let about = (notice.apex.clone(), notice.secondary);
             self.exchanges.insert(about, exchange);
         }
@@ -226,7 +227,7 @@ impl ZoneNotifier {
         if let Some(exchange) = self.exchanges.get(&about) {
             // A response without a valid signature may be forged. Its error is kept only to explain
             // why no valid answer arrives.
-            if let Err(error) = exchange.clone().verify(&mut message, unix_seconds()) {
+            if let Err(error) = exchange.clone().verify(&mut message, unix_time().as_secs()) {
                 self.errors.insert(number, NotifyError::Unverified(error));
                 return None;
             }

@@ -100,11 +100,8 @@ pub(super) fn load(
 ) -> anyhow::Result<Arc<ArcSwap<AddressWeights>>> {
     let weights = Arc::new(ArcSwap::from_pointee(read_weights(file)?));
     if let Some(interval) = reload {
-        let stop = context.stop.clone();
         let follow = reload_weights(file.into(), interval, Arc::clone(&weights));
-        context.tasks.spawn(async move {
-            stop.run_until_cancelled(follow).await;
-        });
+        context.tasks.spawn(follow);
     }
     Ok(weights)
 }

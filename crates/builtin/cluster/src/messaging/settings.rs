@@ -12,6 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use portolan_replication::MemberId;
+use portolan_runtime::clock::now;
 use portolan_state::{SettingRecord, SharedSettings};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -211,8 +212,4 @@ async fn merge_batches(
 
 fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::runtime::Handle::current().spawn(task))
-}
-
-fn now() -> std::time::Instant {
-    Instant::now().into_std()
 }

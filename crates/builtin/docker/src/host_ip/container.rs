@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use portolan_runtime::Tasks;
 use serde::Deserialize;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::system;
 use crate::client::EngineClient;
@@ -49,10 +48,10 @@ pub(super) async fn container_owning_address(
     if !system::is_veth(address) {
         return None;
     }
-    let (tracker, cancel) = (TaskTracker::new(), CancellationToken::new());
-    let client = EngineClient::new(endpoint, &tracker, &cancel).ok()?;
+    let tasks = Tasks::default();
+    let client = EngineClient::new(endpoint, &tasks).ok()?;
     let list = client.list(false).await.ok();
-    cancel.cancel();
+    tasks.cancel();
     find_container_name(list?.octets(), address)
 }
 

@@ -5,10 +5,9 @@ use std::net::IpAddr;
 
 use portolan_corefile::host_ip::HostAddresses;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_runtime::Tasks;
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
 use super::{container_bridge, problems};
@@ -23,17 +22,14 @@ pub struct HostAddressContext {
     pub lost: watch::Receiver<BTreeSet<IpAddr>>,
     /// This host's public (WAN) addresses.
     pub public: watch::Receiver<PublicAddresses>,
-    /// Tracks the spawned tasks.
-    pub tasks: TaskTracker,
-    /// Cancels the spawned tasks.
-    pub stop: CancellationToken,
+    /// The spawned tasks.
+    pub tasks: Tasks,
 }
 
 impl HostAddressContext {
     /// Spawns a task that is cancelled when the record source that owns this context stops.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks
-            .spawn(self.stop.clone().run_until_cancelled_owned(task));
+        self.tasks.spawn(task);
     }
 }
 
@@ -117,7 +113,7 @@ impl HostAddressConsumer {
         self.follow_with(host, HostAddressReporter::new(always_used), context)
     }
 
-    /// Tracks the addresses like [`follow`](Self::follow), sending errors to `report`.
+    /// The addresses like [`follow`](Self::follow), sending errors to `report`.
     pub fn follow_with(
         self,
         host: &HostAddresses,
@@ -178,7 +174,7 @@ impl HostAddressConsumer {
         context.spawn(follow);
     }
 
-    /// Tracks the configured and detected addresses, without the public one.
+    /// The configured and detected addresses, without the public one.
     fn follow_own(
         self,
         host: &HostAddresses,

@@ -55,8 +55,9 @@ impl PendingHealthCheck {
 
 #[cfg(test)]
 mod tests {
+    use portolan_runtime::clock::now;
+
     use super::*;
-    use crate::clock::now;
 
     const SECOND: i64 = 1_000_000_000;
 

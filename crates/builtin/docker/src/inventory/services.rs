@@ -280,11 +280,12 @@ fn push_service_notice(notice: NameChangeNotice, actions: &mut ContainerInventor
 
 #[cfg(test)]
 mod tests {
+    use portolan_runtime::clock;
     use portolan_table::TableLayerId;
 
     use super::*;
     use crate::inventory::ContainerInventory;
-    use crate::{EngineEndpoint, clock, swarm};
+    use crate::{EngineEndpoint, swarm};
 
     #[test]
     fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {

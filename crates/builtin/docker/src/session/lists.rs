@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
+use portolan_runtime::clock::now;
 
 use crate::client::EngineClient;
-use crate::clock::now;
 use crate::error::EngineError;
 use crate::list::ContainerList;
 

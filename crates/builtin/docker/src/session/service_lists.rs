@@ -6,10 +6,10 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
+use portolan_runtime::clock::sleep_until;
 
 use super::lists::RELIST_DELAY;
 use crate::client::EngineClient;
-use crate::clock::sleep_until;
 use crate::error::EngineError;
 use crate::model::{ContainerEvent, ContainerEventAction};
 use crate::pattern::is_task;
@@ -135,8 +135,9 @@ impl ServiceListOutcome {
 
 #[cfg(test)]
 mod tests {
+    use portolan_runtime::clock::now;
+
     use super::*;
-    use crate::clock::now;
 
     #[test]
     fn lists_slow_down_to_15_seconds_and_to_a_minute_on_a_worker() {

@@ -1,7 +1,8 @@
 //! Handles the result of a request for the list of Swarm services.
 
+use portolan_runtime::clock::now;
+
 use super::service_lists::{ServiceListOutcome, ServiceListScheduler};
-use crate::clock::now;
 use crate::error::EngineError;
 use crate::inventory::ContainerInventoryActions;
 use crate::problems::{

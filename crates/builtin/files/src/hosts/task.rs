@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules, NULL_DEVICE};
 use portolan_file_watch::{
-    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems, spawn,
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems,
 };
 use portolan_problems::ProblemReporter;
+use portolan_runtime::Tasks;
 use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{debug, info};
 
 use crate::hosts::metrics::HostsFileGauges;
@@ -49,8 +48,7 @@ impl HostsTask {
         layer: TableLayerId,
         changes: mpsc::Sender<RecordChangeBatch>,
         metrics: HostsMetrics,
-        tracker: &TaskTracker,
-        cancel: CancellationToken,
+        tasks: &Tasks,
     ) -> FileTaskHandle {
         let (sink, handle) = FileRecordSink::new(changes);
         let task = Self {
@@ -64,11 +62,7 @@ impl HostsTask {
             reporter: ProblemReporter::new(),
         };
         let (target, ready) = (task.monitor.target(), handle.ready.clone());
-        spawn(
-            problems::supervise(target, ready, task.run()),
-            tracker,
-            cancel,
-        );
+        tasks.spawn(problems::supervise(target, ready, task.run()));
         handle
     }
 

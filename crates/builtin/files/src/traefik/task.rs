@@ -9,13 +9,12 @@ use std::sync::Arc;
 
 use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules};
 use portolan_file_watch::{
-    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems, spawn,
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems,
 };
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::info;
 
 use super::environment::TemplateEnvironment;
@@ -61,8 +60,7 @@ impl TraefikTask {
         inputs: TraefikTaskInputs,
         changes: mpsc::Sender<RecordChangeBatch>,
         metrics: TraefikMetrics,
-        tracker: &TaskTracker,
-        cancel: CancellationToken,
+        tasks: &Tasks,
     ) -> FileTaskHandle {
         let (sink, handle) = FileRecordSink::new(changes);
         let host_ips = inputs.host_ips.borrow().clone();
@@ -79,11 +77,7 @@ impl TraefikTask {
             sink,
         };
         let (target, ready) = (task.monitor.target(), handle.ready.clone());
-        spawn(
-            problems::supervise(target, ready, task.run()),
-            tracker,
-            cancel,
-        );
+        tasks.spawn(problems::supervise(target, ready, task.run()));
         handle
     }
 

@@ -1,9 +1,9 @@
 //! Raises and clears the problems of one directive.
 
 use std::collections::BTreeSet;
-use std::time::SystemTime;
 
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::wall_time;
 use tracing::{debug, warn};
 
 use super::KubernetesTask;
@@ -55,8 +55,7 @@ pub(super) fn report_object(
 ) {
     if std::mem::take(&mut entry.has_lost) {
         entry.was_lost = true;
-        #[expect(clippy::disallowed_methods, reason = "this is a shell")]
-        let until = SystemTime::now() + handle.config().address_hold;
+        let until = wall_time() + handle.config().address_hold;
         let until = humantime::format_rfc3339_seconds(until).to_string();
         let problem = problems::address_lost(handle.cluster(), entry.key(), &until);
         reporter.raise_with(problem, |problem| {

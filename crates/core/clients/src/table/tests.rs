@@ -1,10 +1,11 @@
 use std::net::Ipv6Addr;
 
+use portolan_runtime::clock::now;
+
 use super::*;
 use crate::directive::{ClientNameRule, ClientSettings};
 use crate::identity::{ClientIdentity, ClientNameSource};
 use crate::pattern::ClientId;
-use crate::task::now;
 
 const IPV4: &str = "192.0.2.7";
 const IPV6: &str = "2001:db8::7";

@@ -1,8 +1,7 @@
 use portolan_proto::{Class, Message, Query, Rcode, Rtype};
+use portolan_runtime::Tasks;
 use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder};
 use prometheus::Registry;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::*;
 use crate::ForwardMetrics;
@@ -890,7 +889,7 @@ impl CacheFixture {
         let mut config = CacheConfig::default();
         change(&mut config);
         let families = ForwardMetrics::register(&Registry::new()).unwrap();
-        let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+        let context = ForwardContext::new(&Tasks::default(), families);
         Self(
             ResponseCache::new(config, &CacheMetricLabels::default(), &context),
             Instant::now(),

@@ -1,9 +1,11 @@
 //! Queries upstreams and stores their answers in the cache.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Duration;
 
 use portolan_proto::{Class, Flags, Message, Qname};
+use portolan_runtime::clock;
+use portolan_runtime::clock::wrapping_seconds;
 use tokio::sync::SemaphorePermit;
 
 use super::in_flight::{InFlightQueries, UpstreamFetchResult};
@@ -174,7 +176,7 @@ impl UpstreamFetcher {
     /// Returns whether there is a stale answer to fall back on.
     pub(super) fn has_stale(&self, question: &Question) -> bool {
         self.cache.as_ref().is_some_and(|cache| {
-            cache.config().serve_stale.is_some() && cache.stale(question, clock()).is_some()
+            cache.config().serve_stale.is_some() && cache.stale(question, clock::now()).is_some()
         })
     }
 
@@ -196,7 +198,7 @@ impl UpstreamFetcher {
             Ok(answer) => self.cache_response(question, generation, &mut answer.message),
             Err(failure) if failure.is_upstream_error() => {
                 self.update_cache(question, generation, |cache| {
-                    cache.store_failure(question, clock());
+                    cache.store_failure(question, clock::now());
                 });
             }
             Err(_) => {}
@@ -212,7 +214,7 @@ impl UpstreamFetcher {
         message: &mut Message,
     ) {
         self.update_cache(question, generation, |cache| {
-            let kind = cache.store_response(question, message, clock(), epoch());
+            let kind = cache.store_response(question, message, clock::now(), wrapping_seconds());
             if kind == Some(CachedResponseKind::Failure) {
                 tracing::debug!(plugin = "cache", "failure cached");
             }
@@ -310,19 +312,4 @@ impl LateAnswerHandler for LateAnswerCacher {
         self.fetcher
             .cache_response(&self.question, Some(self.generation), &mut message);
     }
-}
-
-/// Returns the current time from tokio's clock, so that tests can control it.
-pub(super) fn clock() -> Instant {
-    tokio::time::Instant::now().into_std()
-}
-
-/// Returns the seconds since 1970, for checking signatures.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-fn epoch() -> u32 {
-    let since = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
-    // RFC 4034 §3.1.5: signature times wrap around in 2106.
-    u32::try_from(since.as_secs() & u64::from(u32::MAX)).unwrap_or(u32::MAX)
 }

@@ -245,10 +245,9 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
 mod tests {
     use std::net::SocketAddr;
 
+    use portolan_runtime::Tasks;
     use portolan_testkit::upstream::FakeUpstream;
     use prometheus::Registry;
-    use tokio_util::sync::CancellationToken;
-    use tokio_util::task::TaskTracker;
 
     use super::*;
     use crate::stanza::lookup::addresses;
@@ -296,7 +295,7 @@ mod tests {
     /// Builds a stanza without starting it.
     async fn stanza(from: &str, upstreams: &[SocketAddr]) -> Arc<ForwardStanza> {
         let families = ForwardMetrics::register(&Registry::new()).unwrap();
-        let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+        let context = ForwardContext::new(&Tasks::default(), families);
         let config = ForwardConfig {
             from: from.parse().unwrap(),
             upstreams: upstreams

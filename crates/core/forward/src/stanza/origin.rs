@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nix::net::if_::if_nametoindex;
-use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
+use portolan_runtime::Backoff;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;

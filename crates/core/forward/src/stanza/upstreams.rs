@@ -64,9 +64,8 @@ fn address(upstream: &Upstream) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use portolan_proto::Name;
+    use portolan_runtime::Tasks;
     use prometheus::Registry;
-    use tokio_util::sync::CancellationToken;
-    use tokio_util::task::TaskTracker;
 
     use super::*;
     use crate::upstream::settings::UpstreamSettings;
@@ -107,8 +106,8 @@ mod tests {
     /// Builds upstreams that are never queried.
     fn upstreams_at(addresses: &[&str]) -> UpstreamSet {
         let families = ForwardMetrics::register(&Registry::new()).unwrap();
-        let token = CancellationToken::new();
-        let context = ForwardContext::new(TaskTracker::new(), token.clone(), families);
+        let context = ForwardContext::new(&Tasks::default(), families);
+        let token = context.token.clone();
         let settings = Arc::new(UpstreamSettings::new(
             &ForwardConfig::default(),
             &[],

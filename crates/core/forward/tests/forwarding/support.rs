@@ -15,6 +15,7 @@ use portolan_forward::{
     UpstreamConfig,
 };
 use portolan_proto::{Class, Rtype};
+use portolan_runtime::Tasks;
 use portolan_testkit::upstream::FakeUpstream;
 use prometheus::Registry;
 use tokio::sync::oneshot;
@@ -274,7 +275,7 @@ impl ResolverFixture {
 pub(crate) fn context() -> (ForwardContext, Registry) {
     let registry = Registry::new();
     let families = ForwardMetrics::register(&registry).unwrap();
-    let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families)
+    let context = ForwardContext::new(&Tasks::default(), families)
         .with_shutdown(CancellationToken::new())
         .with_socket_budget(SocketBudget::from_limits(1 << 20, u64::MAX, 1));
     (context, registry)

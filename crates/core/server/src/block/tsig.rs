@@ -5,7 +5,8 @@ pub mod setup;
 use std::sync::Arc;
 
 use portolan_proto::{Flags, HEADER_LEN, Name, Opcode, Query, Rtype};
-use portolan_tsig::{RejectedTsigRequest, TsigKeyring, TsigSigner, unix_seconds};
+use portolan_runtime::clock::unix_time;
+use portolan_tsig::{RejectedTsigRequest, TsigKeyring, TsigSigner};
 
 use self::setup::{TsigDirective, TsigRequirement};
 
@@ -48,7 +49,7 @@ impl TsigPolicy {
         if !self.covers(query) {
             return Ok(None);
         }
-        let signer = self.keys.verify(message, unix_seconds());
+        let signer = self.keys.verify(message, unix_time().as_secs());
         match signer.map_err(TsigRejection::Refused)? {
             Some(signer) => Ok(Some(TsigResponseSigner::new(signer, limit))),
             None if self.requires(query) => Err(TsigRejection::Missing),
@@ -108,7 +109,7 @@ impl TsigResponseSigner {
         if message.len() + self.signer.max_overhead() > self.limit {
             truncate_to_question(message);
         }
-        self.signer.sign(message, unix_seconds());
+        self.signer.sign(message, unix_time().as_secs());
     }
 }
 

@@ -22,20 +22,7 @@ pub struct ListenAddr {
     /// The port, used for both UDP and TCP.
     pub port: u16,
     /// The protocol served on this address.
-    pub scheme: ListenScheme,
-}
-
-/// The protocol that a listener serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum ListenScheme {
-    /// DNS over UDP and TCP.
-    Dns,
-    /// DNS over HTTPS.
-    Https,
-    /// DNS over TLS.
-    Tls,
-    /// DNS over QUIC.
-    Quic,
+    pub scheme: ServerBlockScheme,
 }
 
 /// An error opening a listener's socket.
@@ -70,48 +57,17 @@ const BACKLOG: i32 = 512;
 /// The read timeout of a UDP worker's socket, which lets the worker wake up periodically.
 const UDP_WAKE_INTERVAL: Duration = Duration::from_millis(100);
 
-impl ListenScheme {
-    /// Returns the scheme as written in the key of a server block.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Dns => "dns",
-            Self::Https | Self::Tls | Self::Quic => self.transport().as_str(),
-        }
-    }
-
-    /// Returns the transport that the listener's connections use.
-    pub(crate) fn transport(self) -> Transport {
-        match self {
-            Self::Dns => Transport::Tcp,
-            Self::Https => Transport::Https,
-            Self::Tls => Transport::Tls,
-            Self::Quic => Transport::Quic,
-        }
-    }
-
-    /// Returns the ALPN protocol identifiers in order of preference.
-    pub(crate) fn alpn_protocols(self) -> &'static [&'static str] {
-        match self {
-            Self::Dns => &[],
-            Self::Https => &["h2", "http/1.1"],
-            Self::Tls => &["dot"],
-            Self::Quic => &["doq"],
-        }
-    }
-}
-
-impl From<ServerBlockScheme> for ListenScheme {
-    fn from(scheme: ServerBlockScheme) -> Self {
-        match scheme {
-            ServerBlockScheme::Dns => Self::Dns,
-            ServerBlockScheme::Https => Self::Https,
-            ServerBlockScheme::Tls => Self::Tls,
-            ServerBlockScheme::Quic => Self::Quic,
-        }
-    }
-}
-
 impl ListenAddr {
+    /// Returns the transport that the listener's connections use.
+    pub(crate) fn transport(&self) -> Transport {
+        match self.scheme {
+            ServerBlockScheme::Dns => Transport::Tcp,
+            ServerBlockScheme::Https => Transport::Https,
+            ServerBlockScheme::Tls => Transport::Tls,
+            ServerBlockScheme::Quic => Transport::Quic,
+        }
+    }
+
     /// Returns the value of the `server` metric label.
     pub fn label(&self) -> String {
         format!("{}://{self}", self.scheme.as_str())
@@ -133,7 +89,7 @@ impl ListenAddr {
         // `SO_REUSEPORT` would let a second server of the same user silently take half of the
         // traffic, so the first socket is bound without it.
         let workers = match self.scheme {
-            ListenScheme::Quic => {
+            ServerBlockScheme::Quic => {
                 let udp = vec![self.open_udp(options, !exclusive)?];
                 return Ok(ListenerSockets {
                     udp,
@@ -141,8 +97,8 @@ impl ListenAddr {
                     is_udp_inherited: false,
                 });
             }
-            ListenScheme::Https | ListenScheme::Tls => 0,
-            ListenScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
+            ServerBlockScheme::Https | ServerBlockScheme::Tls => 0,
+            ServerBlockScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
         };
         let mut udp = Vec::new();
         for worker in 0..workers {
@@ -302,6 +258,16 @@ fn is_ipv6_unavailable(error: &io::Error) -> bool {
     )
 }
 
+/// Returns the ALPN protocol identifiers of a scheme in order of preference.
+pub(crate) fn alpn_protocols(scheme: ServerBlockScheme) -> &'static [&'static str] {
+    match scheme {
+        ServerBlockScheme::Dns => &[],
+        ServerBlockScheme::Https => &["h2", "http/1.1"],
+        ServerBlockScheme::Tls => &["dot"],
+        ServerBlockScheme::Quic => &["doq"],
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -384,7 +350,7 @@ mod tests {
             ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             scope: 0,
             port: socket.local_addr().unwrap().port(),
-            scheme: ListenScheme::Dns,
+            scheme: ServerBlockScheme::Dns,
         }
     }
 }

@@ -84,7 +84,7 @@ impl ClientConnection {
             Arc::<BufferedByteCounters>::default(),
         );
         let settings = listener.routing.load().settings().clone();
-        let transport = listener.addr.scheme.transport();
+        let transport = listener.addr.transport();
         let connections = &listener.connections;
         Self {
             listener: Arc::clone(listener),
@@ -167,7 +167,7 @@ impl ClientConnection {
             message,
             client,
             local: self.local,
-            transport: self.listener.addr.scheme.transport(),
+            transport: self.listener.addr.transport(),
             tcp_idle: u16::try_from(self.limits.idle.as_millis() / 100).unwrap_or(u16::MAX),
             now,
             snapshot_time: now,
@@ -225,7 +225,7 @@ impl ClientConnection {
     /// Returns whether to pad the response to `message`: only on encrypted transports, and only if
     /// the client padded its query (RFC 7830 §4, §6).
     pub(crate) fn should_pad(&self, message: &[u8]) -> bool {
-        self.listener.addr.scheme.transport().is_encrypted() && has_option(message, OPTION_PADDING)
+        self.listener.addr.transport().is_encrypted() && has_option(message, OPTION_PADDING)
     }
 
     /// Charges `octets` of buffer memory to the connection until the returned reservation is

@@ -5,13 +5,15 @@ use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
 use portolan_certificates::ServerTls;
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_proto::{
     Class, DecodedReply, Flags, Name, Qname, Rcode, ReplyRecord, Rtype, Section, write_option,
 };
 
+use crate::listen::address::alpn_protocols;
 use crate::listen::https::request::PATH;
 use crate::tls::{ClientAuth, DdrPolicy, DdrSettings, TlsDirective};
-use crate::{DnsRequest, ListenAddr, ListenScheme, QueryStage, QueryStageResult};
+use crate::{DnsRequest, ListenAddr, QueryStage, QueryStageResult};
 
 /// A stage that answers DDR queries (RFC 9462): names in `resolver.arpa`, and `_dns.<name>` for the
 /// names of the encrypted listeners.
@@ -180,10 +182,7 @@ impl DesignatedResolver {
     /// Returns the listener's SVCB RDATA after the priority field (RFC 9461 §4, §5). Service
     /// parameters have the same wire format as EDNS options.
     fn svcb_rdata(&self, target: &Name) -> Vec<u8> {
-        let protocol = self
-            .addr
-            .scheme
-            .alpn_protocols()
+        let protocol = alpn_protocols(self.addr.scheme)
             .first()
             .copied()
             .unwrap_or_default();
@@ -195,7 +194,7 @@ impl DesignatedResolver {
             &[&[length], protocol.as_bytes()].concat(),
         );
         write_option(&mut rdata, KEY_PORT, &self.addr.port.to_be_bytes());
-        if self.addr.scheme == ListenScheme::Https {
+        if self.addr.scheme == ServerBlockScheme::Https {
             write_option(
                 &mut rdata,
                 KEY_DOHPATH,

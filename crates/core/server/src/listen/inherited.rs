@@ -8,11 +8,12 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::num::NonZeroUsize;
 
+use portolan_corefile::key::ServerBlockScheme;
 use socket2::SockRef;
 
 use crate::listen::address::{ListenerSockets, prepare_udp};
 use crate::multisocket::SocketOptions;
-use crate::{BindError, ListenAddr, ListenScheme, Transport};
+use crate::{BindError, ListenAddr, Transport};
 
 /// The sockets that the process inherited, which listeners use instead of opening their own.
 #[derive(Debug, Default)]
@@ -65,9 +66,9 @@ impl InheritedSockets {
             .filter(|(bound, _)| is_own(Transport::Tcp, *bound));
         // The workers share each socket, because only the service manager could open more.
         let workers = match addr.scheme {
-            ListenScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
-            ListenScheme::Quic => 1,
-            ListenScheme::Https | ListenScheme::Tls => 0,
+            ServerBlockScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
+            ServerBlockScheme::Quic => 1,
+            ServerBlockScheme::Https | ServerBlockScheme::Tls => 0,
         };
         let udp = udp.flat_map(|(bound, socket)| {
             (0..workers).map(move |_| duplicate_udp(socket, *bound, options))
@@ -93,7 +94,9 @@ impl InheritedSockets {
                 sockets.udp = open.collect::<Result<_, _>>()?;
                 sockets.is_udp_inherited = false;
             }
-            (false, true) if addr.scheme == ListenScheme::Dns => sockets.tcp.push(addr.open_tcp()?),
+            (false, true) if addr.scheme == ServerBlockScheme::Dns => {
+                sockets.tcp.push(addr.open_tcp()?);
+            }
             (false, _) => {}
         }
         Ok(Some(sockets))
@@ -122,9 +125,9 @@ impl InheritedSockets {
 /// because `bind` would then no longer keep other networks out.
 fn owner(listeners: &[ListenAddr], transport: Transport, bound: SocketAddr) -> Option<ListenAddr> {
     let has_transport = |scheme| match scheme {
-        ListenScheme::Dns => true,
-        ListenScheme::Quic => transport == Transport::Udp,
-        ListenScheme::Https | ListenScheme::Tls => transport == Transport::Tcp,
+        ServerBlockScheme::Dns => true,
+        ServerBlockScheme::Quic => transport == Transport::Udp,
+        ServerBlockScheme::Https | ServerBlockScheme::Tls => transport == Transport::Tcp,
     };
     let with_ip = |ip| {
         let mut listeners = listeners.iter().copied();
@@ -166,11 +169,11 @@ mod tests {
             scheme,
         };
         let listeners = [
-            listener(ListenScheme::Dns, None, 53),
-            listener(ListenScheme::Dns, Some("192.0.2.1"), 53),
-            listener(ListenScheme::Dns, Some("192.0.2.1"), 54),
-            listener(ListenScheme::Tls, None, 853),
-            listener(ListenScheme::Quic, None, 853),
+            listener(ServerBlockScheme::Dns, None, 53),
+            listener(ServerBlockScheme::Dns, Some("192.0.2.1"), 53),
+            listener(ServerBlockScheme::Dns, Some("192.0.2.1"), 54),
+            listener(ServerBlockScheme::Tls, None, 853),
+            listener(ServerBlockScheme::Quic, None, 853),
         ];
         for (transport, bound, expected) in [
             (Transport::Udp, "[::]:53", Some(0)),

@@ -10,6 +10,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_problems::ProblemReporter;
 use quinn::crypto::rustls::QuicServerConfig;
 use quinn::{Endpoint, EndpointConfig, Incoming, ServerConfig, TokioRuntime, TransportConfig};
@@ -18,9 +19,10 @@ use tokio_util::task::TaskTracker;
 
 use self::socket::ProxyAwareSocket;
 use self::stream::DoqErrorCode;
+use crate::ListenerSettings;
+use crate::listen::address::alpn_protocols;
 use crate::listen::connection::{ClientConnection, ListenerContext};
 use crate::listen::problems;
-use crate::{ListenScheme, ListenerSettings};
 
 /// Accepts QUIC connections until the listener is stopped.
 pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: Arc<UdpSocket>) {
@@ -126,7 +128,7 @@ fn crypto(settings: &ListenerSettings, address: IpAddr) -> io::Result<Arc<QuicSe
         .as_ref()
         .ok_or_else(|| io::Error::other("QUIC requires TLS"))?;
     let crypto = tls
-        .config(address, ListenScheme::Quic.alpn_protocols())
+        .config(address, alpn_protocols(ServerBlockScheme::Quic))
         .try_into();
     crypto.map(Arc::new).map_err(io::Error::other)
 }

@@ -22,6 +22,7 @@ use portolan_corefile::position::Located;
 use portolan_forward::AllowedClients;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Flags, HEADER_LEN, Message, Name, Query, is_private};
+use portolan_runtime::clock::unix_time;
 
 use self::accounts::RateLimitAccounts;
 use self::category::RrlResponseCategory;
@@ -140,7 +141,7 @@ impl RateLimiter {
         let edns = query.and_then(|query| query.edns.filter(|edns| edns.version == 0));
         let cookie = edns
             .and_then(|edns| edns.options.find(cookie::OPTION))
-            .map(|option| SECRET.respond(option, client, portolan_tsig::unix_seconds()));
+            .map(|option| SECRET.respond(option, client, unix_time().as_secs()));
         let (is_malformed, cookie) = (matches!(cookie, Some(None)), cookie.flatten());
         let prefix = match client {
             IpAddr::V4(_) => limits.ipv4_prefix,

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_certificates::ServerTls;
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_problems::ProblemReporter;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
@@ -18,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::server::Acceptor;
 
-use crate::ListenScheme;
+use crate::listen::address::alpn_protocols;
 use crate::listen::connection::{ByteStream, ClientConnection, ListenerContext};
 use crate::listen::proxyproto::ProxyHeaderVerdict;
 use crate::listen::{handshakes, https, problems};
@@ -73,7 +74,7 @@ async fn serve(mut connection: ClientConnection, stream: TcpStream) -> Option<()
         let handshake = Box::pin(accept_tls(&connection, tls, stream));
         stream = connection.handshake(handshake).await?;
     }
-    if connection.listener.addr.scheme == ListenScheme::Https {
+    if connection.listener.addr.scheme == ServerBlockScheme::Https {
         https::serve(connection, stream).await;
     } else {
         messages::serve(&connection, stream).await;
@@ -124,7 +125,7 @@ async fn accept_tls(
     let listener = &connection.listener;
     // Wait for the `ClientHello` first, so that a silent client takes no handshake permit.
     let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
-    let config = tls.config(connection.local.ip(), listener.addr.scheme.alpn_protocols());
+    let config = tls.config(connection.local.ip(), alpn_protocols(listener.addr.scheme));
     let handshake = async { hello.into_stream(config).await };
     let mut stream = listener
         .handshakes

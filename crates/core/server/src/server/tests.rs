@@ -5,12 +5,12 @@ use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_forward::UpstreamConfig;
 use portolan_proto::{Message, Rcode, Rdata, Rtype};
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::{eventually, pause};
 use prometheus::Registry;
-use tokio_util::task::TaskTracker;
 
 use super::*;
 use crate::ServerBlockComponents;
@@ -48,11 +48,7 @@ fn silent_upstream_block_with(
     let families = portolan_forward::ForwardMetrics::register(&Registry::new()).unwrap();
     let context = {
         let _runtime = runtime.enter();
-        portolan_forward::ForwardContext::new(
-            TaskTracker::new(),
-            CancellationToken::new(),
-            families,
-        )
+        portolan_forward::ForwardContext::new(&portolan_runtime::Tasks::default(), families)
     };
     let config = portolan_forward::ForwardConfig {
         upstreams: vec![UpstreamConfig::Addr(upstream.local_addr().unwrap())],
@@ -74,7 +70,7 @@ fn loopback(port: u16) -> ListenAddr {
         ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
         scope: 0,
         port,
-        scheme: ListenScheme::Dns,
+        scheme: ServerBlockScheme::Dns,
     }
 }
 

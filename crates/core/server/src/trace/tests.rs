@@ -1,4 +1,5 @@
 use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use proptest::prelude::*;
 
@@ -42,7 +43,7 @@ fn traced(
         ip: None,
         scope: 0,
         port: 54,
-        scheme: crate::ListenScheme::Dns,
+        scheme: ServerBlockScheme::Dns,
     };
     let request = QueryTraceRequest {
         qname: name(qname),

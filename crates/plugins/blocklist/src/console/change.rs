@@ -49,7 +49,7 @@ impl BlockingConsole {
         let (author, client) = (author.unwrap_or_default(), identity.client());
         let state = self.clone();
         // In a task of its own, the change is completed and logged even if the sender disconnects.
-        let task = self.console.handles().tasks.spawn(async move {
+        let task = self.console.handles().tasks.spawn_to_end(async move {
             let report = state.apply_block_change(action, &params, &author).await?;
             if report.changed {
                 let (action, change) = (action.as_str(), &report.text);

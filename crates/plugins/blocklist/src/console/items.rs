@@ -1,18 +1,21 @@
 //! The JSON types of the API for block lists. Fields are only ever added.
 
 use portolan_console::text::format_timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{BlockingPause, ListStatus, RuntimeRule};
 
 /// A block list or an allow list, as listed in the API.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BlockList")]
 pub(crate) struct BlockListItem {
     /// The short name that clients see in extended errors.
     pub name: String,
     /// The path or the URL.
     pub source: String,
     /// The use of the list: `blocklist` or `allowlist`.
+    #[schemars(extend("enum" = ["blocklist", "allowlist"]))]
     pub kind: String,
     /// The number of rules in use.
     pub rules: usize,
@@ -27,20 +30,23 @@ pub(crate) struct BlockListItem {
 }
 
 /// An allow or deny rule that was added at run time, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BlockRule")]
 pub(crate) struct BlockRuleItem {
     /// The name, which includes its subdomains.
     pub name: String,
     /// The clients to which the rule applies, or `None` for all.
     pub client: Option<String>,
     /// The effect: `allow` or `deny`.
+    #[schemars(extend("enum" = ["allow", "deny"]))]
     pub action: String,
     /// The author of the rule.
     pub author: String,
 }
 
 /// A pause of blocking, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BlockPause")]
 pub(crate) struct BlockPauseItem {
     /// The clients to which the pause applies, or `None` for all.
     pub client: Option<String>,
@@ -51,7 +57,8 @@ pub(crate) struct BlockPauseItem {
 }
 
 /// The result of a change to rules, pauses or lists.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BlockChange")]
 pub(crate) struct BlockChangeReport {
     /// Whether the request had an effect. It has none if the rule to forget, the pause to end or a
     /// list to refresh does not exist.

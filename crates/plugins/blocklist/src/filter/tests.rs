@@ -2,11 +2,11 @@ use std::time::Duration;
 
 use portolan_clients::{ClientName, ClientNameSource};
 use portolan_proto::Rtype;
+use portolan_runtime::clock::now;
 use portolan_state::ActiveSetting;
 use prometheus::Registry;
 
 use super::*;
-use crate::clock::now;
 use crate::load::{MAX_PATTERNS, parse_list};
 use crate::metrics::BlocklistMetrics;
 use crate::rule_set::RuleSetSize;

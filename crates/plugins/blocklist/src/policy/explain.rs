@@ -1,9 +1,9 @@
 //! Repeats the decision about a query, and finds the rules behind it.
 
 use portolan_proto::Message;
+use portolan_runtime::clock::now;
 
 use super::BlocklistPolicy;
-use crate::clock::now;
 use crate::explanation::{BlockExplainQuery, BlockExplanation, MatchedRule};
 use crate::filter::{AnswerFinding, ClientFilter, RuleOrigin, RuleVerdict};
 use crate::load::find_line;

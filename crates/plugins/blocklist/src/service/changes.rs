@@ -162,11 +162,10 @@ mod tests {
     use std::sync::Arc;
 
     use portolan_forward::{ForwardContext, ForwardMetrics, Resolver};
+    use portolan_runtime::Tasks;
     use portolan_state::{SharedSettings, StateDirectory};
     use prometheus::Registry;
     use tokio::runtime::Handle;
-    use tokio_util::sync::CancellationToken;
-    use tokio_util::task::TaskTracker;
 
     use super::*;
     use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan};
@@ -190,13 +189,9 @@ mod tests {
 
     /// Returns a configured service without the task that notices changes of `settings`.
     fn service_that_does_not_follow(settings: SharedSettings) -> BlocklistService {
-        let (registry, tasks, stop) = (
-            Registry::new(),
-            TaskTracker::new(),
-            CancellationToken::new(),
-        );
+        let (registry, tasks) = (Registry::new(), Tasks::default());
         let metrics = ForwardMetrics::register(&registry).unwrap();
-        let context = ForwardContext::new(tasks.clone(), stop.clone(), metrics);
+        let context = ForwardContext::new(&tasks, metrics);
         let upstreams = BlockUpstreams {
             resolver: Resolver::new(None, Vec::new(), &context),
             runtime: Handle::current(),
@@ -207,7 +202,6 @@ mod tests {
             clients: Default::default(),
             memory_limit: u64::MAX,
             tasks,
-            stop,
         };
         let service = BlocklistService::new(dependencies, &registry).unwrap();
         let mut plan = BlocklistPlan::default();

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
+use portolan_runtime::Tasks;
 use portolan_server::ForwardPolicy;
 use tokio::time::{Instant, timeout_at};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::DropGuard;
 
 use super::BlocklistService;
 use crate::directive::BlocklistSettings;
@@ -88,8 +89,8 @@ impl BlocklistService {
         drop(timeout_at(deadline, loaded).await);
     }
 
-    /// Makes `plan` the active configuration until `stop` is cancelled.
-    pub fn activate(&self, plan: BlocklistPlan, stop: &CancellationToken) {
+    /// Makes `plan` the active configuration until `tasks` are cancelled.
+    pub fn activate(&self, plan: BlocklistPlan, tasks: &Tasks) {
         for planned in &plan.lists {
             let settings = Some(planned.settings.clone());
             planned.list().download_settings.send_replace(settings);
@@ -97,10 +98,7 @@ impl BlocklistService {
         if !plan.policies.is_empty() {
             let overrides = Arc::clone(&self.0.overrides);
             let follow = async move { overrides.follow().await };
-            self.0
-                .updates
-                .tasks
-                .spawn(stop.clone().run_until_cancelled_owned(follow));
+            tasks.spawn(follow);
         }
         self.0.active.store(Arc::new(plan));
     }
@@ -151,12 +149,9 @@ impl BlocklistService {
 
     /// Runs `task` until the returned guard is dropped or the server stops.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> DropGuard {
-        let stop = self.0.stop.child_token();
-        self.0
-            .updates
-            .tasks
-            .spawn(stop.clone().run_until_cancelled_owned(task));
-        stop.drop_guard()
+        let tasks = self.0.updates.tasks.child();
+        tasks.spawn(task);
+        tasks.cancel_on_drop()
     }
 }
 

@@ -16,16 +16,15 @@ use hyper::header::{
 };
 use hyper::{Request, Response, StatusCode};
 use portolan_client::{HttpClient, HttpProxy, ServerEndpoint, TlsVerification};
-use tokio::sync::{MutexGuard, mpsc};
+use portolan_runtime::Tasks;
+use tokio::sync::{Mutex, MutexGuard, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
+use crate::budget::ListBudgetShare;
 use crate::lines::MAX_LIST_BYTES;
 use crate::load::{ListLoadError, ParsedList, parse_list};
 use crate::location::ListUrl;
-use crate::rule_set::RuleSetSize;
 use crate::store::{CopyWriter, HttpValidators};
 use crate::upstreams::ListHostLookup;
 
@@ -37,8 +36,8 @@ pub(super) struct ListDownload<'a> {
     pub(super) validators: HttpValidators,
     /// The file for the copy, or `None` to keep it in memory.
     pub(super) store: Option<&'a Path>,
-    pub(super) allowance: RuleSetSize,
-    pub(super) tasks: &'a TaskTracker,
+    pub(super) share: &'a ListBudgetShare,
+    pub(super) tasks: &'a Tasks,
     /// The bytes that have arrived in the current [`PROGRESS_INTERVAL`].
     pub(super) received: AtomicUsize,
 }
@@ -63,6 +62,12 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(5);
 /// A download that receives less than [`MIN_PROGRESS_BYTES`] in this time lets the next one start.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
+/// The time for which a response may wait for its turn. Web servers close a connection that is not
+/// read for a minute, so after this time the list is requested again.
+const MAX_UNREAD_TIME: Duration = Duration::from_secs(20);
+
+const TOO_SLOW: &str = "it did not arrive within 5 minutes";
+
 const MIN_PROGRESS_BYTES: usize = 100_000;
 
 const MAX_REDIRECTS: usize = 5;
@@ -73,37 +78,54 @@ const MAX_QUEUED_PIECES: usize = 2;
 const MAX_VALIDATOR_BYTES: usize = 256;
 
 impl ListDownload<'_> {
-    /// Returns the new version, or `None` if the list has not changed. If the server is slow, the
-    /// download gives up its `turn` and continues beside the next one.
-    pub(super) async fn run(
+    /// Returns the new version, or `None` if the list has not changed.
+    ///
+    /// Bodies are received one at a time, to bound the memory. The download takes its `turn` only
+    /// once the server has answered. If the body is slow, it gives the turn up and continues beside
+    /// the next one.
+    pub(super) async fn run<'t>(
         self,
-        turn: &mut Option<MutexGuard<'_, ()>>,
+        turns: &'t Mutex<()>,
+        turn: &mut Option<MutexGuard<'t, ()>>,
     ) -> Result<Option<DownloadedList>, ListLoadError> {
-        let connections = CancellationToken::new();
-        let _close_connections = connections.clone().drop_guard();
-        let download = async {
-            let response = self.follow_redirects(&connections).await?;
-            let is_conditional = self.validators != HttpValidators::default();
-            match response.status() {
-                StatusCode::OK => self.receive(response).await.map(Some),
-                StatusCode::NOT_MODIFIED if is_conditional => Ok(None),
-                status => Err(failure(format!("the server answers {status}"))),
-            }
+        let connections = self.tasks.child();
+        let _close_connections = connections.cancel_on_drop();
+        let Some(mut response) = self.request_body(&connections).await? else {
+            return Ok(None);
         };
-        let mut download = pin!(timeout(DOWNLOAD_TIMEOUT, download));
-        let result = loop {
-            match timeout(PROGRESS_INTERVAL, &mut download).await {
-                Ok(result) => break result,
-                Err(_) if self.received.swap(0, Ordering::Relaxed) >= MIN_PROGRESS_BYTES => {}
-                Err(_) => *turn = None,
-            }
-        };
-        result.map_err(|_| failure("it did not arrive within 5 minutes"))?
+        let mut waiting = pin!(turns.lock());
+        *turn = timeout(MAX_UNREAD_TIME, &mut waiting).await.ok();
+        if turn.is_none() {
+            drop(response);
+            *turn = Some(waiting.await);
+            let again =
+                while_progressing(self.request_body(&connections), &self.received, turn).await?;
+            let Some(again) = again else { return Ok(None) };
+            response = again;
+        }
+        while_progressing(self.receive(response), &self.received, turn)
+            .await
+            .map(Some)
+    }
+
+    /// Returns the response whose body is the list, or `None` if the list has not changed.
+    async fn request_body(
+        &self,
+        connections: &Tasks,
+    ) -> Result<Option<Response<Incoming>>, ListLoadError> {
+        let response = timeout(DOWNLOAD_TIMEOUT, self.follow_redirects(connections)).await;
+        let response = response.map_err(|_| failure(TOO_SLOW))??;
+        let is_conditional = self.validators != HttpValidators::default();
+        match response.status() {
+            StatusCode::OK => Ok(Some(response)),
+            StatusCode::NOT_MODIFIED if is_conditional => Ok(None),
+            status => Err(failure(format!("the server answers {status}"))),
+        }
     }
 
     async fn follow_redirects(
         &self,
-        connections: &CancellationToken,
+        connections: &Tasks,
     ) -> Result<Response<Incoming>, ListLoadError> {
         let mut url = self.url.clone();
         for _ in 0..=MAX_REDIRECTS {
@@ -122,7 +144,7 @@ impl ListDownload<'_> {
     async fn request(
         &self,
         url: &ListUrl,
-        connections: &CancellationToken,
+        connections: &Tasks,
     ) -> Result<Response<Incoming>, ListLoadError> {
         let server = url.server.clone();
         let (endpoint, proxy) = if url.is_https {
@@ -132,7 +154,7 @@ impl ListDownload<'_> {
         } else {
             (ServerEndpoint::Tcp(server), None)
         };
-        let client = HttpClient::new(endpoint, self.tasks, connections);
+        let client = HttpClient::new(endpoint, connections);
         let client = match proxy {
             Some(_) => client.with_proxy(proxy),
             None => {
@@ -165,7 +187,7 @@ impl ListDownload<'_> {
             last_modified: header(LAST_MODIFIED),
         };
         let (sender, pieces) = mpsc::channel(MAX_QUEUED_PIECES);
-        let (store, allowance) = (self.store.map(PathBuf::from), self.allowance);
+        let (store, allowance) = (self.store.map(PathBuf::from), self.share.allowance());
         let parser = spawn_blocking(move || {
             let mut body = BodyReader {
                 pieces,
@@ -185,6 +207,22 @@ impl ListDownload<'_> {
         let sent = send_body(response.into_body(), sender, &self.received).await;
         let parsed = parser.await.map_err(failure)?;
         sent.and(parsed)
+    }
+}
+
+/// Runs a part of a download, and gives up `turn` when too little is `received`.
+async fn while_progressing<T>(
+    work: impl Future<Output = Result<T, ListLoadError>>,
+    received: &AtomicUsize,
+    turn: &mut Option<MutexGuard<'_, ()>>,
+) -> Result<T, ListLoadError> {
+    let mut work = pin!(timeout(DOWNLOAD_TIMEOUT, work));
+    loop {
+        match timeout(PROGRESS_INTERVAL, &mut work).await {
+            Ok(result) => return result.map_err(|_| failure(TOO_SLOW))?,
+            Err(_) if received.swap(0, Ordering::Relaxed) >= MIN_PROGRESS_BYTES => {}
+            Err(_) => *turn = None,
+        }
     }
 }
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use portolan_file_watch::problems::{STALE_MOUNT, stale_mount};
 use portolan_file_watch::{FileStamp, FileWriteWatch, is_stale_mount};
+use portolan_runtime::clock::wall_time;
 use portolan_server::BlockedResponse;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::ListUpdater;
-use crate::clock::wall_time;
 use crate::load::{ListLoadError, ParsedList, parse_list};
 use crate::store::ListText;
 

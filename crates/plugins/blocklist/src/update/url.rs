@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use portolan_runtime::clock::wall_time;
 use portolan_server::BlockedResponse;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
 use super::ListUpdater;
 use super::download::{DownloadedList, ListDownload};
-use crate::clock::wall_time;
 use crate::list::DownloadSettings;
 use crate::load::{ListLoadError, parse_list};
 use crate::location::ListUrl;
@@ -134,7 +134,7 @@ impl UrlFollower {
                 self.stored_at.as_ref() == Some(path) && tokio::fs::metadata(path).await.is_ok()
             }
         };
-        let mut turn = Some(context.download_turn.lock().await);
+        let mut turn = None;
         let download = ListDownload {
             url: &self.url,
             hosts: &settings.hosts,
@@ -144,11 +144,11 @@ impl UrlFollower {
                 HttpValidators::default()
             },
             store: path.as_deref(),
-            allowance: self.updater.share.allowance(),
+            share: &self.updater.share,
             tasks: &context.tasks,
             received: AtomicUsize::new(0),
         };
-        match download.run(&mut turn).await? {
+        match download.run(&context.download_turn, &mut turn).await? {
             Some(downloaded) => self.replace(downloaded, path).await?,
             None => {
                 self.updater.problems.replace(LIST_NOT_STORED, None);

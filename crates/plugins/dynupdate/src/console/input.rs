@@ -10,7 +10,7 @@ use portolan_zone::{read_rdata, rtype_of, type_name};
 pub(super) const DEFAULT_TTL: u32 = 300;
 
 /// The largest TTL (RFC 2181 §8).
-const MAX_TTL: u32 = 0x7fff_ffff;
+pub(super) const MAX_TTL: u32 = 0x7fff_ffff;
 
 /// The maximum length of one string of a TXT record, in bytes (RFC 1035 §3.3).
 const MAX_STRING_LENGTH: usize = 255;

@@ -5,12 +5,14 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use portolan_console::text::{capitalize, display_name, format_timestamp, join_abridged};
 use portolan_proto::{Name, Rrset, Rtype};
 use portolan_zone::{type_name, value_text};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ChangeOrigin;
 
 /// The dynamic records of one name and type.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "DynamicRrset")]
 pub(crate) struct DynamicRrsetItem {
     /// The name of the records.
     pub name: String,
@@ -26,6 +28,7 @@ pub(crate) struct DynamicRrsetItem {
     /// The zone that contains the records.
     pub zone: String,
     /// The state of the records: `served` or `hidden`.
+    #[schemars(extend("enum" = ["served", "hidden"]))]
     pub state: String,
     /// The identifier of the reason why the records are hidden, if they are.
     pub reason: Option<String>,
@@ -38,7 +41,8 @@ pub(crate) struct DynamicRrsetItem {
 }
 
 /// The result of a request that changes dynamic records.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RecordChange")]
 pub(crate) struct RecordChangeReport {
     /// Whether the request changed anything.
     pub changed: bool,

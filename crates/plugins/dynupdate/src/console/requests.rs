@@ -8,6 +8,7 @@ use portolan_console::text::display_name;
 use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, RouteMethod};
 use portolan_zone::type_name;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -18,16 +19,21 @@ use crate::{EditAction, VersionCondition};
 
 /// The body of a PUT request. Other fields are ignored, so that a client can send back the result
 /// of a GET request.
-#[derive(Deserialize)]
-struct ReplaceRequest {
+#[derive(Deserialize, JsonSchema)]
+#[schemars(rename = "RrsetReplacement")]
+pub(super) struct ReplaceRequest {
+    #[schemars(range(max = input::MAX_TTL))]
     ttl: Option<u32>,
+    #[schemars(length(min = 1))]
     values: Vec<String>,
 }
 
 /// The body of a PATCH request.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
+#[schemars(rename = "RrsetModification")]
 #[serde(deny_unknown_fields)]
-struct ModifyRequest {
+pub(super) struct ModifyRequest {
+    #[schemars(range(max = input::MAX_TTL))]
     ttl: Option<u32>,
     #[serde(default)]
     add: Vec<String>,

@@ -3,6 +3,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use portolan_proto::{Rcode, Rtype};
+use portolan_runtime::Tasks;
 use portolan_server::{SourceStartupProgress, UpdateHandler as _, UpdateRequest};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -24,8 +25,8 @@ struct TestService {
 impl TestService {
     async fn start(state: Option<&Path>, settings: DynupdateSettings) -> Result<Self, StartError> {
         let state = StateDirectory::new(state.map(Path::to_owned));
-        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let service = DynupdateService::new(state, &Registry::new(), &tasks, &stop).unwrap();
+        let tasks = Tasks::default();
+        let service = DynupdateService::new(state, &Registry::new(), &tasks).unwrap();
         let zones = Arc::new(DynamicZones::new(Vec::new()));
         let mut started = Self {
             service,
@@ -53,8 +54,8 @@ impl TestService {
     }
 
     async fn stop(self) {
-        self.service.stop.cancel();
-        self.service.tasks.close();
+        self.service.tasks.cancel();
+
         self.service.tasks.wait().await;
     }
 

@@ -14,11 +14,11 @@ use portolan_etcd_client::{
     ConnectionSettings, EtcdClient, EtcdError, Mirror, MirrorHandle, MirrorLimits, Transaction,
 };
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_zone::{MAX_OCTETS, MAX_RECORDS};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
+use tokio_util::sync::DropGuard;
 
 use self::copy::{CopyWriter, SeenHead, ZoneCopy};
 use self::layout::{FORMAT, ZoneHead, ZoneKeys};
@@ -61,17 +61,18 @@ pub(crate) struct EtcdStore {
 }
 
 impl EtcdStore {
-    /// Creates the store of the zone `apex` below `path`. Its mirror runs in `tracker` until the
+    /// Creates the store of the zone `apex` below `path`. Its mirror runs in `tasks` until the
     /// store is dropped.
     pub(crate) fn new(
         apex: Name,
         path: &str,
         settings: &ConnectionSettings,
-        tracker: &TaskTracker,
+        tasks: &Tasks,
     ) -> Self {
         let keys = ZoneKeys::new(path, apex);
-        let cancel = CancellationToken::new();
-        let client = EtcdClient::new(settings, tracker, &cancel);
+        // The writer still needs etcd for its last updates at shutdown.
+        let tasks = tasks.detached();
+        let client = EtcdClient::new(settings, &tasks);
         let mirror = Mirror::new(client.clone(), &keys.prefix, MIRROR_LIMITS);
         let store = Self {
             keys,
@@ -81,7 +82,7 @@ impl EtcdStore {
             seen: SeenHead::default(),
             format_revision: None,
             has_failed: false,
-            _stop_mirror: cancel.clone().drop_guard(),
+            _stop_mirror: tasks.cancel_on_drop(),
         };
         let writer = CopyWriter {
             keys: store.keys.clone(),
@@ -89,7 +90,7 @@ impl EtcdStore {
             mirror: mirror.handle(),
             awaits_reload: false,
         };
-        tracker.spawn(cancel.run_until_cancelled_owned(mirror.run(writer)));
+        tasks.spawn(mirror.run(writer));
         store
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use portolan_config::{ConfiguredLogLevel, ReadinessMonitorMode, ResponseClass, UnknownNameAction};
+use portolan_config::{LogLevel, ReadinessMode, ResponseClass, UnknownNameAction};
 use portolan_forward::ServeStaleMode;
 
 use crate::support::{assert_refused, assert_warned, in_root, load, stanza};
@@ -320,7 +320,7 @@ fn health_ready_and_prometheus_have_addresses() {
         .expect("ready");
     assert_eq!(
         (ready.address.port, ready.monitor),
-        (8181, ReadinessMonitorMode::Continuously)
+        (8181, ReadinessMode::Continuously)
     );
     let prometheus = stanza("prometheus").prometheus.expect("prometheus");
     assert_eq!(prometheus.address.to_string(), "localhost:9153");
@@ -333,14 +333,8 @@ fn errors_are_consolidated_in_order() {
     let [first, second] = errors.consolidate.as_slice() else {
         panic!("{errors:?}")
     };
-    assert_eq!(
-        (first.level, first.show_first),
-        (ConfiguredLogLevel::Error, false)
-    );
-    assert_eq!(
-        (second.level, second.show_first),
-        (ConfiguredLogLevel::Warning, true)
-    );
+    assert_eq!((first.level, first.show_first), (LogLevel::Error, false));
+    assert_eq!((second.level, second.show_first), (LogLevel::Warning, true));
     assert_eq!(second.period, Duration::from_secs(30));
     let long = format!("errors {{ consolidate 5m {} }}", "a".repeat(10_001));
     assert_refused(&in_root(&long), &["longer than 10000"]);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_config::{ConfiguredLogLevel, DockerClusterSettings, ServerBlock, ValidatedConfig};
+use portolan_config::{DockerClusterSettings, LogLevel, ServerBlock, ValidatedConfig};
 
 use crate::support::load_with;
 
@@ -199,10 +199,7 @@ fn variable_references_are_expanded_before_parsing() -> Result<(), String> {
 fn the_process_variables_of_external_dns_docker_apply_to_a_server_that_publishes()
 -> Result<(), String> {
     let publishing = ". {\n docker-cluster\n publish webhook {\n owner home\n }\n}";
-    let set = (
-        Some(ConfiguredLogLevel::Warning),
-        Some(Duration::from_secs(30)),
-    );
+    let set = (Some(LogLevel::Warning), Some(Duration::from_secs(30)));
     for (text, level, timeout, expected, warnings) in [
         (publishing, "WARN", "30s", set, 0),
         (publishing, "", "", (None, None), 0),

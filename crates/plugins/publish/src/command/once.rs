@@ -45,9 +45,7 @@ pub(super) async fn run_cycles(
     let manager = <PublisherManager as Plugin>::new(services)?;
     if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
         let mut public = services.wan.public();
-        services
-            .wan
-            .configure(Some(&wan.settings), &services.tasks, &services.stop);
+        services.wan.configure(Some(&wan.settings), &services.tasks);
         // If the public address is not found, the names that point to it are left unchanged.
         drop(
             tokio::time::timeout(

@@ -1,10 +1,11 @@
 //! Reports the state of publishers for the API, `status` and `explain`.
 
 use std::collections::BTreeMap;
-use std::time::SystemTime;
 
 use portolan_console::api::NamePublishExplanation;
+use portolan_console::text::format_timestamp;
 use portolan_proto::Name;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{PublisherManager, RunningPublisher};
@@ -13,7 +14,8 @@ use crate::plan::NamePublishStatusKind;
 use crate::report::{NamePublishStatus, PublishReportKey, ZonePublishStatus};
 
 /// The state of one zone of a publisher, as returned by the API.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "PublishedZone")]
 pub struct PublishedZoneReport {
     /// The publisher's name.
     pub publisher: String,
@@ -32,7 +34,8 @@ pub struct PublishedZoneReport {
 }
 
 /// The publishing state of one name, as returned by the API.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "PublishedName")]
 pub struct PublishedNameReport {
     /// The domain name.
     pub name: String,
@@ -202,9 +205,4 @@ fn name(name: String, entry: &NamePublishStatus) -> PublishedNameReport {
         why: Some(entry.why.clone()).filter(|why| !why.is_empty()),
         sources: entry.sources.to_vec(),
     }
-}
-
-/// Formats a time as RFC 3339, in whole seconds.
-fn format_timestamp(time: SystemTime) -> String {
-    humantime::format_rfc3339_seconds(time).to_string()
 }

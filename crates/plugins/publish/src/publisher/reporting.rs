@@ -7,10 +7,11 @@ use std::time::UNIX_EPOCH;
 
 use portolan_metrics::gauge_value;
 use portolan_proto::{Name, Rdata};
+use portolan_runtime::clock::wall_time;
 use portolan_table::{DesiredRecord, DesiredRecordsBySource, PublishPrecedence};
 
 use super::diff::{RrsetDiff, diffs};
-use super::{ManagedZone, Publisher, ZoneSyncResult, wall_clock};
+use super::{ManagedZone, Publisher, ZoneSyncResult};
 use crate::plan::{
     NameChange, NameChangeKind, NamePublishStatusKind, NameSkipReason, PublishedRrset,
     ZoneChangePlan,
@@ -107,7 +108,7 @@ impl<P: DnsProvider> Publisher<P> {
             let entry = NamePublishStatus {
                 state,
                 why,
-                since: before.map_or_else(wall_clock, |entry| entry.since),
+                since: before.map_or_else(wall_time, |entry| entry.since),
                 sources,
                 remedy: remedy.or_else(|| loses_alias.then_some(problems::MIXED_REMEDY.into())),
                 is_claimable,

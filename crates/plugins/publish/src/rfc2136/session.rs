@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use portolan_client::{ByteStream, HostPort, connect_tcp, look_up};
 use portolan_proto::{Message, Name, Rcode, ResponseWriter, Rtype, TsigRecord};
-use portolan_tsig::{TsigExchange, TsigKey, TsigVerifyError, unix_seconds};
+use portolan_runtime::clock::unix_time;
+use portolan_tsig::{TsigExchange, TsigKey, TsigVerifyError};
 use portolan_zone::TransferError;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -159,7 +160,7 @@ impl DynamicUpdateSession {
     async fn send(&mut self, mut octets: Vec<u8>) -> Result<PendingDnsRequest, PublishError> {
         let id = octets.first_chunk().copied().unwrap_or_default();
         let key = self.key.as_ref();
-        let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_seconds()));
+        let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_time().as_secs()));
         let length = u16::try_from(octets.len());
         let length = length.map_err(|_| PublishError::Malformed("the query is too long"))?;
         let framed = [&length.to_be_bytes(), &octets[..]].concat();
@@ -204,7 +205,7 @@ impl DynamicUpdateSession {
         let (Some(exchange), Some(key)) = (&mut request.exchange, &self.key) else {
             return Ok(());
         };
-        let now = unix_seconds();
+        let now = unix_time().as_secs();
         let rcode = octets.get(3).map_or(0, |octet| u16::from(octet & 15));
         let (rcode, clock) = (Rcode(rcode), server_time(octets));
         let Err(error) = exchange.verify(octets, now) else {

@@ -1,6 +1,6 @@
 //! The variables of external-dns-docker that configure the process rather than a publisher.
 
-use portolan_config::{ConfiguredLogLevel, ValidatedConfig};
+use portolan_config::{LogLevel, ValidatedConfig};
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::duration::SignedDuration;
 use portolan_corefile::environment::Env;
@@ -46,12 +46,12 @@ pub(super) fn read_settings(config: &mut ValidatedConfig, env: Env<'_>, sink: &m
     );
 }
 
-fn level(text: &str) -> Option<ConfiguredLogLevel> {
+fn level(text: &str) -> Option<LogLevel> {
     match text.to_ascii_lowercase().as_str() {
-        "debug" => Some(ConfiguredLogLevel::Debug),
-        "info" => Some(ConfiguredLogLevel::Info),
-        "warn" | "warning" => Some(ConfiguredLogLevel::Warning),
-        "error" => Some(ConfiguredLogLevel::Error),
+        "debug" => Some(LogLevel::Debug),
+        "info" => Some(LogLevel::Info),
+        "warn" | "warning" => Some(LogLevel::Warning),
+        "error" => Some(LogLevel::Error),
         _ => None,
     }
 }

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use hyper::{HeaderMap, Method, Request, StatusCode, header};
 use portolan_client::{HttpClient, HttpError, HttpProxy, ServerEndpoint, read_body};
+use portolan_runtime::Tasks;
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_rustls::rustls::ClientConfig;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::error::PublishError;
 use crate::secret::ApiToken;
@@ -23,8 +22,8 @@ pub struct ProviderApiClient {
     token: Option<ApiToken>,
     /// The timeout for one request and its response.
     timeout: Duration,
-    /// The tracker of the tasks that drive the HTTP connections.
-    tasks: TaskTracker,
+    /// The tasks of the tasks that drive the HTTP connections.
+    tasks: Tasks,
     /// The TLS configuration, loaded on first use.
     tls: Option<Arc<ClientConfig>>,
     /// The media type of requests and responses.
@@ -77,7 +76,7 @@ impl ProviderApiClient {
         endpoint: ApiEndpoint,
         token: Option<ApiToken>,
         timeout: Duration,
-        tasks: &TaskTracker,
+        tasks: &Tasks,
     ) -> Self {
         let now = Instant::now();
         Self {
@@ -242,9 +241,9 @@ impl ProviderApiClient {
             true => HttpProxy::from_environment(&self.endpoint.server)?,
             false => None,
         };
-        let end = CancellationToken::new();
-        let client = HttpClient::new(address, &self.tasks, &end).with_proxy(proxy);
-        let _end = end.drop_guard();
+        let end = self.tasks.detached();
+        let client = HttpClient::new(address, &end).with_proxy(proxy);
+        let _end = end.cancel_on_drop();
         let (head, body) = client.send(request).await?.into_parts();
         let octets = read_body(body, MAX_BODY_OCTETS).await?;
         let body = parse(&octets);
@@ -381,7 +380,7 @@ mod tests {
             is_encrypted: false,
             path: String::new(),
         };
-        let mut client = ProviderApiClient::new(endpoint, None, DEFAULT_PAUSE, &TaskTracker::new());
+        let mut client = ProviderApiClient::new(endpoint, None, DEFAULT_PAUSE, &Tasks::default());
         let refuse = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.read_u8().await.unwrap();

@@ -1,11 +1,13 @@
 //! The JSON types of the query log's endpoints.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{HistorySearchResult, LoggedQuery, MissingMember, QueryCount};
 
 /// One page of the query log.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "QueryList")]
 pub(crate) struct LoggedQueryList {
     /// The entries on this page, newest first.
     pub items: Vec<LoggedQuery>,
@@ -24,7 +26,8 @@ pub(crate) struct LoggedQueryList {
 }
 
 /// The most frequent names or clients in the query log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "TopQueries")]
 pub(crate) struct TopQueryList {
     /// The names or clients, the most frequent first.
     pub items: Vec<QueryCount>,

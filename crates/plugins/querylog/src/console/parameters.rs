@@ -18,7 +18,7 @@ pub(super) enum TopField {
 pub(crate) const FILTER_PARAMETERS: [&str; 6] = ["q", "name", "client", "outcome", "type", "since"];
 
 /// The default length of a list of the most frequent values.
-const DEFAULT_TOP_LIMIT: usize = 20;
+pub(super) const DEFAULT_TOP_LIMIT: usize = 20;
 
 /// Parses the filters and the page of a list. The parameters in `ignored` are accepted too.
 pub(crate) fn list_search(

@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_proto::Rcode;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::names::{presentation, unicode_form};
@@ -11,7 +12,7 @@ use crate::outcome::RecordedOutcome;
 
 /// One query, or several repeats of it. This is also the JSON form in the API and between members,
 /// so fields are only ever added.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LoggedQuery {
     /// The position in the history of its member. Later entries have higher IDs.
     pub id: u64,
@@ -35,6 +36,7 @@ pub struct LoggedQuery {
     #[serde(rename = "type")]
     pub rtype: String,
     /// The transport, such as `udp`.
+    #[schemars(extend("enum" = ["udp", "tcp", "tls", "https", "quic"]))]
     pub transport: String,
     /// The outcome of the query.
     pub outcome: RecordedOutcome,

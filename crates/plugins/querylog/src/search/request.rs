@@ -1,6 +1,7 @@
 //! A search and its results.
 
 use portolan_state::MemberFailure;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::cursor::SearchCursor;
@@ -47,7 +48,7 @@ pub struct HistorySearchResult {
 }
 
 /// A member that did not take part in a search or in clearing the history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MissingMember {
     /// The member's name.
     pub member: String,

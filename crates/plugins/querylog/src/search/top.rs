@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 
 use foldhash::HashMap;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A name or a client with its number of queries.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QueryCount {
     /// The name in presentation form, or the client's name or address.
     pub value: String,

@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use portolan_clients::ClientPattern;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::QueryHistoryService;
@@ -11,7 +12,8 @@ use crate::search::filter::{HistoryFilter, pattern_text};
 use crate::search::request::MissingMember;
 
 /// The result of clearing the query log.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ClearedQueries")]
 pub struct HistoryClearReport {
     /// The number of entries that were removed.
     pub removed: u64,
@@ -85,11 +87,8 @@ impl QueryHistoryService {
             let deleted = service.remove_other_files(&mut state).await;
             saved.and(deleted).map(|()| removed)
         };
-        self.0
-            .handles
-            .tasks
-            .spawn_on(clearing, &self.0.runtime)
-            .await?
+        let tracker = self.0.handles.tasks.tracker();
+        tracker.spawn_on(clearing, &self.0.runtime).await?
     }
 
     async fn remove_entries(&self, client: Option<ClientPattern>) -> Option<u64> {

@@ -52,10 +52,10 @@ impl QueryHistoryService {
     /// Synchronizes the files after each change of the configuration, and at an interval.
     pub(super) async fn save_periodically(self) {
         let mut wanted = self.0.wanted_storage.subscribe();
-        while !self.0.handles.stop.is_cancelled() {
+        while !self.0.handles.tasks.is_cancelled() {
             self.synchronize().await;
             tokio::select! {
-                () = self.0.handles.stop.cancelled() => {}
+                () = self.0.handles.tasks.cancelled() => {}
                 _ = wanted.changed() => {}
                 () = tokio::time::sleep(self.0.save_interval) => {}
             }

@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use portolan_proto::{Flags, Query, Rcode};
+use portolan_runtime::Tasks;
 use portolan_server::{QueryEvent, QueryLog as _, Transport};
 use tempfile::TempDir;
 
@@ -27,8 +28,7 @@ impl ServiceFixture {
             registry: Registry::new(),
             memory_limit: 16 << 20,
             threads: 2,
-            tasks: TaskTracker::new(),
-            stop: CancellationToken::new(),
+            tasks: Tasks::default(),
         };
         let service = QueryHistoryService::with_save_interval(handles, save_interval);
         let mut directive = QueryLogDirective::default();

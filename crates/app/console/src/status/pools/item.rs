@@ -1,12 +1,14 @@
 //! The API types for pools, and their descriptions.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::text::columns::table;
 use crate::text::join_abridged;
 
 /// A pool, or a container whose health check fails, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Pool")]
 pub struct AddressPoolItem {
     /// The pool's first name, or `container NAME`.
     pub name: String,
@@ -26,7 +28,8 @@ pub struct AddressPoolItem {
 }
 
 /// A host name that is a target of a pool.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PoolHost")]
 pub struct PoolHostItem {
     /// The host name.
     pub name: String,
@@ -37,13 +40,15 @@ pub struct PoolHostItem {
 }
 
 /// One target of a pool and its health, as listed in the API.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PoolTarget")]
 pub struct PoolTargetItem {
     /// The target's address.
     pub address: String,
     /// The target's failover tier within the pool, starting at 1 for the preferred tier.
     pub tier: usize,
     /// The target's health: `unknown`, `up`, `down` or `off` (disabled).
+    #[schemars(extend("enum" = ["unknown", "up", "down", "off"]))]
     pub state: String,
     /// The number of cluster members that see the target as up.
     pub votes_up: usize,

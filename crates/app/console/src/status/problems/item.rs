@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 
 use portolan_problems::Severity;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;
 
 /// A current problem of the server, as listed in the API.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Problem")]
 pub struct ServerProblemItem {
     /// The stable identifier of the problem's kind.
     pub code: String,
     /// The problem's severity: `critical`, `warning`, `notice` or `info`.
+    #[schemars(extend("enum" = ["critical", "warning", "notice", "info"]))]
     pub severity: String,
     /// The affected file, upstream, container or zone. Empty if it is the whole server.
     #[serde(default)]

@@ -17,29 +17,28 @@ pub(super) fn start(
     families: &docker::DockerMetrics,
     context: &RecordSourceContext<'_>,
 ) -> (SourceLoadProgress, ContainerEngineHandle) {
-    let (tasks, stop) = (&context.parts.tasks, &context.stop);
+    let tasks = &context.tasks;
     let (name, endpoint) = (Arc::clone(&config.member), config.endpoint.clone());
     let detects_host = config.settings.host.detect;
     let report = docker::HostAddressReporter::new(config.host_users.subscribe());
     let failing = config.failing.subscribe();
-    let addresses = docker::ContainerAddressReader::new(&config, tasks, stop);
+    let addresses = docker::ContainerAddressReader::new(&config, tasks);
     let engine = docker::DockerTask::spawn(
         config,
         context.parts.builder.batches(),
         families.clone(),
         tasks,
-        stop.clone(),
     );
     if detects_host {
         let found = context.parts.network.addresses();
         let check =
             docker::warn_of_container_address(found, endpoint, engine.ready.clone(), report);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(check));
+        tasks.spawn(check);
     }
     let (finished, is_finished) = watch::channel(false);
     let (complete, is_complete) = watch::channel(false);
     let first = note_first_sync(engine.ready, finished, complete);
-    tasks.spawn(stop.clone().run_until_cancelled_owned(first));
+    tasks.spawn(first);
     let handle = ContainerEngineHandle::new(
         name,
         engine.explainer,
@@ -47,7 +46,6 @@ pub(super) fn start(
         failing,
         engine.connected.clone(),
         tasks,
-        stop,
     );
     let load = SourceLoadProgress {
         is_finished,

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_file_watch::{FileMonitor, FileTaskError, PathError, blocking, problems, spawn};
+use portolan_file_watch::{FileMonitor, FileTaskError, PathError, blocking, problems};
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_zone::{LoadedZone, ParseError, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use super::read::{ZoneReadResult, read};
@@ -64,8 +63,7 @@ impl ZoneFileTask {
     /// error affects only its own zone.
     pub(crate) async fn start(
         config: ZoneFileConfig,
-        tracker: &TaskTracker,
-        cancel: CancellationToken,
+        tasks: &Tasks,
     ) -> Result<watch::Receiver<ZoneMap>, ParseError> {
         let monitor = FileMonitor::new(config.target());
         let target = monitor.target();
@@ -81,7 +79,7 @@ impl ZoneFileTask {
         let round =
             problems::while_loading(&target, problems::SLOW_FIRST_LOAD, task.scan_and_publish());
         if let Err(error) = round.await {
-            spawn(problems::report_stopped(target, error), tracker, cancel);
+            tasks.spawn(problems::report_stopped(target, error));
             return Ok(zones);
         }
         if let ZoneFileMapping::Fixed(_) = task.config.naming
@@ -90,7 +88,7 @@ impl ZoneFileTask {
             return Err(error);
         }
         task.publish();
-        spawn(task.run(), tracker, cancel);
+        tasks.spawn(task.run());
         Ok(zones)
     }
 

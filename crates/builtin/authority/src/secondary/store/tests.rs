@@ -133,8 +133,9 @@ fn a_zone_beyond_the_size_limit_is_neither_written_nor_read() {
     let (directory, store) = store(VERSION_1);
     let zone = store.load(&apex()).unwrap().unwrap().zone;
     let size = VERSION_1.len() as u64;
-    write(&directory.path().join("fits"), &zone, 1, size).unwrap();
-    let error = write(&directory.path().join("large"), &zone, 1, size - 1).unwrap_err();
+    let file = |name| File::create(directory.path().join(name)).unwrap();
+    write(&file("fits"), &zone, 1, size).unwrap();
+    let error = write(&file("large"), &zone, 1, size - 1).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::FileTooLarge);
 
     let file = File::create(store.path(&apex())).unwrap();

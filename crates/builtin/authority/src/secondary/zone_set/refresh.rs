@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_metrics::{HeldGauge, gauge_value};
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
-use portolan_tsig::unix_seconds;
+use portolan_runtime::clock::unix_time;
 use portolan_zone::{
     LoadedZone, SoaTimes, TransferError, TransferProgress, Zone, ZoneUnavailable, is_newer,
 };
@@ -131,7 +131,7 @@ impl<'c> ZoneRefreshTask<'c> {
             Ok(Ok(Some(stored))) => {
                 let times = stored.zone.soa();
                 // If the clock was set back, the age is zero rather than negative.
-                let age = unix_seconds().saturating_sub(stored.confirmed);
+                let age = unix_time().as_secs().saturating_sub(stored.confirmed);
                 self.schedule =
                     ZoneRefreshSchedule::resumed(&times, Duration::from_secs(age), now());
                 self.set_expiry_gauge(u64::from(times.expire).saturating_sub(age));
@@ -267,7 +267,7 @@ impl<'c> ZoneRefreshTask<'c> {
     fn set_expiry_gauge(&self, left: u64) {
         self.expiry_gauge
             .gauge()
-            .set(gauge_value(unix_seconds() + left));
+            .set(gauge_value(unix_time().as_secs() + left));
     }
 
     /// Queries all primaries. Returns their serials, highest first, and the errors of those that
@@ -434,8 +434,8 @@ impl<'c> ZoneRefreshTask<'c> {
         };
         let (file, is_unsaved) = (store.path(self.apex), self.is_unsaved);
         let write = move || match is_unsaved {
-            true => store.save(&zone, unix_seconds()),
-            false => store.confirm(zone.apex(), unix_seconds()),
+            true => store.save(&zone, unix_time().as_secs()),
+            false => store.confirm(zone.apex(), unix_time().as_secs()),
         };
         let written = tokio::task::spawn_blocking(write).await;
         self.is_unsaved = !matches!(written, Ok(Ok(())));

@@ -284,9 +284,8 @@ async fn files_are_counted_until_the_task_ends() {
         .find(|family| family.name() == "coredns_hosts_reload_timestamp_seconds")
         .map(|family| family.get_metric()[0].get_gauge().get_value());
     assert!(modified.unwrap() > 1.0e9);
-    hosts.cancel.cancel();
-    hosts.tracker.close();
-    hosts.tracker.wait().await;
+    hosts.tasks.cancel();
+    hosts.tasks.wait().await;
     assert_eq!(fixture.value("coredns_hosts_entries", &path), None);
 }
 
@@ -298,8 +297,7 @@ async fn the_task_ends_when_its_channel_is_closed() {
     hosts.first().await;
     hosts.batches.close();
     fixture.write("hosts", "192.0.2.1 b.example.org\n");
-    hosts.tracker.close();
-    tokio::time::timeout(BATCH_TIMEOUT, hosts.tracker.wait())
+    tokio::time::timeout(BATCH_TIMEOUT, hosts.tasks.wait())
         .await
         .expect("the task ends");
 }
@@ -330,14 +328,13 @@ impl HostsFixture {
     }
 
     fn start(&self, config: HostsFileConfig) -> RunningTask {
-        self.spawn("", |changes, tracker, cancel| {
+        self.spawn("", |changes, tasks| {
             HostsTask::spawn(
                 config.into(),
                 TableLayerId(1),
                 changes,
                 self.families.clone(),
-                tracker,
-                cancel,
+                tasks,
             )
         })
     }

@@ -356,9 +356,8 @@ async fn the_metrics_of_a_task_are_removed_when_it_ends() {
         fixture.value("coredns_traefik_externals_records_total"),
         2.0
     );
-    one.cancel.cancel();
-    one.tracker.close();
-    one.tracker.wait().await;
+    one.tasks.cancel();
+    one.tasks.wait().await;
     assert_eq!(
         fixture.value("coredns_traefik_externals_records_total"),
         1.0
@@ -385,15 +384,8 @@ impl TraefikFixture {
     }
 
     fn start_with(&self, config: TraefikExternals, inputs: TraefikTaskInputs) -> RunningTask {
-        self.spawn("d", |changes, tracker, cancel| {
-            TraefikTask::spawn(
-                config.into(),
-                inputs,
-                changes,
-                self.families.clone(),
-                tracker,
-                cancel,
-            )
+        self.spawn("d", |changes, tasks| {
+            TraefikTask::spawn(config.into(), inputs, changes, self.families.clone(), tasks)
         })
     }
 

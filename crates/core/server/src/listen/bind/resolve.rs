@@ -12,7 +12,7 @@ use portolan_corefile::position::Located;
 use portolan_forward::HostInterfaceAddress;
 
 use super::{BindDirective, BindTarget};
-use crate::{ListenAddr, ListenScheme};
+use crate::ListenAddr;
 
 /// An error resolving `bind` directives to listen addresses.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +49,6 @@ pub fn listeners_among(
     port: u16,
     interfaces: &[HostInterfaceAddress],
 ) -> Result<BTreeMap<ListenAddr, Option<ConfigLocation>>, BindResolutionError> {
-    let scheme = ListenScheme::from(scheme);
     if bind.is_empty() {
         let all = ListenAddr {
             ip: None,
@@ -96,7 +95,7 @@ fn bind_location(directive: &Located<BindDirective>) -> ConfigLocation {
 fn resolve(
     target: &BindTarget,
     interfaces: &[HostInterfaceAddress],
-    scheme: ListenScheme,
+    scheme: ServerBlockScheme,
     port: u16,
 ) -> Vec<ListenAddr> {
     let listen = |ip: IpAddr, scope: u32| ListenAddr {

@@ -1,7 +1,7 @@
 //! TSIG verification of incoming messages.
 
 use portolan_proto::{Query, Rcode};
-use portolan_tsig::unix_seconds;
+use portolan_runtime::clock::unix_time;
 
 use crate::block::tsig::{TsigRejection, TsigResponseSigner};
 use crate::pipeline::outcome::QueryOutcome;
@@ -39,7 +39,7 @@ pub(super) fn verify(
         if let Some(updates) = routing.updates() {
             updates.log_bad_signature(query, received, &refusal);
         }
-        refusal.append(out, unix_seconds());
+        refusal.append(out, unix_time().as_secs());
     }
     Err(QueryOutcome::answered("tsig", rcode).with_error(reason))
 }

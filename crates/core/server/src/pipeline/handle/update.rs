@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use portolan_proto::{ExtendedDnsError, HEADER_LEN, Name, Query, Rcode, UpdateMessage};
-use portolan_tsig::unix_seconds;
+use portolan_runtime::clock::unix_time;
 
 use crate::block::tsig::TsigResponseSigner;
 use crate::block::updates::ListenerUpdateState;
@@ -45,13 +45,13 @@ pub(super) fn begin(
         query,
         received,
     };
-    let signing = match state.keys().verify(received.message, unix_seconds()) {
+    let signing = match state.keys().verify(received.message, unix_time().as_secs()) {
         Ok(signer) => signer,
         Err(refusal) => {
             state.log_bad_signature(query, received, &refusal);
             let outcome = QueryOutcome::answered("tsig", refusal.rcode());
             responder.respond(&outcome.with_error(refusal.reason()), None, out);
-            refusal.append(out, unix_seconds());
+            refusal.append(out, unix_time().as_secs());
             return Ok(MessageDisposition::Respond);
         }
     };

@@ -4,6 +4,7 @@ use std::os::unix::fs::symlink;
 use std::time::Duration;
 
 use portolan_proto::Rtype;
+use portolan_runtime::Tasks;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
@@ -39,12 +40,12 @@ impl ZoneTaskFixture {
             naming,
             reload: Some(Duration::from_secs(1)),
         };
-        let stop = CancellationToken::new();
-        let zones = ZoneFileTask::start(config, &TaskTracker::new(), stop.clone()).await?;
+        let tasks = Tasks::default();
+        let zones = ZoneFileTask::start(config, &tasks).await?;
         Ok(Self {
             dir,
             zones,
-            _stop: stop.drop_guard(),
+            _stop: tasks.cancel_on_drop(),
         })
     }
 

@@ -8,10 +8,9 @@ use portolan_forward::{
     ResponseCache, UpstreamConfig,
 };
 use portolan_proto::{ExtendedDnsError, HEADER_LEN};
+use portolan_runtime::Tasks;
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use prometheus::Registry;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::*;
 use crate::fast::{FastPathContext, FastPathResult, ParsedQueryBatch, UdpWorkerBuffers};
@@ -24,7 +23,7 @@ pub(super) async fn resolver(
     cached: bool,
 ) -> Resolver {
     let families = portolan_forward::ForwardMetrics::register(&Registry::new()).unwrap();
-    let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+    let context = ForwardContext::new(&Tasks::default(), families);
     let config = ForwardConfig {
         upstreams: vec![UpstreamConfig::Addr(upstream.addr())],
         allow_from: Some(portolan_forward::AllowFrom::Networks(

@@ -1,7 +1,8 @@
 use std::pin::Pin;
 
 use portolan_proto::ExtendedDnsError;
-use portolan_tsig::{TsigAlgorithm, TsigExchange, TsigKey, TsigVerifyError, unix_seconds};
+use portolan_runtime::clock::unix_time;
+use portolan_tsig::{TsigAlgorithm, TsigExchange, TsigKey, TsigVerifyError};
 
 use super::*;
 use crate::tsig::TsigDirective;
@@ -118,9 +119,9 @@ impl UpdateListener {
         key: &TsigKey,
         mut message: Vec<u8>,
     ) -> Result<Message, TsigVerifyError> {
-        let mut exchange = TsigExchange::begin(key, &mut message, unix_seconds());
+        let mut exchange = TsigExchange::begin(key, &mut message, unix_time().as_secs());
         let mut response = self.send(&message).await.unwrap();
-        exchange.verify(&mut response, unix_seconds())?;
+        exchange.verify(&mut response, unix_time().as_secs())?;
         Ok(Message::parse(response).unwrap())
     }
 

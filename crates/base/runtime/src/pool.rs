@@ -25,7 +25,7 @@ impl<K: PartialEq, V> UsagePool<K, V> {
         self.get(&key).unwrap_or_else(|| self.insert(key, start()))
     }
 
-    /// Adds a value for a key that has none.
+    /// Adds a value, after any others that are in use for the same key.
     pub fn insert(&self, key: K, value: V) -> Arc<V> {
         let (mut entries, value) = (self.0.lock(), Arc::new(value));
         entries.retain(|(_, value)| value.strong_count() > 0);

@@ -25,7 +25,7 @@ impl Backoff {
         }
     }
 
-    /// Returns the next delay. `random` must be uniform in `0.0..1.0`.
+    /// Returns the next delay. `random` must be uniform in `0.0..1.0`, or 0 for no jitter.
     pub fn next(&mut self, random: f64) -> Duration {
         let delay = self.next;
         self.next = (delay * 2).min(self.max_delay);

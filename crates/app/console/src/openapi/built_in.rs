@@ -1,0 +1,69 @@
+//! The operations of the API that belong to no plugin.
+
+use portolan_cluster::MemberStatus;
+use serde_json::json;
+
+use super::Operation;
+use crate::status::wan::WanReport;
+use crate::{
+    AddressPoolItem, CacheFlushReport, ClientItem, NameChangeItem, QueryExplanation, RecordItem,
+    RecordSourceItem, ServerStatus, UpstreamItem,
+};
+
+pub(super) fn operations() -> Vec<Operation> {
+    let flag = json!({"type": "boolean", "default": false});
+    let states = json!({"type": "string", "enum": ["served", "hidden"]});
+    vec![
+        Operation::new::<ServerStatus>("get", "/status", "The state of the server"),
+        Operation::new::<QueryExplanation>("get", "/explain", "Explains the answer for a name")
+            .query("name", "A name, an address or a URL")
+            .required()
+            .typed_query(
+                "type",
+                "The type",
+                &json!({"type": "string", "default": "A"}),
+            )
+            .query(
+                "client",
+                "The address of the client to simulate, or its name for an authorized request",
+            )
+            .query("to", "The listener that receives the query")
+            .typed_query("resolve", "Whether to query the upstreams", &flag),
+        Operation::list::<RecordItem>("/records", "The local records by name, forward names first")
+            .query("q", "A part of the name, the value or the owner")
+            .query("type", "The type")
+            .query("host", "The host of the owner")
+            .typed_query("state", "`served` or `hidden`", &states),
+        Operation::list::<NameChangeItem>(
+            "/changes",
+            "The names that were added or removed most recently",
+        ),
+        Operation::list::<MemberStatus>("/members", "The members of the cluster"),
+        Operation::list::<RecordSourceItem>("/sources", "The sources of names"),
+        Operation::list::<ClientItem>("/clients", "The clients of this server")
+            .query(
+                "q",
+                "Text to find in the name, an address or the MAC address",
+            )
+            .authorized(),
+        Operation::list::<UpstreamItem>("/upstreams", "The upstreams and their states"),
+        Operation::list::<AddressPoolItem>("/pools", "The pools and the states of their targets"),
+        Operation::new::<WanReport>("get", "/wan", "The public address and its sources"),
+        Operation::text(
+            "/events",
+            "text/event-stream",
+            "An event stream: `status` each second, `change` with an id, and on request and with \
+             the token `query`",
+        )
+        .query("only", "Kinds of events, with commas between them"),
+        Operation::new::<CacheFlushReport>(
+            "post",
+            "/flush",
+            "Removes a name from the cache; from the host itself, or with the token",
+        )
+        .query("name", "The name")
+        .required()
+        .query("type", "The type; all without it")
+        .typed_query("below", "Whether to remove the names below it too", &flag),
+    ]
+}

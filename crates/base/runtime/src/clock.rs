@@ -1,0 +1,37 @@
+//! The clocks that tasks read. Decisions take the time as an argument instead.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// Returns the monotonic time from tokio's clock, which tests can pause.
+#[inline]
+pub fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}
+
+/// Returns the time of day.
+#[inline]
+#[expect(clippy::disallowed_methods, reason = "all other code calls this")]
+pub fn wall_time() -> SystemTime {
+    SystemTime::now()
+}
+
+/// Returns the time since 1970, or zero if the clock is set to an earlier date.
+#[inline]
+pub fn unix_time() -> Duration {
+    wall_time().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+/// Returns the seconds since 1970 modulo 2^32, as serials (RFC 1982) and signatures (RFC 4034
+/// §3.1.5) count them.
+#[inline]
+pub fn wrapping_seconds() -> u32 {
+    u32::try_from(unix_time().as_secs() & u64::from(u32::MAX)).unwrap_or_default()
+}
+
+/// Sleeps until `deadline`, or forever if there is none. Cancel safe.
+pub async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
+        None => std::future::pending().await,
+    }
+}

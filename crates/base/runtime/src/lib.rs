@@ -1,0 +1,13 @@
+//! The parts that every long-running component needs: background tasks, clocks, the delay between
+//! retries, and state that outlives a reload.
+
+#![forbid(unsafe_code)]
+
+mod backoff;
+pub mod clock;
+mod pool;
+mod tasks;
+
+pub use self::backoff::Backoff;
+pub use self::pool::UsagePool;
+pub use self::tasks::{Tasks, run_blocking};

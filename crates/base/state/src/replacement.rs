@@ -1,0 +1,84 @@
+//! Replaces files atomically.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+/// A file that is written under a temporary name, so that a crash or a full disk cannot leave half
+/// of it in place. It is removed if it is dropped before [`commit`](Self::commit). All methods block.
+#[derive(Debug)]
+pub struct FileReplacement {
+    file: File,
+    temporary: PathBuf,
+}
+
+impl FileReplacement {
+    /// Creates an empty file at `temporary` with the permission bits `mode`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file cannot be created.
+    pub fn create(temporary: PathBuf, mode: u32) -> io::Result<Self> {
+        // A crash may have left the file behind. A new one cannot be a link to somewhere else.
+        drop(fs::remove_file(&temporary));
+        let mut options = OpenOptions::new();
+        let file = options
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(&temporary)?;
+        Ok(Self { file, temporary })
+    }
+
+    /// Returns the file to write to.
+    pub fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// Moves the file to `path`, and returns once it would survive a power failure.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the data cannot be stored or the file cannot be moved.
+    pub fn commit(self, path: &Path) -> io::Result<()> {
+        self.file.sync_all()?;
+        fs::rename(&self.temporary, path)?;
+        let directory = path
+            .parent()
+            .filter(|parent| !parent.as_os_str().is_empty());
+        File::open(directory.unwrap_or_else(|| Path::new(".")))?.sync_all()
+    }
+}
+
+impl Drop for FileReplacement {
+    fn drop(&mut self) {
+        // After a commit there is no such file.
+        drop(fs::remove_file(&self.temporary));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn only_a_commit_replaces_the_file_and_no_temporary_file_remains() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, temporary) = (directory.path().join("a"), directory.path().join("a.new"));
+        fs::write(&path, "old").unwrap();
+        for (is_committed, expected) in [(false, "old"), (true, "new")] {
+            std::os::unix::fs::symlink(&path, &temporary).unwrap();
+            let replacement = FileReplacement::create(temporary.clone(), 0o600).unwrap();
+            replacement.file().write_all(b"new").unwrap();
+            match is_committed {
+                true => replacement.commit(&path).unwrap(),
+                false => drop(replacement),
+            }
+            assert_eq!(fs::read_to_string(&path).unwrap(), expected);
+            assert!(!temporary.is_symlink() && !temporary.exists());
+        }
+    }
+}
