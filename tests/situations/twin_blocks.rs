@@ -5,29 +5,10 @@ use std::fs;
 use anyhow::ensure;
 use portolan_testkit::wait::eventually;
 
+use super::scenarios::SELECTORS;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 use crate::support::{dig, portolan};
-
-/// The lines that select the clients of the inside and the outside block, and the address at which
-/// the outside one listens. The inside one listens at 127.0.0.1.
-const SELECTORS: [([&str; 2], &str); 3] = [
-    (["bind 127.0.0.1", "bind 127.0.0.2"], "127.0.0.2"),
-    (
-        [
-            "bind 127.0.0.1\nview inside {\nexpr client_ip() == '127.0.0.10'\n}",
-            "bind 127.0.0.1",
-        ],
-        "127.0.0.1",
-    ),
-    (
-        [
-            "bind 127.0.0.1\nview same {\nexpr client_ip() == '127.0.0.10'\n}",
-            "bind 127.0.0.1\nview same {\nexpr client_ip() != '127.0.0.10'\n}",
-        ],
-        "127.0.0.1",
-    ),
-];
 
 #[test]
 fn an_incremental_transfer_has_no_records_of_the_other_block() -> anyhow::Result<()> {
