@@ -19,7 +19,9 @@ use crate::digest::digest;
 use crate::directive::{ServerBlock, catalog};
 use crate::misplaced::ConfigFormat;
 use crate::parser::parse;
-use crate::validate::{docker_cluster, listener, pool, sources, tls, transfer, tsig, wan_address};
+use crate::validate::{
+    admin_ports, docker_cluster, listener, pool, sources, tls, transfer, tsig, wan_address,
+};
 use crate::{forward_blocks, lint, misplaced, overlap, proxy, reachability, toml};
 
 /// The inputs for loading a configuration, other than its text.
@@ -172,6 +174,7 @@ fn build_and_validate(
 /// Checks the blocks against each other, and records how they divide zones and stores.
 fn validate_together(blocks: &mut [Located<ServerBlock>], sink: &mut Diagnostics) {
     overlap::check(blocks, sink);
+    admin_ports::check(blocks, sink);
     reachability::find_shadowed(blocks);
     let secondaries = blocks.iter_mut().flat_map(|block| &mut block.secondary);
     portolan_authority::secondary::separate_stores(

@@ -1,8 +1,10 @@
 //! Validation that needs a whole server block or all of them.
 //!
 //! A directive's module parses only its own lines. Constraints that involve other directives are
-//! checked here, in a module of the same name. Most directives need none.
+//! checked here, in a module of the same name. Most directives need none, and plugins check theirs
+//! in [`Directive::validate`](crate::Directive::validate).
 
+pub(crate) mod admin_ports;
 pub(crate) mod dnssec;
 pub(crate) mod docker_cluster;
 pub(crate) mod k8s_gateway;

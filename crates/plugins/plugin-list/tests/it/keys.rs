@@ -3,7 +3,7 @@
 use portolan_config::{LoadOptions, ServerBlockScheme, load_corefile};
 use portolan_server::bind::BindTarget;
 
-use crate::support::{assert_refused, assert_warned, block, load, load_options};
+use crate::support::{assert_refused, assert_warned, block, config, load, load_options};
 
 /// Loads a block with these keys and returns its zones as `zone:port`.
 fn listeners(keys: &str, default_port: Option<u16>) -> Vec<String> {
@@ -206,4 +206,22 @@ fn bind_accepts_addresses_and_interfaces() {
     ] {
         assert_refused(&format!(". {{\n bind {argument}\n whoami\n}}"), &[fragment]);
     }
+}
+
+#[test]
+fn an_http_endpoint_cannot_have_the_port_of_a_dns_listener() {
+    for lines in [
+        "ready :54",
+        "health 127.0.0.1:54",
+        "bind 127.0.0.1\nprometheus localhost:54",
+        "bind 127.0.0.1\nready 0.0.0.0:54",
+    ] {
+        let text = format!(".:54 {{\n{lines}\nwhoami\n}}");
+        assert_refused(
+            &text,
+            &["port 54 is also the DNS port of the block at Corefile:1"],
+        );
+    }
+    config(".:54 {\nbind 127.0.0.1\nready 127.0.0.2:54\nwhoami\n}");
+    config("quic://.:54 {\ntls self\nready :54\nwhoami\n}");
 }
