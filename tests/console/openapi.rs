@@ -56,10 +56,9 @@ fn the_document_keeps_every_operation_parameter_and_field_of_the_last_release() 
     ];
     let current = api_get(&super::lists::start(&upstreams)?, "openapi.json")?;
     let released: Value = serde_json::from_str(include_str!("openapi-c3a6b2ba.json"))?;
-    let lost: Vec<_> = facts(&released)
-        .difference(&facts(&current))
-        .cloned()
-        .collect();
+    let mut lost = &facts(&released) - &facts(&current);
+    // A response that can no longer be null breaks no client.
+    lost.retain(|fact| !fact.ends_with("/200/content/application/json/schema/type \"null\""));
     ensure!(lost.is_empty(), "{lost:#?}");
     // Generated clients name their types after the schemas.
     for name in released["components"]["schemas"]

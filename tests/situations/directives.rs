@@ -246,7 +246,7 @@ fn pool(it: &mut Instance) -> anyhow::Result<String> {
     let port = backup.local_addr()?.port();
     it.peers.push(Box::new(backup));
     Ok(format!(
-        "pool {NAME} {{\ntarget 127.0.1.9\nbackup {}\ncheck tcp {port}\n}}",
+        "pool {NAME} {{\ntarget 127.0.1.9\nbackup {}\ncheck tcp {port}\ninterval 1s\nfall 1\n}}",
         it.address
     ))
 }
@@ -266,10 +266,13 @@ fn publish(it: &mut Instance) -> anyhow::Result<String> {
 
 fn querylog(it: &mut Instance) -> anyhow::Result<String> {
     it.effect = Some(Box::new(|client| {
-        client
-            .server
-            .await_output("queries", &[&client.query_new_name()?])?;
-        Ok(())
+        let label = client.query_new_name()?;
+        let socket = format!("portolan/{}", client.server.ports.dns);
+        eventually(|| {
+            let ended = run(&["queries", "--at", &socket], &[])?;
+            ensure!(ended.stdout.contains(&label), "{ended:?}");
+            Ok(())
+        })
     }));
     Ok(format!("querylog\n{}", hosts(it)?))
 }

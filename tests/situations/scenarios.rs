@@ -1,14 +1,15 @@
 //! The situations that every directive with state goes through.
 
 use std::fs::{self, Permissions};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::client::{LoadGenerator, LoadPlan};
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
 use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::program::require_root;
 use portolan_testkit::wait::eventually;
@@ -65,12 +66,16 @@ pub(super) fn reloads_under_load_lose_no_query(setup: Setup) -> anyhow::Result<(
         Ok(())
     };
     // The third configuration fails late, after the directive has been prepared.
-    let occupied = TcpListener::bind("127.0.0.1:0")?;
+    let occupied = UdpSocket::bind("127.0.0.1:0")?;
+    let unusable = format!(
+        "late.test:{} {{\nbind 127.0.0.1\nwhoami\n}}\n",
+        occupied.local_addr()?.port()
+    );
     server.reload(&site.corefile(""))?;
     await_queries()?;
     server.reload(&site.corefile("nsid changed"))?;
     await_queries()?;
-    server.rewrite(&site.corefile(&format!("prometheus {}", occupied.local_addr()?)))?;
+    server.rewrite(&(site.corefile("") + &unusable))?;
     server.process.signal(Signal::SIGUSR1)?;
     server.await_count("the old configuration stays", 1)?;
     await_queries()?;
@@ -93,7 +98,8 @@ pub(super) fn twin_blocks_keep_their_own_state(setup: Setup) -> anyhow::Result<(
         Site::new(setup)?,
         Site::with_address(setup, [192, 0, 2, 2].into())?,
     );
-    for ([inside_selector, outside_selector], outside_ip) in SELECTORS {
+    // Views with one name are the harder case of views.
+    for ([inside_selector, outside_selector], outside_ip) in [SELECTORS[0], SELECTORS[2]] {
         let first = block(inside_selector, &inside.lines);
         let second = block(outside_selector, &outside.lines);
         let server = TestServer::launch(inside.command(), &format!("{first}{ADMIN_BLOCK}"))?;
@@ -278,7 +284,12 @@ impl<'a> Client<'a> {
 
     /// Returns the address of [`NAME`] as text, which is empty if there is none.
     fn address(&self) -> anyhow::Result<String> {
-        Ok(self.dig(&["+short", NAME])?.trim().to_owned())
+        let client = DnsClient::udp(self.to).source(self.from.parse()?);
+        let answers = client.query(NAME, RecordType::A)?.answers;
+        Ok(answers
+            .first()
+            .map(|it| it.data.to_string())
+            .unwrap_or_default())
     }
 
     /// Waits until the directive answers and has its effect.

@@ -97,7 +97,8 @@ fn block(selector: &str, source: &str) -> String {
     format!("example.org:@dns {{\n{selector}\n{source}\ntransfer {{\nto *\n}}\n}}\n")
 }
 
-/// Returns a zone in which only `www` changes. Its other records make an IXFR smaller than the zone.
+/// Returns a zone in which only `www` changes. Its other records make an IXFR smaller than the
+/// zone.
 fn zone(serial: u32, address: &str) -> String {
     format!(
         "@ 60 SOA ns admin {serial} 60 60 600 60\n@ NS ns.example.net.\nwww A {address}\n\

@@ -12,7 +12,7 @@ mod stream;
 mod tests;
 
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
@@ -29,6 +29,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug)]
 pub struct DnsClient {
     server: SocketAddr,
+    source: IpAddr,
     transport: Transport,
     timeout: Duration,
 }
@@ -46,6 +47,7 @@ impl DnsClient {
     pub fn udp(server: SocketAddr) -> Self {
         Self {
             server,
+            source: server.ip(),
             transport: Transport::Udp,
             timeout: TIMEOUT,
         }
@@ -57,6 +59,11 @@ impl DnsClient {
             transport: Transport::Tcp,
             ..Self::udp(server)
         }
+    }
+
+    /// Sets the address from which UDP queries are sent. The default is that of the server.
+    pub fn source(self, source: IpAddr) -> Self {
+        Self { source, ..self }
     }
 
     /// Sets the response timeout.
@@ -102,7 +109,7 @@ impl DnsClient {
     pub fn exchange(&self, message: &[u8]) -> anyhow::Result<Option<Vec<u8>>> {
         match self.transport {
             Transport::Udp => {
-                let socket = connected_udp_socket(self.server)?;
+                let socket = connected_udp_socket(self.source, self.server)?;
                 socket.send(message).context("sending a datagram")?;
                 receive_datagram(&socket, self.timeout)
             }
@@ -125,9 +132,9 @@ impl DnsClient {
 }
 
 /// Creates a UDP socket on an ephemeral port, connected to `server`.
-fn connected_udp_socket(server: SocketAddr) -> anyhow::Result<UdpSocket> {
+fn connected_udp_socket(source: IpAddr, server: SocketAddr) -> anyhow::Result<UdpSocket> {
     ensure_loopback(server)?;
-    let any_port = SocketAddr::new(server.ip(), 0);
+    let any_port = SocketAddr::new(source, 0);
     let socket = UdpSocket::bind(any_port).context("binding a client port")?;
     socket
         .connect(server)

@@ -191,7 +191,7 @@ impl LoadGenerator {
         let mut receivers = Vec::new();
         let mut sockets = Vec::new();
         for port in 0..SOURCE_PORT_COUNT {
-            let socket = connected_udp_socket(server)?;
+            let socket = connected_udp_socket(server.ip(), server)?;
             socket.set_read_timeout(Some(POLL_INTERVAL))?;
             let receiving = socket.try_clone()?;
             sockets.push(socket);
