@@ -177,8 +177,12 @@ impl Cli {
         {
             return finish((command.run)(matches, options));
         }
-        // The arguments have been validated, so this fails only if there is no command.
-        match &Command::from_arg_matches(&self.matches).unwrap_or(Command::Serve) {
+        let command = match Command::from_arg_matches(&self.matches) {
+            Ok(command) => command,
+            Err(_) if self.matches.subcommand_name().is_none() => Command::Serve,
+            Err(error) => return fail(&error.into()),
+        };
+        match &command {
             Command::Serve => {
                 let factories: Vec<_> = plugins.iter().map(|plugin| plugin.factory).collect();
                 portolan_daemon::serve(options, &factories).unwrap_or_else(|error| fail(&error))

@@ -1,5 +1,4 @@
-//! The directives, with one module for the typed value and parser of each, and the single list that
-//! registers them all.
+//! The built-in directives, and the list that orders them and the places of plugins.
 //!
 //! A module's `setup` receives every occurrence of its directive in a server block. It records
 //! errors in the scope's diagnostics and continues; its result is used only if there were none. Its

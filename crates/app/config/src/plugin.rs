@@ -163,10 +163,16 @@ impl PluginDirectives {
         found.map_or(&[], Vec::as_slice)
     }
 
-    /// Adds the occurrences of a directive that the block does not have yet.
+    /// Sets the occurrences of a directive, replacing any that the block has.
     pub fn add<D: Directive>(&mut self, occurrences: Vec<Located<D>>) {
-        if !occurrences.is_empty() {
-            self.0.push(Arc::new(occurrences));
+        let same = self
+            .0
+            .iter()
+            .position(|any| (&**any as &dyn Any).is::<Vec<Located<D>>>());
+        match same {
+            Some(index) => self.0[index] = Arc::new(occurrences),
+            None if occurrences.is_empty() => {}
+            None => self.0.push(Arc::new(occurrences)),
         }
     }
 

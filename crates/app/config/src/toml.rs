@@ -31,7 +31,7 @@ pub fn toml_keys(form: &DirectiveSyntax) -> Vec<String> {
     }
 }
 
-///  Parses the server blocks of a TOML file, expanding environment variable references.
+/// Parses the server blocks of a TOML file, expanding environment variable references.
 pub(crate) fn parse(
     file: &Arc<str>,
     text: &str,

@@ -150,7 +150,10 @@ pub struct RecordItem {
 pub struct RecordProvenance {
     /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`,
     /// `zone`, `etcd`, `dynamic` or `config`.
-    #[schemars(extend("enum" = ["container", "service", "hosts", "traefik", "pool", "config", "kubernetes", "etcd", "zone", "dynamic"]))]
+    #[schemars(extend("enum" = [
+        "container", "service", "hosts", "traefik", "pool", "config", "kubernetes", "etcd",
+        "zone", "dynamic",
+    ]))]
     pub kind: String,
     /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -225,7 +228,9 @@ pub struct UpstreamItem {
 #[schemars(rename = "Source")]
 pub struct RecordSourceItem {
     /// The kind of source: `docker`, `hosts`, `traefik`, `kubernetes`, `config` or `zone`.
-    #[schemars(extend("enum" = ["docker", "hosts", "traefik", "config", "zone", "kubernetes", "etcd"]))]
+    #[schemars(extend("enum" = [
+        "docker", "hosts", "traefik", "config", "zone", "kubernetes", "etcd",
+    ]))]
     pub kind: String,
     /// URL of the engine, path of the file, or name of the zone.
     pub name: String,

@@ -25,7 +25,9 @@ pub struct ClientItem {
     pub name: Option<String>,
     /// The origin of the name: `configuration`, `container`, `local_ptr`, `host`, `same_mac` or
     /// `upstream_ptr`.
-    #[schemars(extend("enum" = ["configuration", "container", "local_ptr", "host", "same_mac", "upstream_ptr", null]))]
+    #[schemars(extend("enum" = [
+        "configuration", "container", "local_ptr", "host", "same_mac", "upstream_ptr", null,
+    ]))]
     pub source: Option<String>,
     /// The MAC address, if it is known.
     pub mac: Option<String>,

@@ -2,7 +2,6 @@
 
 mod client;
 mod diagnose;
-
 pub mod facts;
 mod pools;
 pub(crate) mod signing;

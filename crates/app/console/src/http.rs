@@ -1,14 +1,12 @@
 //! The HTTP routes of the console and the API.
 
 pub(crate) mod access;
-
 pub mod error;
 mod events;
 pub(crate) mod flush;
 pub(crate) mod list;
 mod login;
 pub mod parameters;
-
 pub mod url;
 
 use std::future::ready;

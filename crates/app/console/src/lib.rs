@@ -14,7 +14,7 @@
 //! | `clients` | The list of clients |
 //! | `records` | The list of records, their owners, and why some are not served |
 //! | `sources` | The state of Docker engines, files, Kubernetes clusters and zones |
-//! | `status` | The summary, problems, traffic, upstreams, pools, members and publishers |
+//! | `status` | The summary, problems, traffic, upstreams, pools and members |
 //! | `plugin` | The trait with which plugins add their routes, pages, records and explanations |
 //! | `page` | The HTML pages |
 //! | `text` | Helpers for sentences, and output for terminals |

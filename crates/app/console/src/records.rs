@@ -1,7 +1,6 @@
 //! The paginated list of all records from all sources.
 
 pub(crate) mod changes;
-
 pub mod filter;
 pub mod hidden;
 pub(crate) mod owner;

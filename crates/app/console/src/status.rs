@@ -6,7 +6,6 @@ mod failures;
 pub(crate) mod members;
 pub(crate) mod pools;
 pub(crate) mod problems;
-
 mod series;
 pub(crate) mod summary;
 mod top_names;

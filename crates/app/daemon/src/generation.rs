@@ -130,7 +130,6 @@ impl ConfigGeneration {
             blocks,
             clients,
             enabled,
-
             wan,
         } = next;
         let before = std::mem::replace(&mut self.retained, retained);
@@ -147,6 +146,7 @@ impl ConfigGeneration {
         services.clusters.replace(&self.retained.clusters);
         services.plugins.activate(&tasks);
         commit(services);
+        services.plugins.drop_previous();
         for source in ended {
             source.retire(&services.sources);
         }

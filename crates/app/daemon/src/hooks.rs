@@ -1,4 +1,5 @@
-//! Connects the server's query and error hooks to the `log` and `errors` directives.
+//! Connects the server's query and error hooks to the `log` and `errors` directives, and to the
+//! loggers of plugins.
 
 use std::borrow::Cow;
 use std::fmt::Display;

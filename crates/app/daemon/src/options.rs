@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 pub use portolan_telemetry::log::LogFormat;
 
 /// The flags of the server, which are accepted after any command.
@@ -42,7 +42,15 @@ pub struct ServerOptions {
         long = "log-format",
         global = true,
         value_name = "FORMAT",
-        default_value = "json", value_parser = PossibleValuesParser::new(["json", "text"]).map(|name| if name == "text" { LogFormat::Text } else { LogFormat::Json })
+        default_value = "json",
+        value_parser = log_format_parser()
     )]
     pub log_format: LogFormat,
+}
+
+fn log_format_parser() -> impl TypedValueParser<Value = LogFormat> {
+    PossibleValuesParser::new(["json", "text"]).map(|name| match name.as_str() {
+        "text" => LogFormat::Text,
+        _ => LogFormat::Json,
+    })
 }

@@ -56,7 +56,8 @@ pub trait Plugin: Sized + 'static {
         block: &mut PluginBlock<'_>,
     ) -> impl Future<Output = anyhow::Result<()>>;
 
-    /// Completes [`prepare`](Self::prepare) once the zones of the block have been built.
+    /// Completes [`prepare`](Self::prepare) once the zones of the block have been built. It is
+    /// called for every block, including those without the directive.
     fn connect(_plan: &mut Self::Plan, _block: &mut PluginBlock<'_>, _zones: &ActiveZones) {}
 
     /// Waits until the plan has loaded its data. Data that misses its deadline applies once it has

@@ -170,7 +170,8 @@ impl Supervisor {
         hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
         let readiness = services.sources.readiness.clone();
         if privilege_drop.is_some() {
-            // The ports are opened as root, but stored rules and records are read as the final user.
+            // The ports are opened as root, but stored rules and records are read as the final
+            // user.
             services.state_directory.hold();
             services.server.hold_queries();
         }

@@ -79,7 +79,7 @@ pub(crate) struct SharedServices {
     pub(crate) socket_budget: forward::SocketBudget,
     /// The services that load zones and keep them up to date.
     pub(crate) zones: ZoneServices,
-    /// The background tasks of upstreams, caches and logs.
+    /// All background tasks of the process.
     pub(crate) tasks: Tasks,
     /// The allocator of the IDs of record table layers.
     pub(crate) layers: TableLayerIdAllocator,

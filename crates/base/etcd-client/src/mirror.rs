@@ -44,7 +44,8 @@ pub trait MirrorConsumer: Send {
     fn replace(&mut self, revision: i64, entries: Vec<KeyValue>)
     -> impl Future<Output = ()> + Send;
 
-    /// Applies the changes of one or more whole revisions in order, of which `revision` is the last.
+    /// Applies the changes of one or more whole revisions in order, of which `revision` is the
+    /// last.
     fn apply(&mut self, revision: i64, changes: Vec<KeyChange>) -> impl Future<Output = ()> + Send;
 
     /// Reports each failed attempt and each start of a watch. [`MirrorStatus::current_error`] tells

@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 
 /// Finds the running value for a key. A value lives for as long as a configuration holds it, so one
-/// that the configurations before and after a reload both ask for is never interrupted. Clones share
-/// their values.
+/// that the configurations before and after a reload both ask for is never interrupted. Clones
+/// share their values.
 #[derive(Debug)]
 pub struct UsagePool<K, V>(Arc<Mutex<Vec<PoolEntry<K, V>>>>);
 

@@ -2,6 +2,7 @@
 //!
 //! - [`StateDirectory`] is where the server keeps files between runs.
 //! - [`Database`] is a transactional file there.
+//! - [`FileReplacement`] replaces a whole file atomically.
 //! - [`SharedSettings`] is a small last-writer-wins map that is stored there. It holds the rules
 //!   and pauses of block lists, and a cluster copies it to all members.
 //! - [`MemberRequests`] sends a request to the other members of a cluster.

@@ -6,7 +6,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 /// A file that is written under a temporary name, so that a crash or a full disk cannot leave half
-/// of it in place. It is removed if it is dropped before [`commit`](Self::commit). All methods block.
+/// of it in place. It is removed if it is dropped before [`commit`](Self::commit). All methods
+/// block.
 #[derive(Debug)]
 pub struct FileReplacement {
     file: File,

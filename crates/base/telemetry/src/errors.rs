@@ -2,8 +2,8 @@
 //!
 //! [`ErrorConsolidator`] holds the logic and takes the time as an argument: an error that matches a
 //! rule opens a window and is counted, and one summary line is logged when the window ends.
-//! [`QueryErrorLogger`] drives it: it reads the clock, writes the lines to the log and closes windows
-//! on time.
+//! [`QueryErrorLogger`] drives it: it reads the clock, writes the lines to the log and closes
+//! windows on time.
 
 mod reporter;
 

@@ -28,8 +28,8 @@ pub struct ContainerAddress {
 }
 
 impl ContainerAddressReader {
-    /// Creates the reader for an engine. Returns `None` for an engine behind SSH or TLS, which is on
-    /// another host, where the same addresses mean other containers.
+    /// Creates the reader for an engine. Returns `None` for an engine behind SSH or TLS, which is
+    /// on another host, where the same addresses mean other containers.
     pub fn new(config: &DockerConfig, tasks: &Tasks) -> Option<Self> {
         // Plain HTTP is how a socket proxy on this host is reached.
         let is_local = matches!(

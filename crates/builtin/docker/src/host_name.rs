@@ -58,7 +58,7 @@ pub async fn serve_host_names(
             drop(batches.send(next).await);
         }
     };
-    context.spawn(follow);
+    context.tasks.spawn(follow);
 }
 
 /// Returns the address rows of a host name, and their PTR rows if `has_reverse` is set.

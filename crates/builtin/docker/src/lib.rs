@@ -1,9 +1,10 @@
 //! Turns the containers of a Docker Engine into changes to the record table.
 //!
 //! [`DockerTask`] follows the containers of one engine and sends a
-//! [`RecordChangeBatch`](portolan_table::RecordChangeBatch) whenever their names change. It subscribes to events
-//! before it lists the containers, so that nothing is missed in between, and lists again every
-//! minute and after each reconnect. While the engine is unreachable, the last known records stay.
+//! [`RecordChangeBatch`](portolan_table::RecordChangeBatch) whenever their names change. It
+//! subscribes to events before it lists the containers, so that nothing is missed in between, and
+//! lists again every minute and after each reconnect. While the engine is unreachable, the last
+//! known records stay.
 //!
 //! [`inventory`] makes the decisions and does no I/O. [`labels`] and [`records`] turn labels into
 //! rows, [`pattern`] derives names from other container properties, and [`screening`] drops names

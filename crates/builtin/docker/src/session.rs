@@ -49,7 +49,7 @@ const MAX_LIST_FAILURES: u32 = 3;
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl EngineWatcher {
-    /// The engine's containers over one connection until it is lost. Stops watching the
+    /// Tracks the engine's containers over one connection until it is lost. Stops watching the
     /// socket file once a container list has arrived.
     pub(crate) async fn session(
         &mut self,

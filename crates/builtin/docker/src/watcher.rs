@@ -57,7 +57,7 @@ pub(crate) struct EngineWatcher {
     pub(crate) reporter: ProblemReporter,
     /// Incoming requests from `DockerExplainer` for data from the container inventory.
     pub(crate) explain_requests: ExplainRequestReceiver,
-    /// Tracks connection tasks, so that shutdown can wait for them.
+    /// The tasks of the connections, whose cancellation stops the watcher.
     pub(crate) tasks: Tasks,
     /// The time at which the current connection first synced.
     pub(crate) synced_at: Option<Instant>,

@@ -25,7 +25,7 @@ pub(crate) struct ApiServerClient {
     /// The keys of the labels and annotations to keep when objects are parsed. A key that ends in
     /// `/` is a prefix.
     pub(crate) keys: Vec<String>,
-    /// The tasks for connection and watcher tasks.
+    /// The tasks of the connections and watchers.
     pub(crate) tasks: Tasks,
 }
 

@@ -18,8 +18,8 @@ use crate::tracker::ClientSources;
 
 /// The clients of this process. Clones share their state.
 ///
-/// Identifying a client has no side effect, so simulated queries may do it too. The directory learns
-/// about real clients as one of the [`QueryLog`]s of a server block.
+/// Identifying a client has no side effect, so simulated queries may do it too. The directory
+/// learns about real clients as one of the [`QueryLog`]s of a server block.
 #[derive(Clone, Debug, Default)]
 pub struct ClientDirectory(Arc<ClientDirectoryState>);
 
@@ -33,7 +33,8 @@ pub struct NamedClient {
 }
 
 impl ClientDirectory {
-    /// Creates a directory that knows only the configured names, until it is [started](Self::start).
+    /// Creates a directory that knows only the configured names, until it is
+    /// [started](Self::start).
     pub fn new(settings: &ClientSettings) -> Self {
         let directory = Self::default();
         directory.configure(settings, None);

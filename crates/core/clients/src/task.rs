@@ -1,4 +1,5 @@
-//! The background task that keeps the snapshot up to date, and the state that it shares with workers.
+//! The background task that keeps the snapshot up to date, and the state that it shares with
+//! workers.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -66,7 +66,8 @@ impl ForwardContext {
     }
 
     /// Lets connections outlive [`Self::token`], so that a reload fails no query that waits on one.
-    /// They close when no stanza has their upstream any longer, or else when `shutdown` is cancelled.
+    /// They close when no stanza has their upstream any longer, or else when `shutdown` is
+    /// cancelled.
     pub fn with_shutdown(mut self, shutdown: CancellationToken) -> Self {
         self.shutdown = shutdown;
         self

@@ -108,9 +108,9 @@ impl Resolver {
             .is_some_and(|(_, stanza)| stanza.allows(client))
     }
 
-    /// Returns the same as [`Self::allows`], and restricts `question` to the `forward` directives that
-    /// `client` may use. The query is then not passed on to another one, and gets no cached answer
-    /// that came from one.
+    /// Returns the same as [`Self::allows`], and restricts `question` to the `forward` directives
+    /// that `client` may use. The query is then not passed on to another one, and gets no cached
+    /// answer that came from one.
     pub fn admit(&self, question: &mut Question, client: IpAddr) -> bool {
         let mut allowed = 0;
         let is_unrestricted = self

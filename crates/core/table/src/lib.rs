@@ -7,8 +7,8 @@
 //!
 //! The builder reads no clock and does no I/O. [`writer`] runs it as a task and decides when to
 //! publish. Callers decide in which order layers answer, and how a CNAME chain is followed
-//! ([`MAX_CHAIN`]). A [`RecordChangeFeed`] passes the rows of local sources on to the cluster and to
-//! publishers.
+//! ([`MAX_CHAIN`]). A [`RecordChangeFeed`] passes the rows of local sources on to the cluster and
+//! to publishers.
 
 #![forbid(unsafe_code)]
 

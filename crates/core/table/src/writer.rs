@@ -94,6 +94,9 @@ struct TableBuilderTask {
     change_log: NameChangeLog,
 }
 
+/// The number of callbacks that may wait for the observers before sources have to wait too.
+const MAX_UNOBSERVED_CALLBACKS: usize = 10_000;
+
 /// The work that follows new snapshots, once the observers have seen them.
 #[derive(Default)]
 struct PublishedChanges {
@@ -244,40 +247,42 @@ impl TableBuilderTask {
     async fn run(mut self, stop: CancellationToken) {
         let mut quiet_at = Instant::now();
         loop {
+            let has_room = self.unobserved.callbacks.len() < MAX_UNOBSERVED_CALLBACKS;
             tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                Some(result) = self.observing.join_next() => {
-                    if result.is_err() {
-                        // An observer has panicked, and would never be current again.
-                        return;
-                    }
-                    // Frequent changes must not keep the commands waiting.
-                    while let Ok(command) = self.commands.try_recv() {
-                        self.execute(command);
-                    }
-                    self.notify_observers();
-                }
-                // A report on the table waits, so that it is not ahead of the zones.
-                Some(command) = self.commands.recv(), if self.observing.is_empty() => {
-                    self.execute(command);
-                }
-                Some(batch) = self.batches.recv() => {
-                    self.apply(batch);
-                    if Instant::now() >= quiet_at {
-                        self.publish();
-                        quiet_at = Instant::now() + COALESCE_INTERVAL;
-                    }
-                }
-                () = tokio::time::sleep_until(quiet_at), if self.applied => {
-                    self.publish();
-                    quiet_at = Instant::now() + COALESCE_INTERVAL;
-                }
-                () = tokio::time::sleep_until(quiet_at + RECLAIM_DELAY), if self.retired => {
-                    self.builder.reclaim();
-                    self.retired = false;
-                }
-            }
+                            biased;
+                            () = stop.cancelled() => return,
+                            Some(result) = self.observing.join_next() => {
+                                if result.is_err() {
+                                    // An observer has panicked, and would never be current again.
+                                    return;
+                                }
+                                // Frequent changes must not keep the commands waiting.
+                                while let Ok(command) = self.commands.try_recv() {
+                                    self.execute(command);
+                                }
+                                self.notify_observers();
+                            }
+                            // Commands wait for the observers, so a report is ahead of the zones only by the
+            // changes that have arrived meanwhile.
+                            Some(command) = self.commands.recv(), if self.observing.is_empty() => {
+                                self.execute(command);
+                            }
+                            Some(batch) = self.batches.recv(), if has_room => {
+                                self.apply(batch);
+                                if Instant::now() >= quiet_at {
+                                    self.publish();
+                                    quiet_at = Instant::now() + COALESCE_INTERVAL;
+                                }
+                            }
+                            () = tokio::time::sleep_until(quiet_at), if self.applied => {
+                                self.publish();
+                                quiet_at = Instant::now() + COALESCE_INTERVAL;
+                            }
+                            () = tokio::time::sleep_until(quiet_at + RECLAIM_DELAY), if self.retired => {
+                                self.builder.reclaim();
+                                self.retired = false;
+                            }
+                        }
         }
     }
 
@@ -292,8 +297,10 @@ impl TableBuilderTask {
             TableBuilderCommand::Remove(layer, done) => {
                 self.feeds.remove(&layer);
                 self.builder.remove_layer(layer);
+                self.unpublished.push(Box::new(move || {
+                    let _ = done.send(());
+                }));
                 self.publish();
-                let _ = done.send(());
             }
             TableBuilderCommand::Observe(observer, done) => {
                 self.observers.push(observer);
@@ -394,7 +401,7 @@ mod tests {
     use super::*;
     use crate::{RecordRow, RecordSource, RecordTable, SourceRecordsUpdate};
 
-    /// Starts a builder task, and returns its handle, its table and the token that stops it.
+    /// Starts a builder task, and returns its handle, its table and its tasks.
     fn start() -> (TableBuilderHandle, Arc<RecordTable>, Tasks) {
         let table = Arc::new(RecordTable::new());
         let builder = TableBuilder::new(Arc::clone(&table));

@@ -125,8 +125,8 @@ impl BlocklistService {
         active.lists.len()
     }
 
-    /// Explains the effect of the `blocklist` directives on a query, or returns `None` if no rule or
-    /// pause affects it. This reads a list again to find the line, which can take a second.
+    /// Explains the effect of the `blocklist` directives on a query, or returns `None` if no rule
+    /// or pause affects it. This reads a list again to find the line, which can take a second.
     pub async fn explain(&self, query: &BlockExplainQuery) -> Option<BlockExplanation> {
         let policy = self.0.active.load().policies.get(&query.block)?.clone();
         Box::pin(policy.explain(query, &self.0.updates.reads)).await

@@ -1,5 +1,5 @@
-//! Checks that `blocklist` has forwarded queries to filter, and looks for missing files and mistyped
-//! client names.
+//! Checks that `blocklist` has forwarded queries to filter, and looks for missing files and
+//! mistyped client names.
 
 use portolan_clients::{ClientNameRule, ClientPattern};
 use portolan_config::{ConfigWarning, ServerBlock};

@@ -1,9 +1,9 @@
 //! The `dnstap` directive: logging of queries and responses to a collector, in dnstap format.
 //!
-//! A [`DnstapLogger`](logger::DnstapLogger) encodes a query and its response as two Protocol Buffers messages, each in a
-//! Frame Streams frame. One of the [`DnstapOutputs`] buffers the frames, and a task writes them to
-//! its socket or file. Queries never wait for that: frames that do not fit into the buffer are
-//! dropped and counted.
+//! A [`DnstapLogger`](logger::DnstapLogger) encodes a query and its response as two Protocol
+//! Buffers messages, each in a Frame Streams frame. One of the [`DnstapOutputs`] buffers the
+//! frames, and a task writes them to its socket or file. Queries never wait for that: frames that
+//! do not fit into the buffer are dropped and counted.
 
 #![forbid(unsafe_code)]
 

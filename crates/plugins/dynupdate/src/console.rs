@@ -102,7 +102,8 @@ impl ConsolePlugin for DynupdateConsole {
         }
     }
 
-    /// The deletion of a hidden dynamic record does not change the served zone, but only this count.
+    /// The deletion of a hidden dynamic record does not change the served zone, but only this
+    /// count.
     fn records_digest(&self, config: &ActiveConfigSnapshot) -> u64 {
         let mut hasher = DefaultHasher::new();
         for zone in ListedDynamicZone::all(config) {

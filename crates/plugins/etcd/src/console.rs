@@ -52,8 +52,8 @@ impl ConsolePlugin for EtcdConsole {
 }
 
 /// Returns the state of each copy, for the server's status.
-fn items(layout: &ActiveConfigSnapshot) -> Vec<EtcdSourceItem> {
-    let items = statuses(layout).into_iter().map(|status| EtcdSourceItem {
+fn items(config: &ActiveConfigSnapshot) -> Vec<EtcdSourceItem> {
+    let items = statuses(config).into_iter().map(|status| EtcdSourceItem {
         current: status.is_current(),
         name: status.name,
         endpoint: status.endpoint,
@@ -67,8 +67,8 @@ fn items(layout: &ActiveConfigSnapshot) -> Vec<EtcdSourceItem> {
 }
 
 /// Returns a source list entry for each copy. Each valid key counts as a name.
-fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
-    let items = statuses(layout).into_iter().map(|status| RecordSourceItem {
+fn sources(config: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
+    let items = statuses(config).into_iter().map(|status| RecordSourceItem {
         kind: "etcd".to_owned(),
         state: if status.is_current() {
             "connected"
@@ -85,8 +85,8 @@ fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
 }
 
 /// Returns the states of all copies. One that several directives share appears once.
-fn statuses(layout: &ActiveConfigSnapshot) -> Vec<EtcdStatus> {
-    let directives = layout
+fn statuses(config: &ActiveConfigSnapshot) -> Vec<EtcdStatus> {
+    let directives = config
         .blocks
         .iter()
         .flat_map(|block| block.states.get::<RunningEtcd>());

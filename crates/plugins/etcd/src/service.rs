@@ -104,8 +104,8 @@ impl Plugin for EtcdService {
 }
 
 impl EtcdService {
-    /// Starts a directive without waiting for etcd. It uses the copy of a running directive that has
-    /// the same path and connection, if there is one.
+    /// Starts a directive without waiting for etcd. It uses the copy of a running directive that
+    /// has the same path and connection, if there is one.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! The list of the plugins that the program contains. No other crate names them.
+//! The list of the plugins that the program contains. No other crate depends on them.
 //!
 //! The tests of the configuration language are here too, because they cover all directives.
 

@@ -57,13 +57,25 @@ impl ConsolePlugin for PublisherManager {
     }
 
     fn operations(&self) -> Vec<Operation> {
+        let zones = "The published zones and the state of each name";
+        let confirm = "Lets a publisher delete the names that it holds; from the host itself, or \
+                       with the token";
+        let take_over = "Takes over the existing records of a name; from the host itself, or \
+                         with the token";
         vec![
-Operation::list::<PublishedZoneReport>("/publish", "The published zones and the state of each name"),
-Operation::new::<Confirmed>("post", "/publish/confirm", "Lets a publisher delete the names that it holds; from the host itself, or with \
-                 the token").query("name", "The publisher").required(),
-Operation::new::<ListPage<NamePublishExplanation>>("post", "/publish/take-over", "Takes over the existing records of a name; from the host itself, or with the token")
-.query("name", "The name").required().query("publisher", "The publisher; all without it"),
-]
+            Operation::list::<PublishedZoneReport>("/publish", zones),
+            Operation::new::<Confirmed>("post", "/publish/confirm", confirm)
+                .query("name", "The publisher")
+                .required(),
+            Operation::new::<ListPage<NamePublishExplanation>>(
+                "post",
+                "/publish/take-over",
+                take_over,
+            )
+            .query("name", "The name")
+            .required()
+            .query("publisher", "The publisher; all without it"),
+        ]
     }
 
     fn explain<'a>(

@@ -12,8 +12,9 @@
 //! updates whose prerequisites recheck what the plan saw. [`web`] reads and changes zones over
 //! HTTP, at Cloudflare, Gandi and webhooks. [`Publisher`] is the loop that drives them.
 //!
-//! [`setup`] parses the directive into a [`PublisherConfig`], and [`PublisherManager`] runs one loop for each.
-//! `command` is `portolan publish`, and `import` converts the settings of external-dns.
+//! [`setup`] parses the directive into a [`PublisherConfig`], and [`PublisherManager`] runs one
+//! loop for each. `command` is `portolan publish`, and `import` converts the settings of
+//! external-dns.
 
 #![forbid(unsafe_code)]
 

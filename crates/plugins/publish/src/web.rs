@@ -1,7 +1,7 @@
 //! Providers with an HTTP API: Cloudflare, Gandi and external-dns webhooks.
 //!
-//! Each lists [`ProviderRecordMap`] and executes [`RrsetWriteStep`]s; the rest is shared. None of them can
-//! make a write conditional on an ownership record, so listings are checked instead:
+//! Each lists [`ProviderRecordMap`] and executes [`RrsetWriteStep`]s; the rest is shared. None of
+//! them can make a write conditional on an ownership record, so listings are checked instead:
 //!
 //! - a listing that lacks something from the previous one is trusted only if a second listing
 //!   agrees;

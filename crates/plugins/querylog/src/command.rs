@@ -23,7 +23,8 @@ use crate::{HistoryClearReport, LoggedQuery};
 pub(crate) struct QueriesArgs {
     /// Part of the name to search for, or `clear` to remove all entries or those of `--client`
     text: Option<String>,
-    /// Only queries from this client: a name with optional `*`, an address, a range or a MAC address
+    /// Only queries from this client: a name with optional `*`, an address, a range or a MAC
+    /// address
     #[arg(long, value_name = "CLIENT")]
     client: Option<String>,
     /// Only queries with this outcome: local, cached, stale, forwarded, blocked, refused, failed or
@@ -216,8 +217,8 @@ fn print_followed(items: &[LoggedQuery], is_json: bool, has_heading: bool) -> bo
 }
 
 impl QueriesArgs {
-    /// Fetches up to `limit` entries for which `is_wanted` is true, newest first. Stops at the first
-    /// page that has none.
+    /// Fetches up to `limit` entries for which `is_wanted` is true, newest first. Stops at the
+    /// first page that has none.
     fn fetch_entries(
         &self,
         options: &ServerOptions,

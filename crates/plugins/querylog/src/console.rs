@@ -46,7 +46,8 @@ impl ConsolePlugin for QueryHistoryService {
         vec![
             get("/queries", state, async |state, request| {
                 match request.identity.author() {
-                    // Without `querylog` the page only says how to turn it on, which anyone may read.
+                    // Without `querylog` the page only says how to turn it on, which anyone may
+                    // read.
                     _ if !state.service.is_enabled() => state.disabled_queries_page(&request),
                     Some(_) => state.queries_page(&request).await,
                     None => state.console.require_login("/queries", &request),

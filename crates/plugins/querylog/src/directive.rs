@@ -4,7 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_clients::ClientPattern;
-use portolan_config::{ArgumentListKind, Directive, DirectiveEffects, DirectivePlace, ServerBlock};
+use portolan_config::{
+    ArgumentListKind, Directive, DirectiveEffects, DirectivePlace, Env, ServerBlock,
+    ValidatedConfig,
+};
 use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
@@ -127,6 +130,22 @@ impl Directive for QueryLogDirective {
             uses_clients: true,
             uses_state_directory: store.is_none_or(|it| *it == HistoryStorage::StateDirectory),
             ..DirectiveEffects::default()
+        }
+    }
+
+    /// Copies `store` to the directives that omit it, because all blocks share one history.
+    fn complete(config: &mut ValidatedConfig, _: Env<'_>, _: &mut Diagnostics) {
+        let mut all = config
+            .blocks
+            .iter()
+            .flat_map(|block| block.plugins.get::<Self>());
+        let store = all.find_map(|it| it.store.clone());
+        for block in &mut config.blocks {
+            let mut directives = block.plugins.get::<Self>().to_vec();
+            for directive in directives.iter_mut().filter(|it| it.store.is_none()) {
+                directive.value.store.clone_from(&store);
+            }
+            block.value.plugins.add(directives);
         }
     }
 

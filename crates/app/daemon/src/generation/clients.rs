@@ -62,8 +62,8 @@ impl ClientDirectoryPlan {
         }
     }
 
-    /// Applies the plan, and starts the directory's tasks if it is needed. They run until `tasks` are
-    /// cancelled. Call this once the configuration's sources are active.
+    /// Applies the plan, and starts the directory's tasks if it is needed. They run until `tasks`
+    /// are cancelled. Call this once the configuration's sources are active.
     pub(super) fn start(self, services: &SharedServices, tasks: &Tasks) {
         let directory = &services.clients;
         if !self.is_needed {

@@ -75,7 +75,8 @@ pub(crate) struct ListenPlan {
 }
 
 impl PendingConfigGeneration {
-    /// Creates the empty state for a new configuration, whose tasks are cancelled with those of the process.
+    /// Creates the empty state for a new configuration, whose tasks are cancelled with those of the
+    /// process.
     pub(super) fn new(process: &Tasks) -> Self {
         Self {
             retained: StateKeptAcrossReloads::default(),

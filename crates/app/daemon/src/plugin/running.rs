@@ -37,6 +37,7 @@ trait AnyPlugin {
     fn connect(&mut self, block: &mut PluginBlock<'_>, zones: &ActiveZones);
     fn ready(&self, deadlines: LoadDeadlines) -> LocalFuture<'_, anyhow::Result<()>>;
     fn activate(&mut self, tasks: &Tasks);
+    fn drop_previous(&mut self);
     fn discard(&mut self);
     fn shut_down(&self) -> LocalFuture<'_, ()>;
     fn console(&self) -> Option<Arc<dyn ConsolePlugin>>;
@@ -90,6 +91,11 @@ impl RunningPlugins {
         self.0.iter_mut().for_each(|plugin| plugin.activate(tasks));
     }
 
+    /// Drops the plans that have been replaced, once their blocks receive no more queries.
+    pub(crate) fn drop_previous(&mut self) {
+        self.0.iter_mut().for_each(|plugin| plugin.drop_previous());
+    }
+
     /// Drops the plans that have not been activated.
     pub(crate) fn discard(&mut self) {
         self.0.iter_mut().for_each(|plugin| plugin.discard());
@@ -137,6 +143,9 @@ impl<P: Plugin> AnyPlugin for PlannedPlugin<P> {
 
     fn activate(&mut self, tasks: &Tasks) {
         self.plugin.activate(&mut self.plan, tasks);
+    }
+
+    fn drop_previous(&mut self) {
         self.previous = None;
     }
 

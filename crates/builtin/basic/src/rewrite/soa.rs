@@ -1,5 +1,5 @@
-//! The SOA and NS records of a negative answer to a rewritten query. They must belong to a zone that
-//! contains the name (RFC 2308 §2), or resolvers such as BIND reject the answer.
+//! The SOA and NS records of a negative answer to a rewritten query. They must belong to a zone
+//! that contains the name (RFC 2308 §2), or resolvers such as BIND reject the answer.
 
 use portolan_proto::{DecodedReply, Name, ReplyRecord, Rtype, Section};
 

@@ -149,8 +149,8 @@ async fn accept(
     }
 }
 
-/// Receives gossip datagrams, and drops those that the `GossipAdmissionGate` rejects or that do not fit
-/// into the queue.
+/// Receives gossip datagrams, and drops those that the `GossipAdmissionGate` rejects or that do not
+/// fit into the queue.
 async fn receive(
     socket: Arc<UdpSocket>,
     gate: Arc<GossipAdmissionGate>,

@@ -26,13 +26,6 @@ pub struct HostAddressContext {
     pub tasks: Tasks,
 }
 
-impl HostAddressContext {
-    /// Spawns a task that is cancelled when the record source that owns this context stops.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(task);
-    }
-}
-
 /// A directive that needs the host's addresses, as described in logs and problems.
 #[derive(Clone, Copy, Debug)]
 pub struct HostAddressConsumer {
@@ -113,7 +106,7 @@ impl HostAddressConsumer {
         self.follow_with(host, HostAddressReporter::new(always_used), context)
     }
 
-    /// The addresses like [`follow`](Self::follow), sending errors to `report`.
+    /// Tracks the addresses like [`follow`](Self::follow), sending errors to `report`.
     pub fn follow_with(
         self,
         host: &HostAddresses,
@@ -139,7 +132,7 @@ impl HostAddressConsumer {
                 sender.send_replace(now);
             }
         };
-        context.spawn(follow);
+        context.tasks.spawn(follow);
         addresses
     }
 
@@ -171,10 +164,10 @@ impl HostAddressConsumer {
                 }
             }
         };
-        context.spawn(follow);
+        context.tasks.spawn(follow);
     }
 
-    /// The configured and detected addresses, without the public one.
+    /// Tracks the configured and detected addresses, without the public one.
     fn follow_own(
         self,
         host: &HostAddresses,
@@ -195,7 +188,7 @@ impl HostAddressConsumer {
                 sender.send_replace(now);
             }
         };
-        context.spawn(follow);
+        context.tasks.spawn(follow);
         addresses
     }
 

@@ -52,8 +52,8 @@ impl UpstreamFetcher {
         self.stanzas.find(qname, 0)
     }
 
-    /// Iterates over the stanzas that may be asked `question`, in order. It leaves out those that the
-    /// client may not use, and those that do not forward the name because it is special-use.
+    /// Iterates over the stanzas that may be asked `question`, in order. It leaves out those that
+    /// the client may not use, and those that do not forward the name because it is special-use.
     pub(super) fn usable_stanzas(
         &self,
         question: &Question,

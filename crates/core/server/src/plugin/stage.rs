@@ -50,7 +50,8 @@ pub trait QueryStage: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Answers a query or passes it on to the next stage.
+    /// Answers a query or passes it on to the next stage. `portolan explain` calls this too, so it
+    /// must have no side effects.
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult;
 }
 

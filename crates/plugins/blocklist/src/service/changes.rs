@@ -32,8 +32,8 @@ pub enum BlockChangeError {
 
 const MAX_PAUSE: Duration = Duration::from_hours(720);
 
-/// Each method takes the clients that the change is for, or `None` for all, and the change's author.
-/// On success the change is stored and applies to the next query. The caller logs it.
+/// Each method takes the clients that the change is for, or `None` for all, and the change's
+/// author. On success the change is stored and applies to the next query. The caller logs it.
 impl BlocklistService {
     /// Allows or denies a name and its subdomains, replacing any rule for the same name and client.
     ///

@@ -73,7 +73,8 @@ impl BlocklistService {
         Arc::new(policy)
     }
 
-    /// Loads the run-time rules, and waits until `deadline` for the files and stored copies of `plan`.
+    /// Loads the run-time rules, and waits until `deadline` for the files and stored copies of
+    /// `plan`.
     pub async fn wait_until_loaded(&self, plan: &BlocklistPlan, deadline: Instant) {
         if plan.policies.is_empty() {
             return;

@@ -22,7 +22,7 @@ pub struct ProviderApiClient {
     token: Option<ApiToken>,
     /// The timeout for one request and its response.
     timeout: Duration,
-    /// The tasks of the tasks that drive the HTTP connections.
+    /// The tasks that drive the HTTP connections.
     tasks: Tasks,
     /// The TLS configuration, loaded on first use.
     tls: Option<Arc<ClientConfig>>,
