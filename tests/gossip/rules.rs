@@ -1,5 +1,6 @@
 //! Tests of the rules and pauses that the members of a cluster share.
 
+mod firewall;
 mod fixture;
 
 use std::time::Duration;
@@ -64,19 +65,18 @@ fn after_a_partition_both_sides_have_all_rules_and_the_same_winner() -> anyhow::
     let mut site = BlockingCluster::new(cluster)?;
     site.cluster.start()?;
     site.cluster.network()?.split(1)?;
-    // Both changes of the shop get version 2, so the greater member name wins although its change
-    // is the earlier one.
+    // The later change of the shop wins, although it is the first change of its member.
     site.block(2, &format!("deny {GAMES}"))?;
     site.block(2, &format!("allow {SHOP}"))?;
-    site.block(0, &format!("deny {ADS}"))?;
     site.block(0, &format!("deny {SHOP}"))?;
+    site.block(0, &format!("deny {ADS}"))?;
     site.await_problem(0, "member_failed")?;
     site.await_rules(0, &[ADS, SHOP], &[GAMES], TEST_TIMEOUT)?;
     site.await_rules(1, &[GAMES], &[ADS, SHOP], TEST_TIMEOUT)?;
 
     site.cluster.network()?.heal()?;
     for number in site.cluster.all() {
-        site.await_rules(number, &[ADS, GAMES], &[SHOP], TEST_TIMEOUT)?;
+        site.await_rules(number, &[ADS, GAMES, SHOP], &[], TEST_TIMEOUT)?;
     }
     Ok(())
 }

@@ -74,3 +74,36 @@ fn a_server_that_starts_as_root_opens_the_database_as_its_final_user() -> anyhow
     ensure!(fs::read(&path)? == b"damaged");
     Ok(())
 }
+
+#[test]
+fn a_deleted_database_is_noticed_before_a_change_is_confirmed() -> anyhow::Result<()> {
+    let directory = TempDir::new()?;
+    let (path, seed) = (
+        directory.path().join("records.redb"),
+        directory.path().join("seed"),
+    );
+    let properties = format!("{ALLOW_ADMIN}\ndatabase {}", path.display());
+    let start = |properties: &str| {
+        TestServer::launch(
+            portolan().file("keys.conf", &key_file()),
+            &corefile(properties, ""),
+        )
+    };
+    let mut server = start(&properties)?;
+    let add = |name| Update::new(ZONE).add(name, 60, "A", "192.0.2.9");
+    add("one").apply(server.udp())?;
+    fs::remove_file(&path)?;
+    add("two").expect(server.udp(), ResponseCode::ServFail)?;
+    await_raised(&server, "dynupdate_store_failed", "portolan record export")?;
+
+    let socket = format!("portolan/{}", server.ports.dns);
+    fs::write(
+        &seed,
+        run(&["record", "export", ZONE, "--at", &socket], &[])?.stdout,
+    )?;
+    server.end()?;
+    let server = start(&format!("{properties}\nfile {}", seed.display()))?;
+    server
+        .ports
+        .await_address(&format!("one.{ZONE}"), [192, 0, 2, 9])
+}

@@ -3,8 +3,10 @@
 //! Each file has a table `format`, which holds the version of its format under the key `version`.
 
 use std::io;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use redb::{
     Builder, ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableDefinition,
@@ -15,7 +17,12 @@ use crate::FileReplacement;
 
 /// An open database. Other processes cannot open the file meanwhile.
 #[derive(Debug)]
-pub struct Database(redb::Database);
+pub struct Database {
+    inner: redb::Database,
+    path: PathBuf,
+    /// The device and the inode of the open file.
+    file_id: (u64, u64),
+}
 
 /// The description of one kind of database.
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +52,9 @@ pub enum DatabaseError {
     /// The file is locked.
     #[error("another process has opened the file")]
     InUse,
+    /// The path no longer leads to the file that was opened.
+    #[error("the file was deleted or replaced while the server was running")]
+    Detached,
     /// The operating system has reported an error.
     #[error("{0}")]
     Io(String),
@@ -71,7 +81,7 @@ impl Database {
     ///
     /// Fails if the file is unreadable, damaged, in use or of another version.
     pub fn open(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
-        let database = Self(guarded(|| Ok(builder(format).open(path)?))?);
+        let database = Self::new(guarded(|| Ok(builder(format).open(path)?))?, path)?;
         let version = database.read(|transaction| {
             let table = transaction.open_table(FORMAT)?;
             let version = table.get("version")?;
@@ -94,7 +104,7 @@ impl Database {
         &self,
         read: impl FnOnce(&ReadTransaction) -> Result<T, DatabaseError>,
     ) -> Result<T, DatabaseError> {
-        guarded(|| read(&self.0.begin_read()?))
+        guarded(|| read(&self.inner.begin_read()?))
     }
 
     /// Runs `write` in a transaction, and returns once its changes are on the disk.
@@ -107,12 +117,33 @@ impl Database {
         write: impl FnOnce(&WriteTransaction) -> Result<(), DatabaseError>,
     ) -> Result<(), DatabaseError> {
         guarded(|| {
-            let mut transaction = self.0.begin_write()?;
+            let mut transaction = self.inner.begin_write()?;
             // Otherwise, recovery would mistake a damaged last commit for an interrupted write,
             // and silently roll back to the previous commit.
             transaction.set_two_phase_commit(true);
             write(&transaction)?;
             Ok(transaction.commit()?)
+        })?;
+        // The system accepts writes to a deleted file, and drops them when it is closed.
+        match self.is_detached() {
+            true => Err(DatabaseError::Detached),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns whether the file has been deleted or replaced since it was opened.
+    pub fn is_detached(&self) -> bool {
+        match file_id(&self.path) {
+            Ok(id) => id != self.file_id,
+            Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
+        }
+    }
+
+    fn new(inner: redb::Database, path: &Path) -> io::Result<Self> {
+        Ok(Self {
+            inner,
+            path: path.to_owned(),
+            file_id: file_id(path)?,
         })
     }
 
@@ -121,7 +152,7 @@ impl Database {
     fn create(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
         let temporary = path.with_added_extension("new");
         let replacement = FileReplacement::create(temporary.clone(), 0o600)?;
-        let database = Self(builder(format).create(&temporary)?);
+        let database = Self::new(builder(format).create(&temporary)?, &temporary)?;
         database.write(|transaction| {
             transaction
                 .open_table(FORMAT)?
@@ -129,7 +160,10 @@ impl Database {
             (format.create_tables)(transaction)
         })?;
         replacement.commit(path)?;
-        Ok(database)
+        Ok(Self {
+            path: path.to_owned(),
+            ..database
+        })
     }
 }
 
@@ -142,7 +176,7 @@ impl DatabaseError {
 
 impl<E: Into<redb::Error>> From<E> for DatabaseError {
     fn from(error: E) -> Self {
-        use io::ErrorKind::{InvalidData, UnexpectedEof};
+        use ErrorKind::{InvalidData, UnexpectedEof};
         match error.into() {
             redb::Error::DatabaseAlreadyOpen => Self::InUse,
             redb::Error::Io(error) if matches!(error.kind(), InvalidData | UnexpectedEof) => {
@@ -163,6 +197,11 @@ impl<E: Into<redb::Error>> From<E> for DatabaseError {
 fn guarded<T>(work: impl FnOnce() -> Result<T, DatabaseError>) -> Result<T, DatabaseError> {
     catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|_| Err(DatabaseError::damaged("its structure is invalid")))
+}
+
+fn file_id(path: &Path) -> io::Result<(u64, u64)> {
+    path.metadata()
+        .map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
 fn builder(format: &DatabaseFormat) -> Builder {

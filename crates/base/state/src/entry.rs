@@ -21,12 +21,16 @@ pub(crate) const MAX_NAME_BYTES: usize = 256;
 /// The highest logical version. It leaves room to count on without an overflow.
 const MAX_VERSION: u64 = 1 << 62;
 
-/// An entry as it is stored and sent to other members. It contains no time of day, so members
-/// need not agree on one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The maximum length of the history of an entry.
+const MAX_HISTORY: usize = 32;
+
+/// An entry as it is stored and sent to other members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingRecord {
     pub(crate) key: String,
-    /// The logical version, which is higher than all that the writing member had seen.
+    /// The logical version, which is higher than all that the writing member had seen. It is
+    /// at least the time of the change in milliseconds since 1970, so the later of two concurrent
+    /// changes wins if the clocks are right.
     pub(crate) version: u64,
     /// The name of the member that accepted the change.
     pub(crate) member: String,
@@ -40,6 +44,13 @@ pub struct SettingRecord {
     /// The part of the lifetime that was left when this record was written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) remaining_ms: Option<u64>,
+    /// Whether the remaining time relies on the time of day, because it was read from a file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_estimate: bool,
+    /// The checksums of all earlier entries for this key that its writer had seen. It is `None` if
+    /// they are too many, or if a release without histories has written or passed on one of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<Vec<u64>>,
 }
 
 /// An entry in memory.
@@ -50,7 +61,7 @@ pub(crate) struct SettingEntry {
     /// Whether this process accepted the change.
     pub(crate) is_local: bool,
     pub(crate) key_hash: u64,
-    /// A hash of everything in the record except the remaining time.
+    /// A hash of everything in the record except the remaining time and the history.
     pub(crate) checksum: u64,
 }
 
@@ -78,7 +89,14 @@ impl SettingRecord {
 
 impl SettingEntry {
     /// Creates the entry for a valid record that was written at `now`.
-    pub(crate) fn new(record: SettingRecord, is_local: bool, now: Instant) -> Self {
+    pub(crate) fn new(mut record: SettingRecord, is_local: bool, now: Instant) -> Self {
+        if let Some(history) = &mut record.history {
+            history.sort_unstable();
+            history.dedup();
+        }
+        record
+            .history
+            .take_if(|history| history.len() > MAX_HISTORY);
         let remaining = |lifetime: u64| lifetime.min(record.remaining_ms.unwrap_or(0));
         let remaining = record.lifetime_ms.map(remaining);
         Self {
@@ -113,6 +131,56 @@ impl SettingEntry {
         let (ours, theirs) = (&self.record, &other.record);
         (ours.version, &ours.member, self.checksum)
             > (theirs.version, &theirs.member, other.checksum)
+    }
+
+    /// Returns the history of an entry that replaces this one.
+    pub(crate) fn history_of_successor(&self) -> Option<Vec<u64>> {
+        let history = self.record.history.as_deref()?;
+        Some([history, &[self.checksum]].concat())
+    }
+
+    /// Returns the entry that takes the place of this one when `other` arrives for the same key, or
+    /// `None` if this one stays.
+    pub(crate) fn merged_with(&self, other: Self, now: Instant) -> Option<Self> {
+        if other.checksum == self.checksum {
+            // Time that was measured beats an estimate. Of two estimates, the earlier end wins.
+            let is_better = !other.record.is_estimate || other.expires < self.expires;
+            return (self.record.is_estimate && is_better).then_some(other);
+        }
+        let (winner, loser) = match other.supersedes(self) {
+            true => (&other, self),
+            false => (self, &other),
+        };
+        let history = winner.record.history.as_ref();
+        let is_unseen = history.is_some_and(|seen| !seen.contains(&loser.checksum));
+        if is_unseen && loser.is_active(now) && !winner.is_active(now) {
+            // A deletion removes only what its writer had seen. Every member derives the same entry.
+            let histories = winner
+                .history_of_successor()
+                .zip(loser.history_of_successor());
+            let record = SettingRecord {
+                version: (winner.record.version + 1).min(MAX_VERSION),
+                history: histories.map(|(one, other)| [one, other].concat()),
+                ..loser.to_record(now)
+            };
+            return Some(Self::new(record, false, now)).filter(|it| it.supersedes(winner));
+        }
+        if !other.supersedes(self) {
+            return None;
+        }
+        let mut record = other.to_record(now);
+        if is_unseen {
+            record.history = record
+                .history
+                .zip(self.history_of_successor())
+                .map(|(one, other)| [one, other].concat());
+        }
+        Some(Self::new(record, other.is_local, now))
+    }
+
+    /// Returns whether the entry has a value that has not expired.
+    pub(crate) fn is_active(&self, now: Instant) -> bool {
+        self.record.value.is_some() && self.expires.is_none_or(|it| now < it)
     }
 
     /// Returns whether the entry has a value that never expires.

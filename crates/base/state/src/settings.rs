@@ -155,12 +155,9 @@ impl SharedSettings {
     fn tombstone(&self, key: &str, author: &str) -> SettingRecord {
         SettingRecord {
             key: key.to_owned(),
-            version: 0,
             member: String::clone(&self.0.member_name.load()),
             author: truncated(author),
-            value: None,
-            lifetime_ms: None,
-            remaining_ms: None,
+            ..SettingRecord::default()
         }
     }
 

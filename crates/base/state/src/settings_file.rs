@@ -53,6 +53,11 @@ impl SettingsDatabase {
         Ok((Self(database), records))
     }
 
+    /// Returns whether the file has been deleted or replaced since it was opened.
+    pub(crate) fn is_detached(&self) -> bool {
+        self.0.is_detached()
+    }
+
     /// Writes the changes atomically, and returns once they are on the disk. After an error, the
     /// database must be opened again.
     pub(crate) fn commit(
@@ -105,6 +110,7 @@ impl StoredSetting {
         let elapsed = now_ms.checked_sub(self.written_at_ms).unwrap_or(u64::MAX);
         SettingRecord {
             remaining_ms: (self.record.remaining_ms).map(|it| it.saturating_sub(elapsed)),
+            is_estimate: self.record.remaining_ms.is_some(),
             ..self.record
         }
     }
@@ -128,12 +134,12 @@ mod tests {
             member: "nas".to_owned(),
             author: "root".to_owned(),
             value: value.map(str::to_owned),
-            lifetime_ms: None,
-            remaining_ms: None,
+            ..SettingRecord::default()
         };
         let pause = SettingRecord {
             lifetime_ms: Some(300_000),
             remaining_ms: Some(remaining_ms),
+            is_estimate: true,
             ..record("pause", 3, Some(""))
         };
         let rule = record("rule", 1, Some("deny"));

@@ -73,6 +73,16 @@ impl SettingsSnapshot {
         &self.checksums
     }
 
+    /// Returns the checksums as if the entries whose remaining time is an estimate were missing. A
+    /// member that receives them sends its own copies of those entries.
+    pub fn checksums_without_estimates(&self) -> SettingsChecksums {
+        let mut checksums = self.checksums.clone();
+        for entry in self.entries.values().filter(|it| it.record.is_estimate) {
+            checksums.0[bucket(entry)] ^= entry.checksum;
+        }
+        checksums
+    }
+
     /// Returns the changes that this process has accepted after the logical `version`.
     pub fn local_changes_after(&self, version: u64, now: Instant) -> Vec<SettingRecord> {
         self.records(now, |it| it.is_local && it.record.version > version)
@@ -90,6 +100,16 @@ impl SettingsSnapshot {
         selected.map(|it| it.to_record(now)).collect()
     }
 
+    /// Gives a local change its version and its history. `unix_ms` is the time of day.
+    pub(crate) fn stamp(&self, record: SettingRecord, unix_ms: u64) -> SettingRecord {
+        let previous = self.entry(&record.key);
+        SettingRecord {
+            version: unix_ms.max(self.version + 1),
+            history: previous.map_or(Some(Vec::new()), SettingEntry::history_of_successor),
+            ..record
+        }
+    }
+
     pub(crate) fn entry(&self, key: &str) -> Option<&SettingEntry> {
         self.entries.get(key).map(|it| &**it)
     }
@@ -102,12 +122,16 @@ impl SettingsSnapshot {
     pub(crate) fn merge(
         &mut self,
         entries: impl IntoIterator<Item = SettingEntry>,
+        now: Instant,
     ) -> Vec<Arc<str>> {
         let mut changed = Vec::new();
         for entry in entries {
-            self.version = self.version.max(entry.record.version);
-            let known = self.entry(&entry.record.key);
-            if known.is_none_or(|known| entry.supersedes(known)) {
+            let merged = match self.entry(&entry.record.key) {
+                Some(known) => known.merged_with(entry, now),
+                None => Some(entry),
+            };
+            if let Some(entry) = merged {
+                self.version = self.version.max(entry.record.version);
                 let key = Arc::<str>::from(&*entry.record.key);
                 self.remove(&key);
                 self.checksums.0[bucket(&entry)] ^= entry.checksum;
@@ -153,13 +177,16 @@ fn active(entry: &SettingEntry, now: Instant) -> Option<ActiveSetting<'_>> {
         member: &entry.record.member,
         expires: entry.expires,
     };
-    entry.expires.is_none_or(|it| now < it).then_some(setting)
+    entry.is_active(now).then_some(setting)
 }
 
 fn bucket(entry: &SettingEntry) -> usize {
     let [.., lowest] = entry.key_hash.to_be_bytes();
     usize::from(lowest) % BUCKETS
 }
+
+#[cfg(test)]
+mod simulation;
 
 #[cfg(test)]
 mod tests {
@@ -180,8 +207,7 @@ mod tests {
             member: member.to_owned(),
             author: "root".to_owned(),
             value: value.map(str::to_owned),
-            lifetime_ms: None,
-            remaining_ms: None,
+            ..SettingRecord::default()
         }
     }
 
@@ -190,6 +216,7 @@ mod tests {
             records
                 .into_iter()
                 .map(|it| SettingEntry::new(it, false, now)),
+            now,
         );
     }
 
@@ -256,6 +283,34 @@ mod tests {
         assert_eq!(b.next_expiry(start), Some(start + seconds(5_200)));
         assert_eq!(b.get("pause", start + seconds(5_200)), None);
         assert_eq!(a.checksums(), b.checksums());
+    }
+
+    #[test]
+    fn the_end_of_a_stored_pause_is_corrected_by_a_member_that_kept_running() {
+        let pause = |remaining_ms, is_estimate| SettingRecord {
+            lifetime_ms: Some(300_000),
+            remaining_ms: Some(remaining_ms),
+            is_estimate,
+            ..record("pause", 1, "a", Some(""))
+        };
+        // A clock that is behind ends the pause or extends it, and one that is ahead shortens it.
+        for (stored, other, expected) in [
+            (0, pause(200_000, false), 200_000),
+            (290_000, pause(200_000, false), 200_000),
+            (100_000, pause(200_000, true), 100_000),
+            (290_000, pause(200_000, true), 200_000),
+        ] {
+            let start = now();
+            let mut maps = [SettingsSnapshot::default(), SettingsSnapshot::default()];
+            merge(&mut maps[0], vec![pause(stored, true)], start);
+            merge(&mut maps[1], vec![other], start);
+            for (from, to) in [(0, 1), (1, 0)] {
+                let sent = maps[from].differences(&maps[to].checksums_without_estimates(), start);
+                merge(&mut maps[to], sent, start);
+            }
+            let end = Some(start + Duration::from_millis(expected));
+            assert_eq!(maps.map(|it| it.next_expiry(start)), [end, end]);
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Applies changes to the settings in memory and in the database. All functions here block.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -54,10 +56,10 @@ impl SettingsStore {
 
     /// Gives a local change the next version, commits it and then publishes it. Returns whether
     /// the key had a value before. Deleting a key without a value changes nothing.
-    pub(crate) fn change(&mut self, mut record: SettingRecord) -> Result<bool, SettingsError> {
+    pub(crate) fn change(&mut self, record: SettingRecord) -> Result<bool, SettingsError> {
         self.connect()?;
         let (mut next, now) = (self.current(), now());
-        record.version = next.version() + 1;
+        let record = next.stamp(record, wall_clock_ms());
         record.validate()?;
         let had_value = next.get(&record.key, now).is_some();
         if !had_value && record.value.is_none() {
@@ -67,7 +69,7 @@ impl SettingsStore {
             let limit = MAX_SETTINGS;
             return Err(SettingsError::TooMany { limit });
         }
-        let changed = next.merge([SettingEntry::new(record, true, now)]);
+        let changed = next.merge([SettingEntry::new(record, true, now)], now);
         self.write(&next, &changed)?;
         self.published.send_replace(Arc::new(next));
         Ok(had_value)
@@ -75,11 +77,14 @@ impl SettingsStore {
 
     /// Merges the entries of another member, and returns the number of keys that have changed.
     pub(crate) fn merge(&mut self, entries: Vec<SettingEntry>) -> usize {
-        let mut next = self.current();
-        let changed = next.merge(entries);
-        if next.checksums() == self.published.borrow().checksums() {
+        let (mut next, before) = (self.current(), self.current());
+        let mut changed = next.merge(entries, now());
+        // An entry may have been evicted as soon as it was added.
+        changed.retain(|key| before.entry(key).is_some() || next.entry(key).is_some());
+        if changed.is_empty() {
             return 0;
         }
+        self.close_if_detached();
         // The cluster has accepted these changes, so they apply even if this member cannot store
         // them. A failure raises a problem, and after a restart the entries are received again.
         if self.database.is_some() {
@@ -100,11 +105,29 @@ impl SettingsStore {
         SettingsSnapshot::clone(&self.published.borrow())
     }
 
+    /// Closes a database whose file was deleted or replaced. The next write then stores everything
+    /// again, together with the entries of the new file.
+    fn close_if_detached(&mut self) {
+        if self.database.take_if(|it| it.is_detached()).is_some() {
+            (self.is_loaded, self.needs_full_write) = (false, true);
+        }
+    }
+
     /// Opens the database if it is not open. The first success publishes the stored entries.
     fn connect(&mut self) -> Result<(), SettingsError> {
+        self.close_if_detached();
         let (Some(path), None) = (&self.path, &self.database) else {
             return Ok(());
         };
+        if let Some(directory) = path.parent().filter(|it| !it.exists()) {
+            // If this fails, so does the next step, with the same cause.
+            drop(
+                DirBuilder::new()
+                    .recursive(true)
+                    .mode(0o700)
+                    .create(directory),
+            );
+        }
         let opened = SettingsDatabase::open(path, wall_clock_ms());
         let (database, records) = opened.map_err(|error| self.fail(&error))?;
         self.database = Some(database);
@@ -112,7 +135,7 @@ impl SettingsStore {
         if !std::mem::replace(&mut self.is_loaded, true) {
             let (mut next, now) = (self.current(), now());
             let entry = |record| SettingEntry::new(record, false, now);
-            next.merge(records.into_iter().map(entry));
+            next.merge(records.into_iter().map(entry), now);
             self.published.send_replace(Arc::new(next));
         }
         Ok(())
@@ -170,6 +193,7 @@ fn not_stored(path: &Path, error: &DatabaseError) -> Problem {
             "Run the release that wrote the file, or move the file away and restart the server."
         }
         DatabaseError::InUse => "Give each server its own STATE_DIRECTORY.",
+        DatabaseError::Detached => "Repeat the change, which creates the file again.",
         DatabaseError::Io(_) => {
             "Free space on the disk, and check that the server's user may write to the file. The \
              problem clears when the next change has been stored."

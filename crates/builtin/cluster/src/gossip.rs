@@ -8,6 +8,7 @@
 //!   gigabytes reaches memberlist (both crash it).
 //! - [`delegate`] receives memberlist's callbacks. It never waits, because memberlist cancels a
 //!   waiting delegate midway and the event is lost.
+//! - [`delivery`] sends to one member, in [`fragments`] if a firewall blocks TCP.
 //! - [`queue`] holds the messages to gossip.
 //! - [`renewal`] forgets dead members, which memberlist cannot do safely.
 //!
@@ -36,7 +37,11 @@ use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 use transport::GossipTransport;
 
+pub(crate) use self::fragments::FragmentAssembler;
+
 mod delegate;
+mod delivery;
+mod fragments;
 mod gate;
 mod guard;
 mod options;
@@ -63,6 +68,7 @@ pub(crate) struct GossipNode {
     gate: Arc<GossipAdmissionGate>,
     /// The counters of dropped events and rejected members.
     counts: Arc<delegate::GossipDelegateCounters>,
+    tcp: Arc<delivery::TcpReachability>,
     /// Tracks joins that continue after their caller has timed out, and replaced instances.
     tracker: TaskTracker,
 }
@@ -254,6 +260,7 @@ impl GossipNode {
             queue,
             gate,
             counts,
+            tcp: Arc::default(),
             tracker: TaskTracker::new(),
         };
         if encrypted && !gossip.list().encryption_enabled() {
@@ -275,22 +282,6 @@ impl GossipNode {
     /// Gossips a message, which must fit into a datagram. Has no effect without other members.
     pub(crate) fn broadcast(&self, message: Bytes) {
         self.queue.push(message);
-    }
-
-    /// Sends a message to one member, over a connection if `reliable` is set and otherwise as one
-    /// datagram. A connection times out after ten seconds.
-    pub(crate) async fn send(
-        &self,
-        to: SocketAddr,
-        reliable: bool,
-        message: Bytes,
-    ) -> Result<(), SendError> {
-        let sent = if reliable {
-            Box::pin(self.list().send_reliable(&to, message)).await
-        } else {
-            Box::pin(self.list().send(&to, message)).await
-        };
-        sent.map_err(|error| SendError(error.to_string()))
     }
 
     /// Joins the cluster of the member at `to`, so that both learn each other's members. Times out

@@ -354,6 +354,9 @@ mod tests {
             served: true,
             is_ignored: false,
             complete: true,
+            in_sync: true,
+            joined_at: None,
+            heard_at: None,
         }
     }
 

@@ -13,6 +13,10 @@ use crate::start_error::ClusterStartError;
 
 pub(crate) const ALONE: ProblemKind = ProblemKind::critical("alone");
 pub(crate) const MEMBER_FAILED: ProblemKind = ProblemKind::critical("member_failed");
+pub(crate) const OUT_OF_SYNC: ProblemKind = ProblemKind::critical("member_out_of_sync");
+
+pub(crate) const SETTINGS_DIFFER: ProblemKind = ProblemKind::warning("settings_differ");
+
 pub(crate) const MEMBER_REFUSED: ProblemKind = ProblemKind::warning("member_refused");
 pub(crate) const NAME_CLASH: ProblemKind = ProblemKind::warning("name_clash");
 pub(crate) const SEED_UNRESOLVED: ProblemKind = ProblemKind::warning("seed_unresolved");
@@ -123,6 +127,64 @@ pub(crate) fn member_failed(
     problem(MEMBER_FAILED, name, title)
         .with_detail(format!("{cause} {records}"))
         .with_remedy(remedy)
+}
+
+/// The two ends of a connection that does not carry what it should.
+#[derive(Clone, Copy)]
+pub(crate) struct BrokenLink<'a> {
+    /// The name of the other member.
+    pub(crate) member: &'a str,
+    /// The address of the other member.
+    pub(crate) address: SocketAddr,
+    pub(crate) own_port: u16,
+    /// Whether our connections to the member fail. Otherwise its connections to us must.
+    pub(crate) is_outbound: bool,
+}
+
+impl BrokenLink<'_> {
+    fn cause(self) -> String {
+        match self.is_outbound {
+            true => format!("This host cannot connect to {}.", self.address),
+            false => format!(
+                "This host can connect to {}, so the other direction is probably blocked.",
+                self.member
+            ),
+        }
+    }
+
+    fn remedy(self) -> String {
+        let (host, port) = match self.is_outbound {
+            true => (self.member, self.address.port()),
+            false => ("this host", self.own_port),
+        };
+        format!(
+            "On {host}, allow incoming TCP and UDP on port {port}, for example with 'ufw allow {port}'."
+        )
+    }
+}
+
+pub(crate) fn out_of_sync(link: BrokenLink<'_>, is_served: bool) -> Problem {
+    let records = match is_served {
+        true => "Its names are missing or outdated here.",
+        false => "Its names are withdrawn.",
+    };
+    let title = format!(
+        "The changes of the cluster member {} do not arrive.",
+        link.member
+    );
+    problem(OUT_OF_SYNC, link.member, title)
+        .with_detail(format!("{} {records}", link.cause()))
+        .with_remedy(link.remedy())
+}
+
+pub(crate) fn settings_differ(link: BrokenLink<'_>) -> Problem {
+    let title = format!(
+        "Rules and pauses differ from those of the member {}.",
+        link.member
+    );
+    Problem::new(SETTINGS_DIFFER, link.member, title)
+        .with_detail(link.cause())
+        .with_remedy(link.remedy())
 }
 
 pub(crate) fn member_refused(ip: IpAddr, mismatch: PeerMismatch) -> Problem {

@@ -40,6 +40,7 @@ use crate::shared::SharedClusterState;
 use crate::start_error::ClusterStartError;
 use crate::{advertise, gossip, problems, secret};
 
+mod absences;
 mod address_change;
 mod desired;
 mod health;
@@ -60,6 +61,7 @@ pub(crate) struct ClusterTask {
     gossip: Arc<GossipNode>,
     /// Carries rules, pauses and requests between members.
     messaging: MemberMessaging,
+    fragments: gossip::FragmentAssembler,
     /// Events from the membership layer.
     events: mpsc::Receiver<gossip::GossipEvent>,
     /// Our encoded digest of record set versions, for memberlist's push/pull exchanges.
@@ -169,6 +171,7 @@ impl ClusterTask {
             replication: ReplicationState::new(me, rules, rand::random(), now.into_std()),
             lost: None,
             gossip,
+            fragments: gossip::FragmentAssembler::default(),
             events,
             exchange,
             refreshed_at: now,
@@ -279,6 +282,13 @@ impl ClusterTask {
             }
             gossip::GossipEvent::Left(id) => self.replication.left(id, now()),
             gossip::GossipEvent::Message(octets) | gossip::GossipEvent::Exchange(octets) => {
+                let whole = match wire::fragment_fields(&octets) {
+                    Some(fields) => self.fragments.add(fields),
+                    None => Some(octets),
+                };
+                let Some(octets) = whole else {
+                    return;
+                };
                 if let Some(fields) = wire::direct_message_fields(&octets) {
                     return self.messaging.receive(&fields);
                 }
@@ -438,5 +448,6 @@ fn member(view: MemberReplicationStatus) -> MemberStatus {
         records: view.records,
         served: view.served && !view.is_ignored,
         complete: view.complete,
+        behind: !view.in_sync,
     }
 }

@@ -33,6 +33,8 @@ pub struct ProtocolFeatures {
     pub properties: bool,
     /// Support for direct messages, which carry rules, pauses and requests between members.
     pub messages: bool,
+    /// Support for messages that are split into datagrams because TCP does not get through.
+    pub fragments: bool,
 }
 
 /// The metadata octet for [`ProtocolFeatures::standby`].
@@ -56,6 +58,9 @@ const PROPERTIES: u8 = 6;
 /// The metadata octet for [`ProtocolFeatures::messages`].
 const MESSAGES: u8 = 7;
 
+/// The metadata octet for [`ProtocolFeatures::fragments`].
+const FRAGMENTS: u8 = 8;
+
 /// The bit in a source key that marks a source of derived names. Members number their sources from
 /// one, so it is otherwise unused.
 pub const DERIVED_KEY_BIT: u64 = 1 << 40;
@@ -70,6 +75,7 @@ impl ProtocolFeatures {
         checks: true,
         properties: true,
         messages: true,
+        fragments: true,
     };
 
     /// Parses the features from a member's metadata.
@@ -82,6 +88,7 @@ impl ProtocolFeatures {
             checks: metadata.contains(&CHECKS),
             properties: metadata.contains(&PROPERTIES),
             messages: metadata.contains(&MESSAGES),
+            fragments: metadata.contains(&FRAGMENTS),
         }
     }
 
@@ -95,12 +102,13 @@ impl ProtocolFeatures {
             (self.checks, CHECKS),
             (self.properties, PROPERTIES),
             (self.messages, MESSAGES),
+            (self.fragments, FRAGMENTS),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
     }
 
-    /// Returns whether `self` contains all features of `other`.
+    /// Returns whether `self` contains all features of `other`, apart from the choice of transport.
     pub(crate) fn contains(self, other: Self) -> bool {
         (self.standby || !other.standby)
             && (self.derived || !other.derived)
@@ -121,6 +129,7 @@ impl ProtocolFeatures {
             checks: self.checks && other.checks,
             properties: self.properties && other.properties,
             messages: self.messages && other.messages,
+            fragments: self.fragments && other.fragments,
         }
     }
 

@@ -35,6 +35,9 @@ pub struct MemberStatus {
     pub served: bool,
     /// Whether the member has finished the initial sync of its own record sources.
     pub complete: bool,
+    /// Whether the member has announced changes to its names that have not arrived for 15 s.
+    #[serde(default)]
+    pub behind: bool,
 }
 
 /// Maximum length of a member's name in octets.

@@ -27,6 +27,7 @@
 //! Messages about a member that is not online are ignored rather than stored, because its join
 //! event triggers a pull. A member that is gone never returns. If an online member's heartbeat,
 //! which all digests carry, does not advance for 30 s, its records are not served until it does.
+//! The same holds while a newer version has been known for 60 s and no change has arrived.
 //!
 //! **Restarts** are announced by the new process: it sees a member with its own name at its own
 //! address, which no other process can hold, and declares it replaced. Others withdraw the old
@@ -43,7 +44,7 @@ use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
 use self::desired_sets::DesiredRecordsExchange;
-use self::member::RemoteMember;
+use self::member::{MemberPresence, RemoteMember};
 use self::own::LocalRecordSet;
 use self::tombstones::MemberTombstones;
 use self::votes::HealthBallotExchange;
@@ -293,6 +294,9 @@ impl ReplicationState {
             served: true,
             is_ignored: false,
             complete: self.own.is_complete(),
+            in_sync: true,
+            joined_at: None,
+            heard_at: None,
         };
         let others = self
             .members
@@ -307,6 +311,12 @@ impl ReplicationState {
                 served: member.served,
                 is_ignored: serve::is_ignored(member, &self.rules),
                 complete: member.set.is_complete(),
+                in_sync: member.is_in_sync(now),
+                joined_at: match member.presence {
+                    MemberPresence::Online(since) => Some(since),
+                    _ => None,
+                },
+                heard_at: member.heard_at,
             });
         [me].into_iter().chain(others).collect()
     }
@@ -369,6 +379,7 @@ impl ReplicationState {
         if gap > SUSPEND_THRESHOLD {
             for member in self.members.values_mut() {
                 member.last_seen += gap;
+                member.behind_since = member.behind_since.map(|since| since + gap);
                 member.missing_since = None;
             }
         }

@@ -26,9 +26,9 @@ mod read;
 mod write;
 
 pub(crate) use error::WireError;
-pub use read::{direct_message_fields, skip_unknown_kinds};
-pub use write::direct_message;
+pub use read::{direct_message_fields, fragment_fields, skip_unknown_kinds};
 pub(crate) use write::{AntiEntropyDigestBuilder, RecordSetDeltaPacker, snapshot};
+pub use write::{direct_message, fragment};
 
 /// The protocol version. Members with different versions cannot form a cluster.
 pub(crate) const PROTOCOL: u8 = 1;
@@ -276,6 +276,8 @@ mod kind {
     /// A direct message between two members. The `messaging` module defines its fields, and
     /// replication never sees it.
     pub(super) const DIRECT: u8 = 13;
+    /// A part of a message that could not be sent over TCP.
+    pub(super) const FRAGMENT: u8 = 14;
 }
 
 /// The wire codes of the `RecordSetChange` variants.

@@ -51,7 +51,11 @@ fn row(member: &MemberStatus) -> [String; 6] {
     [
         member.name.clone(),
         member.address.clone().unwrap_or_default(),
-        member.state.clone(),
+        if member.behind {
+            "behind".to_owned()
+        } else {
+            member.state.clone()
+        },
         member.records.to_string(),
         if member.served { "yes" } else { "no" }.to_owned(),
         format!("{}.{}", member.epoch, member.version),
@@ -73,6 +77,7 @@ mod tests {
             records,
             served: true,
             complete: true,
+            behind: false,
         }
     }
 

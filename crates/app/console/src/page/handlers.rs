@@ -179,6 +179,7 @@ impl Console {
                     Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
                     None => "unreachable".to_owned(),
                 },
+                _ if member.behind => "out of sync".to_owned(),
                 _ => count(elsewhere.get(&*member.id).copied().unwrap_or(0), "name"),
             };
             members.insert(format!("Member {}", member.name), summary);

@@ -51,5 +51,5 @@ pub(crate) fn is_member_unreachable(handles: &ConsoleHandles, source: &RecordSou
     };
     let members = handles.clusters.members();
     let mut members = members.iter();
-    !members.any(|it| *it.id == **member && matches!(&*it.state, "self" | "alive"))
+    !members.any(|it| *it.id == **member && matches!(&*it.state, "self" | "alive") && !it.behind)
 }

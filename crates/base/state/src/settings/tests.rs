@@ -59,7 +59,7 @@ async fn rules_pauses_and_tombstones_survive_a_restart() {
     let after = settings.snapshot();
     assert_eq!(keys(&settings), ["kept", "pause"]);
     assert_eq!(after.checksums(), before.checksums());
-    assert_eq!(after.version(), 4);
+    assert_eq!(after.version(), before.version());
     assert_eq!(after.get("pause", now() + lifetime), None);
     let file = directory.path().join("settings.redb").metadata().unwrap();
     assert_eq!(file.permissions().mode() & 0o777, 0o600);
@@ -137,4 +137,30 @@ async fn a_full_map_refuses_new_keys_until_one_is_deleted() {
     settings.delete("1", "root").await.unwrap();
     settings.set(rule("new")).await.unwrap();
     assert_eq!(settings.snapshot().local_changes_after(1, now()).len(), 3);
+}
+
+#[tokio::test]
+async fn a_change_stores_everything_again_after_the_file_was_deleted_or_replaced() {
+    for is_replaced in [false, true] {
+        let root = tempfile::tempdir().unwrap();
+        let (directory, backup) = (root.path().join("state"), root.path().join("backup"));
+        open(Some(&backup))
+            .await
+            .set(rule("restored"))
+            .await
+            .unwrap();
+        let settings = open(Some(&directory)).await;
+        settings.set(rule("before")).await.unwrap();
+        fs::remove_dir_all(&directory).unwrap();
+        if is_replaced {
+            fs::rename(&backup, &directory).unwrap();
+        }
+        settings.set(rule("after")).await.unwrap();
+        drop(settings);
+        let expected = ["after", "before", "restored"];
+        assert_eq!(
+            keys(&open(Some(&directory)).await),
+            expected[..2 + usize::from(is_replaced)]
+        );
+    }
 }

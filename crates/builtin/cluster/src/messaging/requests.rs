@@ -127,7 +127,7 @@ impl MemberRequestRouter {
     pub(super) fn forget_departed(&self, roster: &MemberRoster) {
         self.seen
             .lock()
-            .retain(|id, _| roster.live.contains_key(id) || roster.failed.contains(id));
+            .retain(|id, _| roster.live.contains_key(id) || roster.absent.contains(id));
     }
 
     /// Records a request's number, and returns whether it is new. Encryption does not keep a
@@ -173,7 +173,7 @@ impl MemberTransport for MemberRequestRouter {
 impl OutgoingMemberRequest {
     async fn send_to_all(self: Arc<Self>) -> MemberReplies {
         let mut tasks = JoinSet::new();
-        for id in self.roster.live.keys().chain(&self.roster.failed) {
+        for id in self.roster.live.keys().chain(&self.roster.absent) {
             let (request, id) = (Arc::clone(&self), id.clone());
             tasks.spawn(async move { (identity(&id), request.send_to(id).await) });
         }

@@ -19,8 +19,8 @@ pub(crate) struct MemberRoster {
     /// Whether messages are encrypted and authenticated.
     pub(crate) has_secret: bool,
     pub(crate) live: BTreeMap<MemberId, RosterMember>,
-    /// The members that have failed and have not returned.
-    pub(crate) failed: Vec<MemberId>,
+    /// The members that have failed or left, and have not returned.
+    pub(crate) absent: Vec<MemberId>,
 }
 
 /// A live member.
@@ -39,7 +39,7 @@ impl MemberRoster {
             gossip: Arc::clone(gossip),
             has_secret,
             live: BTreeMap::new(),
-            failed: Vec::new(),
+            absent: Vec::new(),
         }
     }
 

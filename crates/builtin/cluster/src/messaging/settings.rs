@@ -11,15 +11,17 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use portolan_problems::ProblemReporter;
 use portolan_replication::MemberId;
 use portolan_runtime::clock::now;
-use portolan_state::{SettingRecord, SharedSettings};
+use portolan_state::{SettingRecord, SettingsChecksums, SharedSettings};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::frame::{ChecksumAnnouncement, DirectMessageContent};
 use super::roster::MemberRoster;
+use crate::problems;
 use crate::problems::PLUGIN;
 
 /// The tasks that share the settings. Each other member has its own, so that a frozen member
@@ -43,6 +45,10 @@ struct SettingsSender {
     member: MemberId,
     settings: SharedSettings,
     roster: Arc<ArcSwap<MemberRoster>>,
+    /// The number of the member's announcements that have differed in a row, and the time of the
+    /// first one.
+    difference: Option<(u32, Instant)>,
+    reporter: ProblemReporter,
 }
 
 struct ReceivedSettingsBatch {
@@ -52,6 +58,14 @@ struct ReceivedSettingsBatch {
 
 /// The average time between two announcements of a member. They go to each other member in turn.
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The number of announcements to a new member that ask for the remaining time of stored pauses.
+/// The first ones may arrive before that member knows us.
+const RETIMING_ANNOUNCEMENTS: u32 = 5;
+
+/// The number of differing announcements in a row, and the time that they must span, before the
+/// difference is reported. The number exceeds [`RETIMING_ANNOUNCEMENTS`].
+const LASTING_DIFFERENCE: (u32, Duration) = (8, Duration::from_secs(15));
 
 /// The maximum size in bytes of the entries in one message.
 const MAX_BATCH_BYTES: usize = 256 << 10;
@@ -84,6 +98,8 @@ impl SettingsExchange {
                     member: id.clone(),
                     settings: self.settings.clone(),
                     roster: Arc::clone(&self.roster),
+                    difference: None,
+                    reporter: ProblemReporter::new(),
                 };
                 SettingsSenderHandle {
                     announcements,
@@ -108,11 +124,11 @@ impl SettingsExchange {
 }
 
 impl SettingsSender {
-    async fn run(self, mut announcements: mpsc::Receiver<ChecksumAnnouncement>) {
+    async fn run(mut self, mut announcements: mpsc::Receiver<ChecksumAnnouncement>) {
         let mut snapshots = self.settings.subscribe();
         // The first announcement finds the changes up to this version.
         let mut sent_version = snapshots.borrow_and_update().version();
-        let mut next_announcement = Instant::now();
+        let (mut next_announcement, mut announced) = (Instant::now(), 0_u32);
         loop {
             tokio::select! {
                 Ok(()) = snapshots.changed() => {
@@ -121,9 +137,18 @@ impl SettingsSender {
                     sent_version = snapshot.version();
                     self.send_records(changes).await;
                 }
-                Some(announcement) = announcements.recv() => self.repair(&announcement).await,
+                Some(announcement) = announcements.recv() => {
+                    self.report_difference(&announcement);
+                    self.repair(&announcement).await;
+                }
                 () = tokio::time::sleep_until(next_announcement) => {
-                    self.announce(false).await;
+                    let snapshot = self.settings.snapshot();
+                    let checksums = match announced < RETIMING_ANNOUNCEMENTS {
+                        true => snapshot.checksums_without_estimates(),
+                        false => snapshot.checksums().clone(),
+                    };
+                    announced = announced.saturating_add(1);
+                    self.announce(checksums, false).await;
                     let members = u32::try_from(self.roster.load().live.len()).unwrap_or(1);
                     next_announcement = Instant::now() + ANNOUNCEMENT_INTERVAL * members.max(1);
                 }
@@ -138,15 +163,36 @@ impl SettingsSender {
             return;
         }
         if !theirs.is_reply {
-            self.announce(true).await;
+            self.announce(snapshot.checksums().clone(), true).await;
         }
         let records = snapshot.differences(&theirs.checksums, now());
         self.send_records(records).await;
     }
 
-    async fn announce(&self, is_reply: bool) {
+    /// Raises a problem while the repairs have no effect.
+    fn report_difference(&mut self, theirs: &ChecksumAnnouncement) {
+        if *self.settings.snapshot().checksums() == theirs.checksums {
+            self.difference = None;
+        } else if !theirs.is_reply {
+            let (count, _) = self.difference.get_or_insert_with(|| (0, Instant::now()));
+            *count = count.saturating_add(1);
+        }
+        let (min_count, min_time) = LASTING_DIFFERENCE;
+        let lasts = self
+            .difference
+            .is_some_and(|(count, since)| count >= min_count && since.elapsed() >= min_time);
+        let roster = self.roster.load();
+        let address = roster.address_of(&self.member).ok().filter(|_| lasts);
+        let link = address.map(|address| roster.gossip.broken_link(self.member.name(), address));
+        self.reporter.replace(
+            problems::SETTINGS_DIFFER,
+            link.map(problems::settings_differ),
+        );
+    }
+
+    async fn announce(&self, checksums: SettingsChecksums, is_reply: bool) {
         let announcement = ChecksumAnnouncement {
-            checksums: self.settings.snapshot().checksums().clone(),
+            checksums,
             is_reply,
         };
         let content = DirectMessageContent::Checksums(Box::new(announcement));

@@ -269,7 +269,7 @@ async fn a_member_of_an_earlier_release_is_named_and_is_sent_nothing() {
         supports_messages: false,
     };
     roster.live.insert(MemberId::new("old", 1), old);
-    roster.failed.push(MemberId::new("powered-off", 1));
+    roster.absent.push(MemberId::new("powered-off", 1));
     a.messaging.lock().update(roster);
 
     a.set("rule").await;

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Instant;
 
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_replication::{
-    MAX_MEMBERS, MISSING_GRACE, MemberId, MemberReplicationStatus, RecordRejectionCounts,
-    ReplicationNotice, ReplicationState, TOO_MANY_RECORDS,
+    MemberId, MemberReplicationStatus, RecordRejectionCounts, ReplicationNotice, ReplicationState,
+    TOO_MANY_RECORDS,
 };
 
+use super::absences::{KnownMember, MemberAbsences, is_live};
 use super::{ClusterTask, now};
 use crate::advertise;
 use crate::config::SeedAddress;
@@ -24,9 +24,7 @@ use crate::seeds::SeedLookup;
 #[derive(Debug, Default)]
 pub(super) struct ClusterHealth {
     pub(super) reporter: ProblemReporter,
-    /// Failed members, with their address and the time of the failure. Replication forgets them
-    /// after a minute, but their names are still missing.
-    failed: BTreeMap<MemberId, (SocketAddr, Instant)>,
+    pub(super) absences: MemberAbsences,
     /// Members whose record sets exceed the limit, with the number of their records.
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
@@ -70,7 +68,7 @@ impl ClusterTask {
                     limit,
                     source,
                 } => health.report_unshared(*unshared, *shared, *limit, source.as_deref()),
-                ReplicationNotice::Left(id) => drop(health.failed.remove(id)),
+                ReplicationNotice::Left(id) => health.absences.on_leave(id),
                 ReplicationNotice::Refused {
                     member,
                     records,
@@ -86,13 +84,15 @@ impl ClusterTask {
 
     /// Raises and clears the problems that concern other members and seeds.
     pub(super) fn report_membership(&mut self, views: &[MemberReplicationStatus]) {
-        self.health.track_failures(views, now());
+        self.health.absences.update(views, now());
         for view in views.iter().filter(|view| is_live(view)) {
             self.join_errors
                 .retain(|address| Some(*address) != view.address);
         }
         let seeds = self.seeds.lookups();
-        let is_alone = self.start.is_over && views.len() == 1 && self.health.failed.is_empty();
+        let is_alone = self.start.is_over
+            && views.len() == 1
+            && self.health.absences.failed().next().is_none();
         let mismatches = self.mismatches(&seeds, is_alone);
         let reporter = &self.health.reporter;
         let alone = is_alone.then(|| self.isolation(&seeds, &mismatches));
@@ -106,8 +106,18 @@ impl ClusterTask {
         let unreachable = seeds.iter().filter(|_| !is_alone);
         let unreachable = unreachable.filter_map(|it| self.unreachable(it, &mismatches));
         reporter.replace(problems::SEED_UNREACHABLE, unreachable);
+        self.report_out_of_sync(views);
         self.report_clashes();
         self.report_exposure();
+    }
+
+    fn report_out_of_sync(&self, views: &[MemberReplicationStatus]) {
+        let behind = views.iter().filter(|view| is_live(view) && !view.in_sync);
+        let behind = behind.filter_map(|view| {
+            let link = self.gossip.broken_link(view.id.name(), view.address?);
+            Some(problems::out_of_sync(link, view.served))
+        });
+        self.health.reporter.replace(problems::OUT_OF_SYNC, behind);
     }
 
     /// Raises and clears the problems that concern members' records. This can read whole record
@@ -135,7 +145,11 @@ impl ClusterTask {
     /// A different label or an excluded network is the normal way for separate clusters to share a
     /// network, so those are reported only for a peer that is expected to be a member.
     fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerConfigMismatches {
-        let failed = self.health.failed.values().map(|(address, _)| address);
+        let failed = self
+            .health
+            .absences
+            .failed()
+            .map(|(_, member)| &member.address);
         let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
         let is_expected = |ip| expected.clone().any(|address| address.ip() == ip);
         let mut all = PeerConfigMismatches::new();
@@ -196,7 +210,7 @@ impl ClusterTask {
     }
 
     /// Returns an address of a seed and its error, if none of its addresses can be joined.
-    fn join_error(&self, seed: &SeedLookup) -> Option<(SocketAddr, &JoinError)> {
+    pub(super) fn join_error(&self, seed: &SeedLookup) -> Option<(SocketAddr, &JoinError)> {
         let errors = seed.addresses.iter();
         let errors = errors.map(|address| Some((*address, self.join_errors.failure(address)?)));
         errors.collect::<Option<Vec<_>>>()?.first().copied()
@@ -205,9 +219,9 @@ impl ClusterTask {
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
     fn unreachable(&self, seed: &SeedLookup, mismatches: &PeerConfigMismatches) -> Option<Problem> {
         let (address, error) = self.join_error(seed)?;
-        let mut failed = self.health.failed.values();
+        let mut failed = self.health.absences.failed();
         let is_covered = mismatches.contains_key(&address.ip())
-            || failed.any(|(failed, _)| seed.addresses.contains(failed));
+            || failed.any(|(_, member)| seed.addresses.contains(&member.address));
         (!is_covered).then(|| problems::seed_unreachable(&seed.seed, address, &error.to_string()))
     }
 
@@ -274,39 +288,18 @@ impl ClusterTask {
 }
 
 impl ClusterHealth {
-    /// Returns the members that have failed and have not returned.
-    pub(super) fn failed_members(&self) -> impl Iterator<Item = &MemberId> {
-        self.failed.keys()
-    }
-
-    /// Remembers failed members until they are back, possibly as a new process, or for an hour.
-    fn track_failures(&mut self, views: &[MemberReplicationStatus], now: Instant) {
-        let is_failed = |view: &MemberReplicationStatus| matches!(view.state, "failed" | "silent");
-        for view in views.iter().filter(|view| is_failed(view)) {
-            if let Some(address) = view.address.filter(|_| self.failed.len() < MAX_MEMBERS) {
-                self.failed.entry(view.id.clone()).or_insert((address, now));
-            }
-        }
-        self.failed.retain(|id, (address, since)| {
-            let mut live = views.iter().filter(|view| is_live(view));
-            let is_back = live.any(|it| it.id.name() == id.name() || it.address == Some(*address));
-            let is_listed = views.iter().any(|view| view.id == *id);
-            !is_back && (is_listed || now < *since + MISSING_GRACE)
-        });
-    }
-
     fn report_failures(
         &self,
         views: &[MemberReplicationStatus],
         mismatches: &PeerConfigMismatches,
     ) {
         // A host whose server keeps crashing has one entry for each process.
-        let mut latest: Vec<_> = self.failed.iter().collect();
-        latest.sort_by_key(|(_, (_, since))| *since);
+        let mut latest: Vec<_> = self.absences.failed().collect();
+        latest.sort_by_key(|(_, member)| member.since);
         let latest: BTreeMap<_, _> = latest.into_iter().map(|it| (it.0.name(), it)).collect();
         self.reporter
             .retain(problems::MEMBER_FAILED, |name| latest.contains_key(name));
-        for (member, (id, (address, _))) in latest {
+        for (member, (id, KnownMember { address, .. })) in latest {
             let is_served = views.iter().any(|view| view.id == *id && view.served);
             let mismatch = mismatches.get(&address.ip()).copied();
             let problem = problems::member_failed(member, *address, is_served, mismatch);
@@ -421,13 +414,11 @@ impl ClusterHealth {
     }
 }
 
-fn is_live(view: &MemberReplicationStatus) -> bool {
-    matches!(view.state, "self" | "alive")
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
+
+    use portolan_replication::MISSING_GRACE;
 
     use super::*;
 
@@ -442,6 +433,9 @@ mod tests {
             served: false,
             is_ignored: false,
             complete: true,
+            in_sync: true,
+            joined_at: None,
+            heard_at: None,
         }
     }
 
@@ -450,7 +444,7 @@ mod tests {
         views: &[MemberReplicationStatus],
         now: Instant,
     ) -> usize {
-        health.track_failures(views, now);
+        health.absences.update(views, now);
         health.report_failures(views, &PeerConfigMismatches::new());
         health.reporter.active().len()
     }
@@ -468,6 +462,28 @@ mod tests {
             1
         );
         assert_eq!(reported(&mut health, &[], start + MISSING_GRACE), 0);
+    }
+
+    #[test]
+    fn a_namesake_that_ran_at_the_same_time_does_not_end_a_failure() {
+        let (start, second) = (now(), Duration::from_secs(1));
+        for (joined_at, left) in [(start, 1), (start + 2 * second, 0)] {
+            let (mut failed, mut namesake) = (view("b", 1, 2, "failed"), view("b", 2, 3, "alive"));
+            (failed.heard_at, namesake.joined_at) = (Some(start + second), Some(joined_at));
+            let mut health = ClusterHealth::default();
+            assert_eq!(reported(&mut health, &[failed, namesake], start), left);
+        }
+    }
+
+    #[test]
+    fn a_member_that_has_left_is_absent_but_no_problem() {
+        let mut health = ClusterHealth::default();
+        assert_eq!(reported(&mut health, &[view("b", 1, 2, "alive")], now()), 0);
+        assert_eq!(health.absences.all().count(), 0);
+        assert_eq!(reported(&mut health, &[], now()), 0);
+        assert_eq!(health.absences.all().count(), 1);
+        reported(&mut health, &[view("b", 2, 2, "alive")], now());
+        assert_eq!(health.absences.all().count(), 0);
     }
 
     #[test]

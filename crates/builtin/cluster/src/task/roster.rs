@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_replication::MemberReplicationStatus;
+use portolan_replication::{MemberId, MemberReplicationStatus};
 
 use super::ClusterTask;
 use crate::messaging::{MemberRoster, RosterMember};
@@ -22,10 +22,27 @@ impl ClusterTask {
             }
         }
         // A host whose server keeps crashing has failed under several IDs, but is named once.
-        let failed = self.health.failed_members();
-        let failed = failed.filter(|id| !roster.live.contains_key(id));
-        let failed: BTreeMap<_, _> = failed.map(|id| (id.name(), id)).collect();
-        roster.failed = failed.into_values().cloned().collect();
+        let absences = &self.health.absences;
+        let absent = absences
+            .all()
+            .map(|(id, _)| id)
+            .filter(|id| !roster.live.contains_key(id));
+        let absent: BTreeMap<_, _> = absent.map(|id| (id.name(), id)).collect();
+        roster.absent = absent.into_values().cloned().collect();
+        // A seed that cannot be joined is a member too, whose name is not known yet.
+        for seed in self
+            .seeds
+            .lookups()
+            .iter()
+            .filter(|seed| self.join_error(seed).is_some())
+        {
+            if !absences
+                .all()
+                .any(|(_, member)| seed.addresses.contains(&member.address))
+            {
+                roster.absent.push(MemberId::new(&seed.seed.host, 0));
+            }
+        }
         self.messaging.update(roster);
     }
 }

@@ -12,6 +12,13 @@ use crate::wire::RecordSetVersion;
 /// The time without a new heartbeat after which a member's records are not served.
 const LEASE: Duration = Duration::from_secs(30);
 
+/// The time for which our copy of a record set may stay behind without any progress before the
+/// member counts as out of sync.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The time without progress after which the outdated copy is no longer served.
+const OUTDATED_LEASE: Duration = Duration::from_secs(60);
+
 /// The time for which a failed member's record set is kept in case it returns.
 const FAILED_RETENTION: Duration = Duration::from_secs(60);
 
@@ -31,6 +38,10 @@ pub(super) struct RemoteMember {
     pub(super) beat: u64,
     /// The time at which `beat` last advanced.
     pub(super) last_seen: Instant,
+    /// The time of the last digest or request that the member itself has sent.
+    pub(super) heard_at: Option<Instant>,
+    /// The time since which a newer version of the set is known, and no change has arrived.
+    pub(super) behind_since: Option<Instant>,
     pub(super) set: RemoteRecordSet,
     /// Whether the member's records are in the table.
     pub(super) served: bool,
@@ -109,6 +120,8 @@ impl RemoteMember {
             missing_since: None,
             beat: 0,
             last_seen: now,
+            heard_at: None,
+            behind_since: None,
             set: RemoteRecordSet::default(),
             served: false,
             pending_pull: None,
@@ -127,10 +140,22 @@ impl RemoteMember {
         self.is_online() && now.saturating_duration_since(self.last_seen) > LEASE
     }
 
+    /// Returns whether the member's changes arrive, or it has none.
+    pub(super) fn is_in_sync(&self, now: Instant) -> bool {
+        !self.is_behind_for(SYNC_TIMEOUT, now)
+    }
+
+    fn is_behind_for(&self, time: Duration, now: Instant) -> bool {
+        self.behind_since
+            .is_some_and(|since| now.saturating_duration_since(since) > time)
+    }
+
     /// Returns whether the member's records should be served.
     pub(super) fn should_serve(&self, now: Instant) -> bool {
         match self.presence {
-            MemberPresence::Online(_) => !self.is_silent(now),
+            MemberPresence::Online(_) => {
+                !self.is_silent(now) && !self.is_behind_for(OUTDATED_LEASE, now)
+            }
             MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until) => now < until,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portolan_table::RecordRow;
@@ -141,6 +141,8 @@ pub enum RecordWithdrawalReason {
     Replaced,
     /// The member's heartbeat has not advanced for too long.
     Silent,
+    /// The member's changes have not arrived for too long.
+    Outdated,
 }
 
 /// A snapshot of one member's replication status, for status output.
@@ -164,6 +166,13 @@ pub struct MemberReplicationStatus {
     pub is_ignored: bool,
     /// Whether the member has finished the initial sync of its own record sources.
     pub complete: bool,
+    /// Whether the member's changes arrive.
+    pub in_sync: bool,
+    /// The time since which the member has been online, or `None` for this member and for one that
+    /// is not online.
+    pub joined_at: Option<Instant>,
+    /// The last time at which the member's process was certainly running.
+    pub heard_at: Option<Instant>,
 }
 
 impl RecordWithdrawalReason {
@@ -174,6 +183,7 @@ impl RecordWithdrawalReason {
             Self::Failed => "failed",
             Self::Replaced => "replaced",
             Self::Silent => "silent",
+            Self::Outdated => "outdated",
         }
     }
 }

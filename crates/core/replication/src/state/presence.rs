@@ -159,6 +159,7 @@ impl ReplicationState {
         let until = now.checked_add(hold).unwrap_or(now);
         member.presence = MemberPresence::Failed { since: now, until };
         member.missing_since = None;
+        member.behind_since = None;
         member.pending_pull = None;
         member.set.drop_held();
         actions.notices.push(ReplicationNotice::Failed(id.clone()));

@@ -191,6 +191,13 @@ impl ReplicationState {
                 continue;
             }
             member.on_heartbeat(entry.beat, now);
+            if entry.owner == from {
+                member.heard_at = Some(now);
+                // The owner knows best, whatever version a third member has reported.
+                member
+                    .behind_since
+                    .take_if(|_| entry.stamp <= member.set.stamp());
+            }
             serve::reconcile(&entry.owner, member, &self.rules, now, actions);
             let at = member.set.stamp();
             if entry.stamp < at {
@@ -249,7 +256,9 @@ impl ReplicationState {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
+        member.behind_since = None;
         serve::emit_changed(id, member, changed, &self.rules, actions);
+        serve::reconcile(id, member, &self.rules, now, actions);
         let stamp = member.set.stamp();
         if let Some(want) = member.pending_pull.take_if(|want| want.target <= stamp) {
             actions.notices.push(ReplicationNotice::Converged {

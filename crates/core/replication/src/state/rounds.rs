@@ -116,6 +116,7 @@ impl ReplicationState {
         if target <= member.set.stamp() || member.refused_until.is_some_and(|until| now < until) {
             return false;
         }
+        member.behind_since.get_or_insert(now);
         let Some(pending) = &mut member.pending_pull else {
             member.pending_pull = Some(PendingRecordPull {
                 target,
@@ -208,6 +209,7 @@ impl ReplicationState {
     ) {
         if let Some(member) = self.members.get_mut(&id) {
             member.pending_pull = None;
+            member.behind_since = None;
             member.set.drop_held();
             member.refused_until = Some(now + OVERSIZED_BACKOFF);
         }
@@ -250,6 +252,9 @@ impl ReplicationState {
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
+        if let Some(sender) = self.members.get_mut(&pull.from) {
+            sender.heard_at = Some(now);
+        }
         if pull.owner == self.me {
             self.check_own_version(pull.have, now, actions);
         }

@@ -105,7 +105,8 @@ pub(super) fn reconcile(
         }
     } else {
         let why = match member.presence {
-            MemberPresence::Online(_) => RecordWithdrawalReason::Silent,
+            MemberPresence::Online(_) if member.is_silent(now) => RecordWithdrawalReason::Silent,
+            MemberPresence::Online(_) => RecordWithdrawalReason::Outdated,
             MemberPresence::Failed { .. } => RecordWithdrawalReason::Failed,
             MemberPresence::Leaving(_) => RecordWithdrawalReason::Left,
         };

@@ -89,8 +89,17 @@ impl ClusterMessage {
 
 /// Returns the fields of a direct message between two members, or `None` for any other message.
 pub fn direct_message_fields(octets: &Bytes) -> Option<Bytes> {
+    fields_of_kind(kind::DIRECT, octets)
+}
+
+/// Returns the fields of a part of a longer message, or `None` for any other message.
+pub fn fragment_fields(octets: &Bytes) -> Option<Bytes> {
+    fields_of_kind(kind::FRAGMENT, octets)
+}
+
+fn fields_of_kind(kind: u8, octets: &Bytes) -> Option<Bytes> {
     let mut reader = WireReader {
-        rest: octets.strip_prefix(&[PROTOCOL, kind::DIRECT])?,
+        rest: octets.strip_prefix(&[PROTOCOL, kind])?,
         rows_left: 0,
     };
     let length = reader.count(1, usize::MAX).ok()?;

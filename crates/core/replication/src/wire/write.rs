@@ -315,6 +315,11 @@ pub fn direct_message(fields: &[u8]) -> Bytes {
     with_length(kind::DIRECT, fields).into()
 }
 
+/// Encodes a part of a longer message.
+pub fn fragment(fields: &[u8]) -> Bytes {
+    with_length(kind::FRAGMENT, fields).into()
+}
+
 /// Encodes a message of a kind whose fields are prefixed with their length.
 fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
     let mut out = start(kind);

@@ -187,6 +187,9 @@ impl DatabaseFile {
         let mut slot = self.database.lock();
         let database = match slot.take() {
             Some(database) => database,
+            None if matches!(self.path.try_exists(), Ok(false)) => {
+                return Err(failed(DatabaseError::Detached));
+            }
             None => RecordDatabase::open(&self.path).map_err(failed)?,
         };
         let result = work(&database).map_err(failed)?;
@@ -204,6 +207,10 @@ fn store_error(verb: &str, path: &Path, error: &DatabaseError) -> StoreError {
             "Run the release that wrote the file, or a later one."
         }
         DatabaseError::InUse => "Stop the other process, or give each server its own database.",
+        DatabaseError::Detached => {
+            "Put the file back. Otherwise save the records with 'portolan record export ZONE', name \
+             that file in the 'file' property of dynupdate, and restart the server."
+        }
         DatabaseError::Io(_) => {
             "Check that the disk has free space, that the directory exists, and that the server's \
              user may write to it and to the file."

@@ -17,6 +17,7 @@ const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     checks: false,
     properties: false,
     messages: false,
+    fragments: false,
 };
 
 #[test]

@@ -335,3 +335,31 @@ fn pull_responses_are_rate_limited_per_member() {
     });
     assert_eq!(fixture.receive(&pull).sends.len(), 1);
 }
+
+#[test]
+fn a_member_whose_changes_do_not_arrive_is_out_of_sync_and_then_not_served() {
+    let mut fixture = ReplicationFixture::new();
+    let a = fixture.with_a();
+    let is_in_sync = |it: &ReplicationFixture| it.replication.views(it.now)[1].in_sync;
+    for second in 1..=62 {
+        fixture.receive(&digest(&a, &a, 5, second));
+        fixture.advance(1_000);
+        assert_eq!(is_in_sync(&fixture), second <= 15, "{second}");
+        assert_eq!(fixture.served().is_empty(), second > 60, "{second}");
+    }
+    fixture.receive(&snapshot(&a, 1, 5, &[9]));
+    assert!(is_in_sync(&fixture));
+    assert_eq!(fixture.served(), ["a/9"]);
+}
+
+#[test]
+fn a_version_that_the_owner_denies_does_not_put_it_out_of_sync() {
+    let mut fixture = ReplicationFixture::new();
+    let a = fixture.with_a();
+    fixture.receive(&digest(&id("b", 1), &a, 5, 1));
+    for second in 2..20 {
+        fixture.receive(&digest(&a, &a, 1, second));
+        fixture.advance(1_000);
+    }
+    assert!(fixture.replication.views(fixture.now)[1].in_sync);
+}

@@ -1,0 +1,123 @@
+//! Sends a message to one member: as a datagram, over TCP, or in fragments if TCP fails.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use portolan_replication::MAX_MEMBERS;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::{GossipNode, SendError, fragments};
+use crate::problems::BrokenLink;
+
+/// The time after which a message that is still on its way over TCP is also sent in fragments.
+const TCP_PATIENCE: Duration = Duration::from_millis(500);
+
+/// The maximum number of TCP transfers that nobody waits for.
+const MAX_BACKGROUND_TRANSFERS: usize = 64;
+
+/// The number of fragments after which the sender pauses, so that the receiver's buffer has room.
+const FRAGMENT_BURST: usize = 16;
+
+const FRAGMENT_PAUSE: Duration = Duration::from_millis(2);
+
+/// What is known about the TCP connections to other members.
+#[derive(Debug)]
+pub(super) struct TcpReachability {
+    /// The addresses to which the last transfer has failed or was slow.
+    blocked: Mutex<BTreeSet<SocketAddr>>,
+    transfers: Arc<Semaphore>,
+}
+
+impl Default for TcpReachability {
+    fn default() -> Self {
+        let transfers = Arc::new(Semaphore::new(MAX_BACKGROUND_TRANSFERS));
+        Self {
+            blocked: Mutex::default(),
+            transfers,
+        }
+    }
+}
+
+impl GossipNode {
+    /// Sends a message to one member, over a connection if `reliable` is set and otherwise as one
+    /// datagram. A connection times out after ten seconds. A reliable message may arrive twice.
+    pub(crate) async fn send(
+        &self,
+        to: SocketAddr,
+        reliable: bool,
+        message: Bytes,
+    ) -> Result<(), SendError> {
+        if !reliable {
+            return self.send_datagram(to, message).await;
+        }
+        let mut members = self.online().await.into_iter();
+        let has_fallback = message.len() <= fragments::MAX_FRAGMENTED_OCTETS
+            && members.any(|(_, address, features)| address == to && features.fragments);
+        if !has_fallback {
+            return self.send_over_tcp(to, message).await;
+        }
+        // TCP is tried even if it has failed before, so that a changed firewall is noticed.
+        if let Ok(permit) = Arc::clone(&self.tcp.transfers).try_acquire_owned() {
+            let was_blocked = self.is_tcp_blocked(to);
+            let (node, message) = (self.clone(), message.clone());
+            let transfer = self.tracker.spawn(async move {
+                let _permit = permit;
+                node.send_over_tcp(to, message).await
+            });
+            if !was_blocked {
+                match timeout(TCP_PATIENCE, transfer).await {
+                    Ok(Ok(Ok(()))) => return Ok(()),
+                    _ => self.set_tcp_blocked(to, true),
+                }
+            }
+        }
+        let fragments = fragments::split(&message, rand::random()).unwrap_or_default();
+        for (number, fragment) in (1..).zip(fragments) {
+            self.send_datagram(to, fragment).await?;
+            if number % FRAGMENT_BURST == 0 {
+                tokio::time::sleep(FRAGMENT_PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Describes the connection to a member whose data does not arrive.
+    pub(crate) fn broken_link<'a>(&self, member: &'a str, address: SocketAddr) -> BrokenLink<'a> {
+        BrokenLink {
+            member,
+            address,
+            own_port: self.sockets.advertise.port(),
+            is_outbound: self.is_tcp_blocked(address),
+        }
+    }
+
+    /// Returns whether the last TCP transfer to an address has failed or is overdue.
+    fn is_tcp_blocked(&self, address: SocketAddr) -> bool {
+        self.tcp.blocked.lock().contains(&address)
+    }
+
+    async fn send_datagram(&self, to: SocketAddr, message: Bytes) -> Result<(), SendError> {
+        let sent = Box::pin(self.list().send(&to, message)).await;
+        sent.map_err(|error| SendError(error.to_string()))
+    }
+
+    async fn send_over_tcp(&self, to: SocketAddr, message: Bytes) -> Result<(), SendError> {
+        let sent = Box::pin(self.list().send_reliable(&to, message)).await;
+        self.set_tcp_blocked(to, sent.is_err());
+        sent.map_err(|error| SendError(error.to_string()))
+    }
+
+    fn set_tcp_blocked(&self, address: SocketAddr, is_blocked: bool) {
+        let mut blocked = self.tcp.blocked.lock();
+        if !is_blocked {
+            blocked.remove(&address);
+        } else if blocked.insert(address) && blocked.len() > MAX_MEMBERS {
+            blocked.pop_first();
+        }
+    }
+}

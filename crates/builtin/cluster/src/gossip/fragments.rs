@@ -1,0 +1,119 @@
+//! Carries a message in datagrams to a member that accepts no TCP connection.
+//!
+//! A stateful firewall on one of two hosts drops new connections to that host. It passes datagrams,
+//! which it takes for replies to those that the host sends itself. Nothing is sent again here,
+//! because the protocols above repeat what is lost.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::{Buf as _, Bytes};
+use portolan_replication::wire;
+
+/// The maximum size of a message that is sent in fragments.
+pub(crate) const MAX_FRAGMENTED_OCTETS: usize = 1 << 20;
+
+/// The octets of a message in each fragment. With the headers, it fits into a gossip datagram.
+const FRAGMENT_OCTETS: usize = 1_200;
+
+/// The maximum number of incomplete messages. A further one replaces the oldest.
+const MAX_INCOMPLETE_MESSAGES: usize = 16;
+
+/// Splits a message into fragments, each with the random `id`, its index and the total number.
+/// Returns `None` if the message is too large.
+pub(super) fn split(message: &[u8], id: u64) -> Option<Vec<Bytes>> {
+    let parts = message.chunks(FRAGMENT_OCTETS);
+    let count = u16::try_from(parts.len()).ok()?;
+    let fragment = |(index, part): (u16, &[u8])| {
+        let header = [
+            &id.to_be_bytes()[..],
+            &index.to_be_bytes(),
+            &count.to_be_bytes(),
+        ];
+        wire::fragment(&[&header.concat(), part].concat())
+    };
+    (message.len() <= MAX_FRAGMENTED_OCTETS).then(|| (0..).zip(parts).map(fragment).collect())
+}
+
+/// The messages of which some fragments have arrived.
+#[derive(Debug, Default)]
+pub(crate) struct FragmentAssembler(VecDeque<IncompleteMessage>);
+
+#[derive(Debug)]
+struct IncompleteMessage {
+    /// The ID of the message and the number of its fragments.
+    key: (u64, u16),
+    parts: BTreeMap<u16, Bytes>,
+}
+
+impl FragmentAssembler {
+    /// Adds the fields of a fragment, and returns the message that it completes.
+    pub(crate) fn add(&mut self, mut fields: Bytes) -> Option<Bytes> {
+        let id = fields.try_get_u64().ok()?;
+        let (index, count) = (fields.try_get_u16().ok()?, fields.try_get_u16().ok()?);
+        let max_count = MAX_FRAGMENTED_OCTETS.div_ceil(FRAGMENT_OCTETS);
+        if index >= count || usize::from(count) > max_count || fields.len() > FRAGMENT_OCTETS {
+            return None;
+        }
+        let key = (id, count);
+        let known = self.0.iter().position(|message| message.key == key);
+        let known = known.and_then(|position| self.0.remove(position));
+        let mut parts = known.map(|message| message.parts).unwrap_or_default();
+        parts.insert(index, fields);
+        if parts.len() == usize::from(count) {
+            return Some(parts.into_values().flatten().collect());
+        }
+        if self.0.len() == MAX_INCOMPLETE_MESSAGES {
+            self.0.pop_front();
+        }
+        self.0.push_back(IncompleteMessage { key, parts });
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_replication::MAX_GOSSIP;
+
+    use super::*;
+
+    fn add(assembler: &mut FragmentAssembler, fragment: &Bytes) -> Option<Bytes> {
+        assembler.add(wire::fragment_fields(fragment)?)
+    }
+
+    #[test]
+    fn a_message_is_assembled_from_reordered_and_repeated_fragments() {
+        for length in [
+            1,
+            FRAGMENT_OCTETS,
+            FRAGMENT_OCTETS + 1,
+            MAX_FRAGMENTED_OCTETS,
+        ] {
+            let message: Vec<u8> = (0..=250).cycle().take(length).collect();
+            let fragments = split(&message, 7).unwrap();
+            assert!(fragments.iter().all(|it| it.len() <= MAX_GOSSIP));
+            let mut assembler = FragmentAssembler::default();
+            for fragment in fragments[1..].iter().rev().chain(&fragments[1..]) {
+                assert_eq!(add(&mut assembler, fragment), None);
+            }
+            assert_eq!(add(&mut assembler, &fragments[0]).unwrap(), message);
+        }
+        assert_eq!(split(&vec![0; MAX_FRAGMENTED_OCTETS + 1], 7), None);
+    }
+
+    #[test]
+    fn incomplete_and_invalid_messages_take_limited_memory() {
+        let mut assembler = FragmentAssembler::default();
+        for id in 0..100 {
+            assert_eq!(
+                add(&mut assembler, &split(&[0; 2_000], id).unwrap()[0]),
+                None
+            );
+        }
+        assert_eq!(assembler.0.len(), MAX_INCOMPLETE_MESSAGES);
+        let mut assembler = FragmentAssembler::default();
+        for numbers in [&[0, 1, 0, 1][..], &[0, 0, 0, 0], &[0, 0, 255, 255], &[0]] {
+            assert_eq!(assembler.add([&[0; 8], numbers].concat().into()), None);
+        }
+        assert!(assembler.0.is_empty());
+    }
+}
