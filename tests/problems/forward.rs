@@ -51,9 +51,44 @@ fn an_upstream_that_answers_only_errors_is_a_problem_until_it_recovers() -> anyh
 }
 
 #[test]
+fn an_upstream_that_rejects_many_names_but_resolves_new_ones_is_healthy() -> anyhow::Result<()> {
+    for rcode in [Rcode::REFUSED, Rcode::SERVFAIL] {
+        let upstream = ScriptedUpstream::start(move |query| {
+            match query.qname.to_string().starts_with("ads.") {
+                true => ReplyBuilder::to(query).rcode(rcode).send(),
+                false => answer(query),
+            }
+        })?;
+        let site = start(&format!("forward . {}", upstream.addr()))?;
+        let checks = || {
+            upstream
+                .queries()
+                .iter()
+                .filter(|it| it.qname.to_string().starts_with("portolan-check-"))
+                .count()
+        };
+        // The second test query shows that the result of the first has been processed.
+        for round in 1..=2 {
+            eventually(|| {
+                for number in 0..6 {
+                    site.ports
+                        .address(&format!("ads.tracker{round}{number}.example"))?;
+                }
+                ensure!(checks() >= round, "no test query");
+                Ok(())
+            })?;
+        }
+        ensure!(site.count("upstream is down") == 0, "{}", site.output());
+    }
+    Ok(())
+}
+
+#[test]
 fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Result<()> {
+    // Like a resolver without a network, this one answers only from its cache.
+    let is_uncached = |name: String| name.contains("broken") || name.ends_with("example.com.");
     let upstream =
-        ScriptedUpstream::start(|query| match query.qname.to_string().contains("broken") {
+        ScriptedUpstream::start(move |query| match is_uncached(query.qname.to_string()) {
             true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
             false => answer(query),
         })?;

@@ -338,7 +338,10 @@ fn tls_remedy(upstream: &str, error: &rustls::Error) -> String {
              has to be renewed."
         ),
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            format!("Set tls_servername to a name in the certificate of {upstream}.")
+            format!(
+                "Set tls_servername to a name in the certificate of {upstream}. If the upstreams \
+                 have different names, write each one as tls://ADDRESS%NAME instead."
+            )
         }
         _ => format!(
             "If {upstream} uses a private CA, name its certificate with `tls CA` in the forward \

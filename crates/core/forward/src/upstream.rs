@@ -63,8 +63,8 @@ pub(crate) struct Upstream {
 }
 
 impl Upstream {
-    /// Creates an upstream. It inherits the connections of its match among `previous`, which are the
-    /// upstreams before a reload.
+    /// Creates an upstream. It inherits the connections of its match among `previous`, which are
+    /// the upstreams before a reload.
     pub(crate) fn new(
         target: UpstreamTarget,
         settings: Arc<UpstreamSettings>,
@@ -242,9 +242,11 @@ impl Upstream {
         for question in std::iter::once(&self.settings.control).chain(&known_good) {
             match self.query(question, Instant::now() + CONTROL_TIMEOUT).await {
                 Ok(message) if is_usable_rcode(message.rcode()) => {
+                    let is_broad = self.evidence.with(|it| it.has_broad_streak());
+                    let has_failed = is_broad && !self.resolves_new_names().await;
                     return self
                         .evidence
-                        .with(|it| it.end_control(false, Instant::now()));
+                        .with(|it| it.end_control(has_failed, Instant::now()));
                 }
                 // A lost packet proves nothing.
                 Err(error) if !error.is_answer() => return,
@@ -253,6 +255,20 @@ impl Upstream {
         }
         self.evidence
             .with(|it| it.end_control(true, Instant::now()));
+    }
+
+    /// Returns whether the upstream responds properly for a name that cannot be in its cache. The
+    /// server of a single zone needs no other server for that, and may refuse unknown names.
+    async fn resolves_new_names(&self) -> bool {
+        let name = format!("portolan-check-{:08x}.example.com.", rand::random::<u32>());
+        let Some(name) = name.parse().ok().filter(|_| !self.settings.is_for_zone) else {
+            return true;
+        };
+        let question = self.settings.control.with_name(&name);
+        let response = self
+            .query(&question, Instant::now() + CONTROL_TIMEOUT)
+            .await;
+        response.is_ok_and(|message| is_usable_rcode(message.rcode()))
     }
 
     /// Records a forwarding loop: the upstream sends queries back to this server.

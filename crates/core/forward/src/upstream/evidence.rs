@@ -6,7 +6,8 @@
 //! - Control queries get error responses too. They query the forwarded zone itself, and a name that
 //!   the upstream has answered before.
 //! - Queries for [`MANY_DOMAINS`] unrelated domains fail in a row. This finds a resolver that has
-//!   lost its own network and answers the control queries from its cache.
+//!   lost its own network and answers the control queries from its cache. A query for a new name
+//!   then tells it from a resolver that only refuses the names on its block lists.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -70,8 +71,8 @@ struct TcpFailures {
     cause: ExchangeErrorKind,
 }
 
-/// A thread-safe [`UpstreamFailureHistory`]. Recording a usable answer takes no lock unless something has
-/// failed.
+/// A thread-safe [`UpstreamFailureHistory`]. Recording a usable answer takes no lock unless
+/// something has failed.
 #[derive(Debug, Default)]
 pub(crate) struct SharedUpstreamFailures {
     is_clean: AtomicBool,
@@ -127,6 +128,9 @@ impl UpstreamFailureHistory {
             streak.transport_errors = streak.transport_errors.saturating_add(1);
         } else if streak.domains.len() < MANY_DOMAINS {
             streak.domains.extend(name.map(domain));
+            // The upstream is about to be reported, so its test must not wait.
+            self.last_control
+                .take_if(|_| streak.domains.len() == MANY_DOMAINS);
         }
     }
 
@@ -202,12 +206,19 @@ impl UpstreamFailureHistory {
         self.known_good.clone()
     }
 
+    /// Returns whether queries for many domains have failed in a row.
+    pub(crate) fn has_broad_streak(&self) -> bool {
+        self.streak
+            .as_ref()
+            .is_some_and(UpstreamFailureStreak::is_broad)
+    }
+
     /// Records the result of testing the upstream with control queries. `have_failed` is whether
-    /// all got error responses.
+    /// all got error responses, or, after a broad streak, whether a new name was not resolved.
     pub(crate) fn end_control(&mut self, have_failed: bool, now: Instant) {
         match &mut self.streak {
             Some(streak) if have_failed => streak.is_confirmed = true,
-            Some(streak) if streak.is_confirmed => self.recover(now),
+            Some(streak) if streak.is_confirmed || streak.is_broad() => self.recover(now),
             _ => {}
         }
     }
@@ -215,8 +226,7 @@ impl UpstreamFailureHistory {
     /// Returns the last cause and the number of failures, if the upstream fails every query.
     pub(crate) fn verdict(&self, now: Instant) -> Option<(ExchangeErrorKind, u64)> {
         let streak = self.streak.as_ref().filter(|streak| streak.is_live(now))?;
-        let is_broad = streak.domains.len() + streak.transport_errors >= MANY_DOMAINS;
-        (streak.is_confirmed || is_broad).then(|| (streak.cause.clone(), streak.count))
+        (streak.is_confirmed || streak.is_broad()).then(|| (streak.cause.clone(), streak.count))
     }
 
     /// Returns whether a loop was found. That holds until a usable answer arrives at least
@@ -300,6 +310,10 @@ impl SharedUpstreamFailures {
 }
 
 impl UpstreamFailureStreak {
+    fn is_broad(&self) -> bool {
+        self.domains.len() + self.transport_errors >= MANY_DOMAINS
+    }
+
     fn is_live(&self, now: Instant) -> bool {
         self.is_confirmed || now < self.last + FAILURE_LIFETIME
     }
@@ -345,7 +359,6 @@ mod tests {
     fn many_domains_count_until_an_answer_comes_or_time_passes() {
         let (mut evidence, now) = (UpstreamFailureHistory::default(), Instant::now());
         fail(&mut evidence, "www.d#.example.", now);
-        evidence.end_control(false, now);
         assert!(evidence.verdict(now).is_some());
         assert!(evidence.verdict(now + FAILURE_LIFETIME).is_none());
         evidence.answered(None, now);
