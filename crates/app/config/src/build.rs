@@ -11,7 +11,7 @@ use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::scope::ServerBlockSetup;
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
-use portolan_corefile::words::is_true;
+use portolan_corefile::words::read_boolean;
 use portolan_corefile::zone::{ZoneSpec, is_preferred_syntax};
 use portolan_proto::Name;
 
@@ -47,7 +47,7 @@ pub(crate) fn build(
         sink,
     };
     let mut block = ServerBlock::read(keys, &mut setup);
-    apply_environment(&mut block, raw, env);
+    apply_environment(&mut block, raw, env, setup.sink);
     dnssec::validate(&block, sink);
     zone::validate(&block, sink);
     k8s_gateway::validate(&block, sink);
@@ -100,8 +100,16 @@ fn warn_about(token: &Token, key: &ServerBlockKey, sink: &mut Diagnostics) {
 
 /// Enables the logging that is requested through the environment variables of Joyride 1, the DNS
 /// server that Portolan replaces.
-fn apply_environment(block: &mut ServerBlock, raw: &RawServerBlock, env: Env<'_>) {
-    let is_enabled = |name: &str| env.value(name).is_some_and(|value| is_true(&value));
+fn apply_environment(
+    block: &mut ServerBlock,
+    raw: &RawServerBlock,
+    env: Env<'_>,
+    sink: &mut Diagnostics,
+) {
+    let mut is_enabled = |name: &str| {
+        env.value(name)
+            .is_some_and(|value| read_boolean(name, &value, &raw.position, sink))
+    };
     if is_enabled("JOYRIDE_LOG_QUERIES") && block.log.is_empty() {
         block.log = vec![Located::new(log::everything(), &raw.position)];
     }

@@ -9,7 +9,7 @@ use crate::environment::Env;
 use crate::form::{DirectiveSyntax, MISPLACED_PROPERTY_HINT};
 use crate::position::SourcePosition;
 use crate::token::{RawDirective, RawServerBlock, Token};
-use crate::words::{ArgumentCursor, DirectiveDescriptor};
+use crate::words::{ArgumentCursor, DirectiveDescriptor, read_boolean};
 
 /// The context available while one directive of a server block is parsed.
 pub struct DirectiveParseContext<'a> {
@@ -140,6 +140,16 @@ impl DirectiveParseContext<'_> {
     /// Returns the value of an environment variable, or `None` if it is unset or empty.
     pub fn variable(&self, name: &str) -> Option<String> {
         self.env.value(name).filter(|value| !value.is_empty())
+    }
+
+    /// Returns the value of a boolean environment variable, or `None` if it is unset or empty.
+    pub fn boolean_variable(&mut self, name: &str, position: &SourcePosition) -> Option<bool> {
+        Some(read_boolean(
+            name,
+            &self.variable(name)?,
+            position,
+            self.sink,
+        ))
     }
 
     /// Reports an error at a token.

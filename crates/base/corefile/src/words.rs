@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
+use crate::diagnostic::{ConfigError, Diagnostics};
 use crate::duration::SignedDuration;
 use crate::form::DirectiveSyntax;
+use crate::position::SourcePosition;
 use crate::size;
 use crate::suggestion::suggestion;
 use crate::token::{RawDirective, RawProperty, Token};
@@ -218,13 +219,24 @@ impl DirectiveDescriptor {
     }
 }
 
-/// Parses a boolean as Joyride does: `true`, `1` and `yes` are true, and anything else is false.
-pub fn is_true(text: &str) -> bool {
+/// Parses the boolean setting `name` as Joyride does: `true`, `1` and `yes` are true, and anything
+/// else is false. A value that may have been meant as true causes a warning.
+pub fn read_boolean(
+    name: &str,
+    text: &str,
+    position: &SourcePosition,
+    sink: &mut Diagnostics,
+) -> bool {
     // Docker keeps the quotes around values in env files.
-    let text = portolan_text::unquoted(text);
-    ["true", "1", "yes"]
-        .iter()
-        .any(|yes| text.eq_ignore_ascii_case(yes))
+    let value = portolan_text::unquoted(text).to_ascii_lowercase();
+    let is_true = matches!(&*value, "true" | "1" | "yes");
+    if !is_true && !matches!(&*value, "false" | "0" | "no" | "off" | "") {
+        sink.warn(
+            position,
+            format!("the value of {name} counts as false: write true or false"),
+        );
+    }
+    is_true
 }
 
 /// Parses a decimal integer with an optional sign.

@@ -14,7 +14,7 @@ use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::setting;
 use portolan_corefile::setting::{read_list, read_value};
 use portolan_corefile::token::Token;
-use portolan_corefile::words::{ArgumentCursor, is_true};
+use portolan_corefile::words::{ArgumentCursor, read_boolean};
 use portolan_replication::ReplicationRules;
 
 pub use self::values::ClusterSeed;
@@ -104,18 +104,20 @@ pub struct ClusterOptionsParser {
     /// The argument of `cluster_secret_file`. The file is read only if the environment has no
     /// secret.
     secret_file: Option<Token>,
+    /// The argument of `cluster_enabled`.
+    enabled: Option<Token>,
 }
 
 impl ClusterOptionsParser {
     /// Parses one property, and rejects it if it is not a cluster property.
     pub fn read_property(&mut self, words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
-        if words.current().text != "cluster_secret_file" {
-            return read_property(words, &mut self.options);
-        }
-        let token = words.expect()?.clone();
-        words.end()?;
-        self.secret_file = Some(token);
-        Ok(())
+        let slot = match words.current().text.as_str() {
+            "cluster_secret_file" => &mut self.secret_file,
+            "cluster_enabled" => &mut self.enabled,
+            _ => return read_property(words, &mut self.options),
+        };
+        *slot = Some(words.expect()?.clone());
+        words.end()
     }
 
     /// Applies the deprecated cluster environment variable of version 1 of Joyride, the DNS server
@@ -125,16 +127,25 @@ impl ClusterOptionsParser {
         scope: &mut DirectiveParseContext<'_>,
         position: &SourcePosition,
     ) {
+        self.apply_enabled(scope);
         environment::apply_legacy(scope, position, &mut self.options);
+    }
+
+    fn apply_enabled(&mut self, scope: &mut DirectiveParseContext<'_>) {
+        if let Some(token) = self.enabled.take() {
+            self.options.enabled =
+                read_boolean("cluster_enabled", &token.text, &token.position, scope.sink);
+        }
     }
 
     /// Applies the environment variables, loads the secrets and checks the result. Errors are
     /// reported at `position`.
     pub fn finish(
-        self,
+        mut self,
         scope: &mut DirectiveParseContext<'_>,
         position: &SourcePosition,
     ) -> ClusterOptions {
+        self.apply_enabled(scope);
         let mut options = self.options;
         environment::apply(scope, position, &mut options);
         options.secrets = secret::find(scope, position, self.secret_file.as_ref());
@@ -148,7 +159,6 @@ fn read_property(
     cluster: &mut ClusterOptions,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
-        "cluster_enabled" => cluster.enabled = is_true(&words.expect()?.text),
         "cluster_port" => cluster.port = read_value(words, values::port)?,
         "cluster_seeds" => cluster.seeds.extend(read_list(words, values::seeds)?),
         "node_name" => cluster.node_name = Some(read_value(words, values::node_name)?),

@@ -5,7 +5,6 @@ use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::setting;
 use portolan_corefile::setting::EnvOverrides;
-use portolan_corefile::words::is_true;
 
 use super::{ClusterOptions, values};
 
@@ -16,8 +15,8 @@ pub(super) fn apply(
     position: &SourcePosition,
     into: &mut ClusterOptions,
 ) {
-    if let Some(value) = scope.variable("CLUSTER_ENABLED") {
-        into.enabled = is_true(&value);
+    if let Some(value) = scope.boolean_variable("CLUSTER_ENABLED", position) {
+        into.enabled = value;
     }
     let mut set = EnvOverrides { scope, position };
     set.apply("NODE_NAME", &mut into.node_name, |value| {
@@ -64,8 +63,8 @@ pub(super) fn apply_legacy(
     position: &SourcePosition,
     into: &mut ClusterOptions,
 ) {
-    if let Some(value) = scope.variable("JOYRIDE_ENABLE_SERF") {
-        into.enabled = is_true(&value);
+    if let Some(value) = scope.boolean_variable("JOYRIDE_ENABLE_SERF", position) {
+        into.enabled = value;
         scope.sink.warn(
             position,
             "JOYRIDE_ENABLE_SERF is deprecated: use CLUSTER_ENABLED",

@@ -78,16 +78,6 @@ impl ClusterSecret {
             .and_then(Self::passphrase)
     }
 
-    /// Returns whether the secret begins with a byte order mark. The mark is not stripped, because
-    /// other members may use the same file.
-    fn has_bom(&self) -> bool {
-        let octets = match self {
-            Self::Key(octets) => octets,
-            Self::Passphrase(text) => text.as_bytes(),
-        };
-        octets.starts_with(b"\xef\xbb\xbf")
-    }
-
     /// Returns a key if `octets` has a valid key length.
     fn key(octets: &[u8]) -> Option<Self> {
         [16, 24, 32]
@@ -132,17 +122,7 @@ pub(super) fn find(
         ((None, None), None) => return Vec::new(),
     };
     match secrets {
-        Ok(secrets) => {
-            if secrets.iter().any(ClusterSecret::has_bom) {
-                scope.sink.warn(
-                    source_position,
-                    "a secret begins with a byte order mark, which counts as part of the secret, \
-                     so members whose secret lacks the mark cannot communicate with this member: \
-                     save the file without a byte order mark",
-                );
-            }
-            secrets
-        }
+        Ok(secrets) => secrets,
         Err(message) => {
             scope.error_in(source_position, message);
             Vec::new()
@@ -170,8 +150,9 @@ fn read_secrets_file(what: &str, path: &str) -> Result<Vec<ClusterSecret>, Strin
         .map_err(|problem| format!("invalid {what}: {path}: {problem}"))
 }
 
-/// Parses one secret per line, skipping empty lines.
+/// Parses one secret per line, skipping empty lines and a byte order mark.
 fn read_lines(octets: &[u8]) -> Result<Vec<ClusterSecret>, ClusterSecretFileError> {
+    let octets = octets.strip_prefix("\u{feff}".as_bytes()).unwrap_or(octets);
     let mut secrets = Vec::new();
     for (index, line) in octets.split(|octet| *octet == b'\n').enumerate() {
         let mut line = line;

@@ -7,7 +7,6 @@ use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::setting;
 use portolan_corefile::setting::EnvOverrides;
 use portolan_corefile::unknown_action::{UnknownNameAction, VALID_ACTIONS};
-use portolan_corefile::words::is_true;
 use portolan_proto::Name;
 use portolan_text::{unquoted, words};
 
@@ -56,8 +55,8 @@ fn apply_host_name(
     let Some(text) = scope.variable("JOYRIDE_HOSTNAME") else {
         return;
     };
-    let entry = scope.variable("JOYRIDE_HOSTNAME_DNS_ENTRY");
-    if !entry.is_some_and(|value| is_true(&value)) {
+    let entry = scope.boolean_variable("JOYRIDE_HOSTNAME_DNS_ENTRY", position);
+    if entry != Some(true) {
         return;
     }
     match Name::from_ascii_or_idn(&text) {
@@ -77,9 +76,9 @@ fn apply_legacy(
     position: &SourcePosition,
     docker: &mut DockerSettings,
 ) {
-    if let Some(value) = scope.variable("JOYRIDE_NXDOMAIN_ENABLED") {
+    if let Some(value) = scope.boolean_variable("JOYRIDE_NXDOMAIN_ENABLED", position) {
         // Any other value leaves the action as it is.
-        if is_true(&value) {
+        if value {
             docker.unknown_action = UnknownNameAction::NxDomain;
         }
         scope.sink.warn(

@@ -419,3 +419,27 @@ fn identical_or_non_overlapping_clusters_are_accepted() {
         load(&two_blocks(first, second)).unwrap_or_else(|errors| panic!("{first}\n{errors}"));
     }
 }
+
+#[test]
+fn a_boolean_that_may_be_meant_as_true_causes_a_warning() {
+    for (value, is_doubtful) in [
+        ("on", true),
+        ("enabled", true),
+        ("Off", false),
+        ("0", false),
+    ] {
+        let plain = ". {\n docker-cluster {\n host_ip 192.0.2.1\n }\n}";
+        let with_property = plain.replace("host_ip", &format!("cluster_enabled {value}\n host_ip"));
+        for (text, variable) in [
+            (plain, "CLUSTER_ENABLED"),
+            (plain, "JOYRIDE_LOG_QUERIES"),
+            (&with_property, "OTHER"),
+        ] {
+            let warnings = load_with(text, &[(variable, value)]).unwrap().warnings;
+            let is_warned = warnings
+                .iter()
+                .any(|it| it.message.contains("counts as false"));
+            assert_eq!(is_warned, is_doubtful, "{variable}={value}");
+        }
+    }
+}

@@ -259,11 +259,11 @@ fn nothing_shows_a_secret() {
 }
 
 #[test]
-fn a_byte_order_mark_before_a_secret_causes_a_warning() {
-    let marked = format!("\u{feff}{KEY}\n");
-    let (_directory, path) = file(&marked);
-    let loaded = load_cluster(&format!("cluster_secret_file {path}"), &[]).expect("accepted");
-    assert_eq!(secrets(&loaded), [phrase(marked.trim_end())]);
-    let mut warnings = loaded.warnings.iter();
-    assert!(warnings.any(|warning| warning.message.contains("byte order mark")));
+fn a_byte_order_mark_before_a_secret_is_ignored() {
+    let [plain, marked] = ["", "\u{feff}"].map(|mark| {
+        let (_directory, path) = file(format!("{mark}{KEY}\r\n"));
+        secrets(&load_cluster(&format!("cluster_secret_file {path}"), &[]).expect("accepted"))
+            .to_vec()
+    });
+    assert_eq!(plain, marked);
 }
