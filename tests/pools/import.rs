@@ -59,6 +59,18 @@ fn host_names_and_addresses_with_leading_zeros_become_targets() -> anyhow::Resul
 }
 
 #[test]
+fn a_key_from_dnssec_keygen_is_named_with_key_file() -> anyhow::Result<()> {
+    let imported = import("{} --priv-key-path keys/Kexample.org.+008+12345.private")?;
+    ensure!(
+        imported
+            .stdout
+            .contains(r#"key file "keys/Kexample.org.+008+12345""#),
+        "{imported:?}"
+    );
+    Ok(())
+}
+
+#[test]
 fn a_key_that_is_not_there_yet_is_kept_with_a_warning() -> anyhow::Result<()> {
     let imported = import("{} --priv-key-path keys/private.pem")?;
     imported.ensure_code(0)?;

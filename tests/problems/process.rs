@@ -396,3 +396,26 @@ fn status_reports_that_no_server_is_running() -> anyhow::Result<()> {
     ensure!(ended.stderr.starts_with(summary), "{ended:?}");
     Ok(())
 }
+
+#[test]
+fn commands_reach_a_server_whose_health_endpoint_has_no_console() -> anyhow::Result<()> {
+    let corefile =
+        ".:@dns {\n bind 127.0.0.1\n whoami\n health 127.0.0.1:@health\n console off\n}\n";
+    let site = TestServer::start(corefile)?;
+    let files = [("Corefile", &*site.ports.fill(corefile))];
+    for command in [
+        "status",
+        "members",
+        "flush example.org",
+        "records",
+        "publish --take-over example.org",
+        "publish --confirm none",
+    ] {
+        let ended = run(&Vec::from_iter(command.split(' ')), &files)?;
+        ensure!(
+            ended.code != Some(2) && ended.code != Some(3) && !ended.stderr.contains("404"),
+            "{command}: {ended:?}"
+        );
+    }
+    Ok(())
+}

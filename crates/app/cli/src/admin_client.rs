@@ -174,15 +174,18 @@ pub(crate) fn send_request(
     )
 }
 
-/// Like [`send_request`], but if no address is given and the health endpoint is unreachable, falls
-/// back to the Unix socket for the configuration's port. It never uses another server's socket,
-/// because a request may change state.
+/// Like [`send_request`], but if no address is given and the request fails, falls back to the Unix
+/// socket for the configuration's port. The health endpoint may have no console, or belong to
+/// another program. It never uses another server's socket, because a request may change state.
 pub fn send_request_with_fallback(
     options: &ServerOptions,
     address: Option<&str>,
     method: RouteMethod,
     path: &str,
 ) -> anyhow::Result<String> {
+    if let (None, Some(server)) = (address, AdminApiAddress::named(None)) {
+        return server.request(method, path);
+    }
     let result = send_request(options, address, method, path);
     let is_unreachable = |result: &anyhow::Result<String>| {
         result
@@ -190,7 +193,7 @@ pub fn send_request_with_fallback(
             .is_err_and(|it| it.is::<ServerUnreachableError>())
     };
     if address.is_none()
-        && is_unreachable(&result)
+        && result.is_err()
         && let Some(port) = first_port(options)
     {
         let again = AdminApiAddress::Socket(format!("{SOCKET_PREFIX}{port}")).request(method, path);

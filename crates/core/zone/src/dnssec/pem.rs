@@ -45,8 +45,13 @@ impl ZoneKey {
             position: None,
             kind: ParseErrorKind::BadKey(message.to_owned()),
         };
-        let der = PrivateKeyDer::from_pem_slice(&portolan_text::decode(file.octets))
-            .map_err(|_| key_error("expected an unencrypted private key in PEM format: 'openssl pkey -in FILE' prints one"))?;
+        let der =
+            PrivateKeyDer::from_pem_slice(&portolan_text::decode(file.octets)).map_err(|_| {
+                key_error(
+                    "expected an unencrypted private key in PEM format: 'openssl pkey -in FILE' \
+                 prints one; name a key from dnssec-keygen with 'key file' instead",
+                )
+            })?;
         let (parts, expected) = match algorithm {
             8 | 10 => (
                 rsa(&der, algorithm),

@@ -98,6 +98,9 @@ pub(super) fn corefile(flags: &ImportAHealthyDnsArgs) -> anyhow::Result<String> 
     Ok(text)
 }
 
+/// The size up to which a key file is read to find its format.
+const MAX_KEY_FILE_BYTES: u64 = 64 << 10;
+
 impl ImportAHealthyDnsArgs {
     /// Returns the lines that sign the zone with the key of a-healthy-dns, if it has one.
     fn dnssec(&self, zone: &str) -> anyhow::Result<Vec<String>> {
@@ -123,9 +126,16 @@ impl ImportAHealthyDnsArgs {
             !path.contains(|it: char| it.is_control() || "\"\\{}".contains(it)),
             "the path contains a quote, a backslash, a brace or a control character: rename the file"
         );
+        // `dnssec-keygen` writes a pair of files in BIND's format, which end in .key and .private.
+        let is_pem = portolan_text::file::read(path, MAX_KEY_FILE_BYTES)
+            .is_ok_and(|key| key.trim_ascii_start().starts_with(b"-----"));
+        let key = match path.strip_suffix(".private").filter(|_| !is_pem) {
+            Some(stem) => format!("key file \"{stem}\""),
+            None => format!("pem_key \"{path}\" {algorithm}"),
+        };
         Ok(vec![
             "    dnssec {".to_owned(),
-            format!("        pem_key \"{path}\" {algorithm}"),
+            format!("        {key}"),
             "    }".to_owned(),
         ])
     }
