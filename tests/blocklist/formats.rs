@@ -3,6 +3,7 @@
 use anyhow::ensure;
 
 use super::fixture::FilteringServer;
+use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn an_adblock_rule_blocks_the_name_and_its_subdomains() -> anyhow::Result<()> {
@@ -78,4 +79,22 @@ fn a_control_character_costs_only_its_line() -> anyhow::Result<()> {
     site.expect("a.example.org c.example.org", "b.example.org")?;
     ensure!(!site.server.output().contains('\u{1b}'));
     Ok(())
+}
+
+#[test]
+fn a_list_of_which_nearly_all_lines_are_skipped_is_a_problem() -> anyhow::Result<()> {
+    let site = FilteringServer::with_list(&format!(
+        "example.org\n{}",
+        "192.168.1.2 ads.example.net\n".repeat(9)
+    ))?;
+    await_raised(
+        &site.server,
+        "list_mostly_skipped",
+        "In line 2, the line gives a name an address",
+    )?;
+    std::fs::write(
+        site.server.process.directory().join("ads.txt"),
+        "example.org\n192.168.1.2 ads.example.net\n",
+    )?;
+    await_cleared(&site.server, "list_mostly_skipped")
 }

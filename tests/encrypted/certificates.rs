@@ -20,6 +20,7 @@ use super::fixture::{
     ADDRESS, EncryptedFixture, NAME, TLS, WEB, encrypt, ensure_contains, ensure_resolves,
 };
 use crate::cli::fixture::run;
+use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn timing_a_certificate_is_renewed_under_load_without_a_failed_query() -> anyhow::Result<()> {
@@ -97,6 +98,24 @@ fn certificate_is_selected_by_sni_or_else_by_address() -> anyhow::Result<()> {
         ensure_resolves(&mut encrypt(fixture.client(None)?, name, stream)?).context(name)?;
     }
     Ok(())
+}
+
+#[test]
+fn an_expired_certificate_of_a_proxy_is_a_warning_only_once_a_client_needs_it() -> anyhow::Result<()>
+{
+    let (authority, old) = (TestAuthority::new()?, "old.example.com");
+    let stored = acme(&[
+        authority.issue(&[old], CertificateValidity::Expired)?,
+        authority.issue(&[NAME], CertificateValidity::Current)?,
+    ]);
+    let fixture =
+        EncryptedFixture::start_with(authority, "tls {\n traefik acme.json\n}", |launch| {
+            launch.file("acme.json", &stored)
+        })?;
+    await_raised(&fixture.site, "unused_certificate_expired", old)?;
+    await_cleared(&fixture.site, "certificate_expired")?;
+    ensure!(ensure_resolves(&mut fixture.connect(old)?).is_err());
+    await_raised(&fixture.site, "certificate_expired", old).map(drop)
 }
 
 #[test]

@@ -369,6 +369,85 @@ fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyho
 }
 
 #[test]
+fn the_address_of_a_vpn_or_of_a_rootless_container_is_a_problem() -> anyhow::Result<()> {
+    for (mode, address, text) in [
+        ("tun", "10.64.3.7", "the VPN interface"),
+        ("tap", "10.0.2.100", "rootless"),
+    ] {
+        let (host, engine) = (isolated_host()?, EngineFixture::start()?);
+        engine.run("web", APP);
+        let batch = format!(
+            "tuntap add {mode}0 mode {mode}\nlink set {mode}0 up\n\
+             addr add {address}/24 dev {mode}0\nroute add default dev {mode}0 metric 9\n"
+        );
+        host.run(&["ip", "-batch", "-"], &batch)?;
+        host.enter(|| {
+            let site = TestServer::start(&corefile(&engine.host(), ""))?;
+            await_raised(&site, "wrong_host_address", text).map(drop)
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_configured_address_that_this_host_lacks_is_mentioned() -> anyhow::Result<()> {
+    let (host, engine) = (isolated_host()?, EngineFixture::start()?);
+    add_uplink(&host, "eth0", "192.168.1.57")?;
+    engine.run("web", APP);
+    host.enter(|| {
+        let site = TestServer::start(&corefile(
+            &engine.host(),
+            "host_ip 192.168.1.10 192.168.1.57",
+        ))?;
+        await_raised(&site, "foreign_host_address", "192.168.1.10")?;
+        let status = api_get(&site, "status")?;
+        ensure!(
+            status["state"] == "healthy" && !status.to_string().contains("192.168.1.57"),
+            "{status:#}"
+        );
+        Ok(())
+    })
+}
+
+#[test]
+fn explain_gives_the_cause_for_the_missing_target_of_an_alias() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    engine.run("edge", "proxy.example.org");
+    engine.run_with(
+        "app",
+        &[(LABEL, APP), ("portolan.target", "proxy.example.org")],
+    );
+    let site = TestServer::start(&corefile(
+        &engine.host(),
+        "host_ip 192.0.2.10\nlinger 0s\nunknown_action nxdomain",
+    ))?;
+    site.ports.await_address(APP, [192, 0, 2, 10])?;
+    engine.0.control().stop(&EngineFixture::id("edge"));
+    site.await_output(
+        &format!("explain {APP}"),
+        &["is an alias of proxy.example.org", "edge"],
+    )
+    .map(drop)
+}
+
+#[test]
+fn until_removed_covers_a_container_that_was_never_started() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    let site = TestServer::start(&corefile(
+        &engine.host(),
+        "host_ip 192.0.2.10\nlinger until-removed",
+    ))?;
+    engine.run("other", "other.example.org");
+    site.ports
+        .await_address("other.example.org", [192, 0, 2, 10])?;
+    let mut created = FakeContainer::new("new", LABEL, APP);
+    created.state = "created".into();
+    engine.0.control().put(created);
+    engine.0.control().emit("new", "create");
+    site.ports.await_address(APP, [192, 0, 2, 10])
+}
+
+#[test]
 fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set()
 -> anyhow::Result<()> {
     let host = isolated_host()?;

@@ -107,3 +107,22 @@ fn a_deleted_database_is_noticed_before_a_change_is_confirmed() -> anyhow::Resul
         .ports
         .await_address(&format!("one.{ZONE}"), [192, 0, 2, 9])
 }
+
+#[test]
+fn a_key_whose_updates_keep_being_rejected_is_reported_until_one_is_valid() -> anyhow::Result<()> {
+    let server = TestServer::launch(
+        portolan().file("keys.conf", &key_file()),
+        &corefile(ALLOW_ADMIN, ""),
+    )?;
+    let update = Update::new(ZONE).add("one", 60, "A", "192.0.2.9");
+    let mut message = update.encode()?;
+    crate::dynupdate::client::sign(&mut message, "admin")?;
+    // A changed flag makes the signature as wrong as another secret would.
+    message[2] ^= 1;
+    for _ in 0..5 {
+        ensure!(server.udp().exchange(&message)?.is_some());
+    }
+    await_raised(&server, "updates_rejected", "key admin")?;
+    update.apply(server.udp())?;
+    await_cleared(&server, "updates_rejected")
+}

@@ -9,8 +9,9 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::program::{self, require, require_root};
+use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::wait::{clock, eventually};
 use tempfile::TempDir;
 
@@ -314,8 +315,13 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
     let directives = format!(
         "hosts lists {{\nreload 100ms\nfallthrough\n}}\nfile db example.net {{\nreload 100ms\n}}\n{TRAEFIK}"
     );
+    let identity = PemIdentity::self_signed(&["dns.example.org"])?;
+    let encrypted = format!(
+        "tls://.:{} {{\nbind 127.0.0.1\ntls cert key\nwhoami\n}}\n",
+        free_port()
+    );
     let (corefile, router) = (
-        ports.fill(&corefile(&directives)),
+        ports.fill(&corefile(&directives)) + &encrypted,
         router("Host(`tv.example.org`)"),
     );
     let files = [
@@ -326,6 +332,8 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
         ),
         ("routers/tv.yml", &router),
         ("conf", &corefile),
+        ("cert", &identity.certificate),
+        ("key", &identity.key),
     ];
     let names = files.map(|(name, _)| name).join(" ");
     let script =

@@ -16,12 +16,12 @@ use portolan_telemetry::admin::AdminRequest;
 use self::client::SimulatedClient;
 use self::diagnose::diagnose;
 use self::facts::collect::CollectedQueryFacts;
-use crate::Console;
 use crate::api::{ExplainedQuery, QueryExplanation};
 use crate::http::parameters;
 use crate::http::parameters::{ExplainQueryParams, UrlParameterError};
 use crate::plugin::ExplainContext;
 use crate::status::problems;
+use crate::{Console, SecondaryAnswerCause};
 
 impl Console {
     /// Traces the query described by the request's parameters and explains the result.
@@ -60,6 +60,7 @@ impl Console {
         let collected =
             CollectedQueryFacts::collect(&self.0, self.host(), &trace_request, &trace).await;
         let (diagnosis, mut near) = diagnose(&collected.facts);
+        near.extend(self.missing_alias_target(&trace_request, &trace).await);
         near.extend(client.note);
         near.extend(collected.incomplete_note());
         near.extend(collected.facts.dnssec_note());
@@ -103,6 +104,35 @@ impl Console {
         Ok(match self.required_tsig_location(&trace, &trace_request) {
             Some(written) => explanation.unsigned(&written),
             None => explanation,
+        })
+    }
+
+    /// Explains why the target of a local alias does not exist, if that is so.
+    async fn missing_alias_target(
+        &self,
+        request: &QueryTraceRequest,
+        trace: &QueryTrace,
+    ) -> Option<SecondaryAnswerCause> {
+        let has_data = trace
+            .answers()
+            .iter()
+            .any(|it| it.rtype.to_string() == request.qtype.to_string());
+        let target = trace.local.aliases.last().filter(|_| !has_data)?;
+        let request = QueryTraceRequest {
+            qname: target.clone(),
+            ..*request
+        };
+        let trace = self.trace(&request, Some(trace.listener), false).await?;
+        let collected = CollectedQueryFacts::collect(&self.0, self.host(), &request, &trace).await;
+        let (diagnosis, _) = diagnose(&collected.facts);
+        // A target that is merely forwarded has nothing to fix.
+        diagnosis.remedy.map(|remedy| SecondaryAnswerCause {
+            cause: diagnosis.cause.to_owned(),
+            text: format!(
+                "The name is an alias of {target} {} {}",
+                diagnosis.title, diagnosis.text
+            ),
+            remedy: Some(remedy),
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
@@ -28,6 +29,8 @@ pub struct ServerCertificate {
     pub(crate) is_self_issued: bool,
     /// Whether the system's CAs reject the certificate; computed on first use.
     pub(crate) is_untrusted: OnceLock<bool>,
+    /// Whether a client has been sent the certificate.
+    pub(crate) is_used: AtomicBool,
 }
 
 /// The result of loading one certificate from a source, with a stable ID.
@@ -70,6 +73,7 @@ impl ServerCertificate {
             validity: validity.not_before.to_system_time()..validity.not_after.to_system_time(),
             is_self_issued: fields.issuer() == fields.subject(),
             is_untrusted: OnceLock::new(),
+            is_used: AtomicBool::new(false),
         })
     }
 

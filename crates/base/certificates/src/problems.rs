@@ -12,6 +12,8 @@ pub(crate) const CERTIFICATE_EXPIRED: ProblemKind = ProblemKind::warning("certif
 pub(crate) const CERTIFICATE_NOT_YET_VALID: ProblemKind =
     ProblemKind::warning("certificate_not_yet_valid");
 pub(crate) const CERTIFICATE_EXPIRING: ProblemKind = ProblemKind::info("certificate_expiring");
+pub(crate) const UNUSED_CERTIFICATE: ProblemKind = ProblemKind::info("unused_certificate_expired");
+
 pub(crate) const CERTIFICATE_UNTRUSTED: ProblemKind = ProblemKind::info("certificate_untrusted");
 
 /// Returns the problem report for a certificate source that cannot be loaded. `is_empty` means that
@@ -74,6 +76,14 @@ pub(crate) fn validity_problem(name: &str, warning: CertificateWarning) -> Probl
     .with_detail(format!("It {warning}."))
     .with_remedy(remedy)
     .with_plugin("tls")
+}
+
+/// Describes an expired certificate of a proxy that no client has asked for.
+pub(crate) fn unused(name: &str) -> Problem {
+    let title = format!("The certificate of {name} has expired, but no client has needed it.");
+    Problem::new(UNUSED_CERTIFICATE, name, title)
+        .with_remedy("Nothing needs to be done, unless clients reach this server by that name.")
+        .with_plugin("tls")
 }
 
 /// Describes a certificate without a chain that no CA of the system has signed. This is fine for a

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use portolan_runtime::clock::wall_time;
 use tokio_rustls::rustls;
@@ -136,6 +137,7 @@ impl ServerTls {
 impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let chosen = choose(&self.stores, hello.server_name(), self.address)?;
+        chosen.is_used.store(true, Ordering::Relaxed);
         Some(Arc::clone(&chosen.key))
     }
 }

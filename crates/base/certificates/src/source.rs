@@ -28,6 +28,15 @@ pub enum CertificateSource {
 }
 
 impl CertificateSource {
+    /// Returns the paths in the configuration.
+    pub(crate) fn paths(&self) -> Vec<&Path> {
+        match self {
+            Self::SelfSigned => Vec::new(),
+            Self::Files { chain, key } => vec![chain, key],
+            Self::Traefik(path) | Self::Caddy(path) => vec![path],
+        }
+    }
+
     /// Returns whether the certificates come from a reverse proxy. They may then appear later,
     /// because the proxy may need this server to obtain them.
     pub fn is_proxy(&self) -> bool {

@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Once, Weak};
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
+use portolan_file_watch::is_stale_mount;
+use portolan_file_watch::problems::{STALE_MOUNT, stale_mount};
 use portolan_metrics::Metric as _;
 use portolan_problems::ProblemReporter;
 use portolan_runtime::Tasks;
@@ -124,7 +127,8 @@ impl CertificateWatcher {
 
     /// Refreshes all stores and updates their problems and metrics.
     fn poll(&self, now: SystemTime) {
-        let mut certificates = Vec::new();
+        let (mut certificates, mut leftovers, mut stale) =
+            (Vec::new(), BTreeSet::new(), Vec::new());
         for store in self.stores() {
             let refreshed = store.refresh();
             for certificate in refreshed.renewed {
@@ -139,7 +143,15 @@ impl CertificateWatcher {
                 store.report(error);
             }
             certificates.extend(store.certificates());
+            leftovers.extend(leftover_labels(&store, now));
+            let paths = store
+                .origin()
+                .paths()
+                .into_iter()
+                .filter(|path| is_stale_mount(path));
+            stale.extend(paths.map(|path| stale_mount(&path.to_string_lossy()).with_plugin("tls")));
         }
+        self.reporter.replace(STALE_MOUNT, stale);
         // Among certificates with the same label, the one that expires last wins.
         certificates.sort_by_key(|certificate| certificate.validity.end);
         self.report(
@@ -147,13 +159,19 @@ impl CertificateWatcher {
                 .into_iter()
                 .map(|it| (it.label(), it))
                 .collect(),
+            &leftovers,
             now,
         );
     }
 
     /// Updates the expiry metric, and raises problems for invalid, expiring and untrusted
     /// certificates.
-    fn report(&self, certificates: &BTreeMap<String, Arc<ServerCertificate>>, now: SystemTime) {
+    fn report(
+        &self,
+        certificates: &BTreeMap<String, Arc<ServerCertificate>>,
+        leftovers: &BTreeSet<String>,
+        now: SystemTime,
+    ) {
         let mut measured = self.measured.lock();
         for gone in measured.extract_if(.., |name| !certificates.contains_key(name)) {
             drop(self.expiry.remove_label_values(&[gone]));
@@ -166,6 +184,11 @@ impl CertificateWatcher {
             let Some(reason) = CertificateWarning::check_validity(certificate, now) else {
                 continue;
             };
+            if leftovers.contains(name) && certificate.validity.end <= now {
+                raised.push((problems::UNUSED_CERTIFICATE, name.as_str()));
+                self.reporter.raise(problems::unused(name));
+                continue;
+            }
             let problem = problems::validity_problem(name, reason);
             raised.push((problem.kind, name.as_str()));
             self.reporter.raise_with(problem, |problem| {
@@ -181,6 +204,7 @@ impl CertificateWatcher {
             problems::CERTIFICATE_EXPIRED,
             problems::CERTIFICATE_NOT_YET_VALID,
             problems::CERTIFICATE_EXPIRING,
+            problems::UNUSED_CERTIFICATE,
         ] {
             self.reporter
                 .retain(kind, |name| raised.contains(&(kind, name)));
@@ -199,6 +223,17 @@ impl CertificateWatcher {
         stores.retain(|store| store.strong_count() > 0);
         stores.iter().filter_map(Weak::upgrade).collect()
     }
+}
+
+/// Returns the labels of the certificates that a proxy keeps beside a valid one, and that no client
+/// has needed. Proxies do not delete the certificates of sites that are gone.
+fn leftover_labels(store: &CertificateStore, now: SystemTime) -> Vec<String> {
+    let all = store.certificates();
+    let has_valid = store.origin().is_proxy() && all.iter().any(|it| it.validity.contains(&now));
+    let unused = all
+        .iter()
+        .filter(|it| has_valid && !it.is_used.load(Ordering::Relaxed));
+    unused.map(|it| it.label()).collect()
 }
 
 /// Returns whether a load error means that the certificate file is a named pipe. Unlike a missing

@@ -154,7 +154,8 @@ impl SettingEntry {
         let history = winner.record.history.as_ref();
         let is_unseen = history.is_some_and(|seen| !seen.contains(&loser.checksum));
         if is_unseen && loser.is_active(now) && !winner.is_active(now) {
-            // A deletion removes only what its writer had seen. Every member derives the same entry.
+            // A deletion removes only what its writer had seen. Every member derives the same
+            // entry.
             let histories = winner
                 .history_of_successor()
                 .zip(loser.history_of_successor());

@@ -45,7 +45,8 @@ const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// in a filter.
 const RESTARTING: &str = "restarting";
 
-const EXITED: &str = "exited";
+/// The states of a container that exists but does not run.
+const STOPPED: &[&str] = &["exited", "created"];
 
 const LIST_ALL: &str = "/containers/json?all=1";
 
@@ -179,11 +180,11 @@ impl EngineClient {
     /// Lists the running, paused and restarting containers, and also the stopped ones if
     /// `with_stopped` is set.
     pub(crate) async fn list(&self, with_stopped: bool) -> Result<ContainerList, EngineError> {
-        let exited = with_stopped.then_some(EXITED);
+        let stopped = if with_stopped { STOPPED } else { &[] };
         let fetch = async {
-            match self.fetch(&list_path(Some(RESTARTING), exited)).await {
+            match self.fetch(&list_path(Some(RESTARTING), stopped)).await {
                 Err(EngineError::Refused { message, .. }) if message.contains(RESTARTING) => {
-                    self.fetch(&list_path(None, exited)).await
+                    self.fetch(&list_path(None, stopped)).await
                 }
                 answer => answer,
             }
@@ -311,9 +312,9 @@ fn is_container_name(text: &str) -> bool {
 
 /// Builds the path that lists running and paused containers, plus those in the given states:
 /// `filters` is `{"status":["running","paused",...]}`.
-fn list_path(restarting: Option<&str>, exited: Option<&str>) -> String {
+fn list_path(restarting: Option<&str>, stopped: &[&str]) -> String {
     let states = ["running", "paused"].into_iter();
-    let states = states.chain(restarting).chain(exited);
+    let states = states.chain(restarting).chain(stopped.iter().copied());
     let states = json_list(&states.collect::<Vec<_>>());
     format!("/containers/json?filters=%7B%22status%22%3A{states}%7D")
 }
@@ -329,6 +330,8 @@ fn subscription_path(config: &DockerConfig) -> String {
     if config.settings.swarm {
         types.extend(["service", "node"]);
         events.extend(["create", "update"]);
+    } else if config.settings.keeps_stopped {
+        events.push("create");
     }
     let (types, events) = (json_list(&types), json_list(&events));
     format!("/events?filters=%7B%22type%22%3A{types}%2C%22event%22%3A{events}%7D")

@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 use address::{LocalAddress, is_reachable};
 use system::HostAddressSnapshot;
 
+use self::address::is_private;
+
 mod address;
 mod container;
 mod container_warning;
@@ -58,7 +60,9 @@ pub fn is_default_route_veth() -> bool {
 
 /// Returns all current addresses of this host.
 pub fn host_addresses() -> Vec<portolan_target::InterfaceAddress> {
-    let HostAddressSnapshot { addresses, routed } = HostAddressSnapshot::read();
+    let HostAddressSnapshot {
+        addresses, routed, ..
+    } = HostAddressSnapshot::read();
     let addresses = addresses
         .into_iter()
         .map(|it| portolan_target::InterfaceAddress {
@@ -87,7 +91,14 @@ impl HostIps {
 
     /// Updates the selection from a snapshot of the host's addresses.
     fn update(&mut self, host: &HostAddressSnapshot, now: Instant) {
-        let has_none = self.v4.is_none() && self.v6.is_none();
+        // The address of a tunnel is used only until there is another one, whichever comes first.
+        let has_lan = host
+            .preferred()
+            .any(|it| !it.is_tunnel && is_reachable(it.address));
+        for held in [&mut self.v4, &mut self.v6] {
+            held.take_if(|held| has_lan && host.find(held.address).is_some_and(|it| it.is_tunnel));
+        }
+        let has_none = self.v4.is_none() && self.v6.is_none() && !has_lan;
         let v4 = select_address(self.v4.take(), host, IpAddr::is_ipv4, has_none, now);
         let v6 = select_address(self.v6.take(), host, IpAddr::is_ipv6, has_none, now);
         // A host that has lost all its addresses keeps the previous ones: it is unreachable anyway.
@@ -118,8 +129,7 @@ fn select_address(
     let usable = |found: &&LocalAddress| {
         is_of_family(&found.address) && found.is_stable && is_reachable(found.address)
     };
-    let routed = host.routed.iter().filter_map(|address| host.find(*address));
-    let mut routed = routed.filter(usable);
+    let mut routed = host.preferred().filter(usable);
     let Some(mut held) = held else {
         let found = routed.find(|found| has_none || !found.is_tunnel);
         return found.map(SelectedAddress::from_local);
@@ -152,10 +162,39 @@ fn select_address(
     }
 }
 
-/// Returns the name of the interface that has `address`, if it is a bridge of Docker or Podman.
-fn container_bridge(address: IpAddr) -> Option<String> {
-    let interface = HostAddressSnapshot::read().find(address)?.interface.clone();
-    is_container_bridge(&interface).then_some(interface)
+/// Describes the interface that has `address`, if other hosts probably cannot reach it.
+fn unreachable_interface(address: IpAddr) -> Option<String> {
+    let host = HostAddressSnapshot::read();
+    let LocalAddress {
+        interface,
+        is_tunnel,
+        ..
+    } = host.find(address)?;
+    // slirp4netns gives every container this interface and this network.
+    let is_rootless = interface == "tap0"
+        && matches!(address, IpAddr::V4(v4) if v4.octets().starts_with(&[10, 0, 2]));
+    let kind = if is_container_bridge(interface) {
+        "the container bridge"
+    } else if is_rootless {
+        "the rootless container network"
+    } else if *is_tunnel && is_private(address) {
+        "the VPN interface"
+    } else {
+        return None;
+    };
+    Some(format!("{kind} {interface}"))
+}
+
+/// Returns whether a configured address looks like one of the LAN, but is not one of this host. A
+/// container with its own network cannot tell that for the addresses outside that network.
+fn is_foreign(address: IpAddr) -> bool {
+    let (host, IpAddr::V4(v4)) = (HostAddressSnapshot::read(), address) else {
+        return false;
+    };
+    let is_contained =
+        |own: &IpAddr| system::is_veth(*own) || unreachable_interface(*own).is_some();
+    let sees_lan = !host.routed.is_empty() && !host.routed.iter().any(is_contained);
+    v4.is_private() && host.find(address).is_none() && (sees_lan || system::is_on_link(v4))
 }
 
 /// Docker names the bridge of a network after the first 12 digits of the network's ID, and Podman

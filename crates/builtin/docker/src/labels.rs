@@ -174,13 +174,6 @@ impl ContainerNameCollector<'_> {
         for bad in &rule.bad_names {
             problems.add(key, &bad.text, &bad.error);
         }
-        if rule.has_pattern {
-            problems.add(
-                key,
-                text,
-                "a pattern cannot be expanded into a list of names",
-            );
-        }
         for name in rule.names {
             self.add(name);
         }

@@ -51,6 +51,8 @@ pub(crate) struct ContainerNamingInputs<'a> {
 /// The type of a container event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ContainerEventAction {
+    /// The container was created, and has not been started yet.
+    Create,
     /// The container started.
     Start,
     /// The container was restarted. A `Start` event precedes this one.
@@ -178,6 +180,7 @@ impl ContainerEventAction {
             };
         }
         match text {
+            "create" => Self::Create,
             "start" => Self::Start,
             "restart" => Self::Restart,
             "die" | "died" => Self::Die,
@@ -206,7 +209,7 @@ impl ContainerEventAction {
             Self::Kill => "kill",
             Self::Network | Self::PodmanNetwork => "network",
             Self::Swarm => "swarm",
-            Self::Other => "other",
+            Self::Create | Self::Other => "other",
         }
     }
 }

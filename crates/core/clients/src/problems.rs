@@ -14,15 +14,16 @@ pub(crate) const NEIGHBORS_UNREADABLE: ProblemKind = ProblemKind::warning("neigh
 /// Returns the problem if over 95% of the sampled queries came from a container network's gateway.
 pub(crate) fn one_client(gateway: IpAddr, queries: usize) -> Option<Problem> {
     (queries * 100 > SAMPLE_SIZE * 95).then(|| {
-        let title = format!("Nearly all queries come from {gateway}, Docker's gateway.");
+        let title = format!("Nearly all queries come from the gateway {gateway}.");
         Problem::new(ONE_CLIENT, gateway.to_string(), title)
             .with_detail(
-                "Docker replaces the addresses of the clients, so they cannot be told apart in \
-                 rules or in the query log.",
+                "Docker or a router replaces the addresses of the clients, so they cannot be told \
+                 apart in rules or in the query log.",
             )
             .with_remedy(
-                "Run the container with host networking: 'network_mode: host' in Compose, or \
-                 '--network host'.",
+                "If this is Docker's gateway, run the container with host networking: \
+                 'network_mode: host' in Compose, or '--network host'. If it is your router, let \
+                 its DHCP server give this server's address to the devices.",
             )
     })
 }

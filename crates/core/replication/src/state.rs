@@ -5,10 +5,10 @@
 //! ever sent to another member, so clock skew does not matter.
 //!
 //! **Replication.** Each other member's record set is stored with a
-//! [`RecordSetVersion`](crate::wire::RecordSetVersion). It only moves forward, by a delta that starts at the stored
-//! version or by a snapshot. Deltas that arrive early are buffered. A member that learns of a newer
-//! version, from a gap, an announcement or a digest, waits briefly and pulls the set, alternating
-//! between its owner and the member that reported it.
+//! [`RecordSetVersion`](crate::wire::RecordSetVersion). It only moves forward, by a delta that
+//! starts at the stored version or by a snapshot. Deltas that arrive early are buffered. A member
+//! that learns of a newer version, from a gap, an announcement or a digest, waits briefly and pulls
+//! the set, alternating between its owner and the member that reported it.
 //!
 //! **Serving** depends on membership alone:
 //!
@@ -131,8 +131,8 @@ pub struct ReplicationState {
 }
 
 impl ReplicationState {
-    /// Creates the state of a member that has no records and knows no other member. `seed` determines
-    /// its random choices.
+    /// Creates the state of a member that has no records and knows no other member. `seed`
+    /// determines its random choices.
     pub fn new(me: MemberId, rules: ReplicationRules, seed: u64, now: Instant) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self {

@@ -270,8 +270,8 @@ mod kind {
     pub(super) const DESIRED_SET: u8 = 9;
     pub(super) const POLL: u8 = 10;
     pub(super) const VOTES: u8 = 11;
-    /// A `DesiredRecordsMessage` in which each record is followed by its provider-specific properties, and at
-    /// least one has some. It is sent only to members that announce the feature.
+    /// A `DesiredRecordsMessage` in which each record is followed by its provider-specific
+    /// properties, and at least one has some. It is sent only to members that announce the feature.
     pub(super) const DESIRED_SET_WITH_PROPERTIES: u8 = 12;
     /// A direct message between two members. The `messaging` module defines its fields, and
     /// replication never sees it.

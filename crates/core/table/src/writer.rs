@@ -262,7 +262,8 @@ impl TableBuilderTask {
                                 }
                                 self.notify_observers();
                             }
-                            // Commands wait for the observers, so a report is ahead of the zones only by the
+                            // Commands wait for the observers, so a report is ahead of the zones
+                            // only by the
             // changes that have arrived meanwhile.
                             Some(command) = self.commands.recv(), if self.observing.is_empty() => {
                                 self.execute(command);

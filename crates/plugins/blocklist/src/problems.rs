@@ -7,12 +7,14 @@ use std::time::SystemTime;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
 
-use crate::load::ListLoadError;
+use crate::load::{ListLoadError, ParsedList};
 use crate::location::ListLocation;
 
 pub(crate) const LIST_MISSING: ProblemKind = ProblemKind::warning("list_missing");
 
 pub(crate) const LIST_STALE: ProblemKind = ProblemKind::warning("list_stale");
+
+pub(crate) const LIST_SKIPPED: ProblemKind = ProblemKind::notice("list_mostly_skipped");
 
 pub(crate) const LIST_NOT_STORED: ProblemKind = ProblemKind::warning("list_not_stored");
 
@@ -38,6 +40,21 @@ pub(crate) fn update_failed(
     problem
         .with_plugin(BlockedResponse::PLUGIN)
         .with_remedy(remedy(location, error))
+}
+
+/// Returns the problem if a list has at least nine skipped lines for each rule.
+pub(crate) fn mostly_skipped(location: &ListLocation, list: &ParsedList) -> Option<Problem> {
+    let (rules, skipped) = (list.rules.len(), list.skipped_lines);
+    let example = list.examples.first().filter(|_| skipped >= 9 * rules)?;
+    let title = format!("Nearly all lines of the list {location} are skipped.");
+    let (number, reason) = (example.line.number, example.reason);
+    let detail = format!("{skipped} lines block nothing. In line {number}, {reason}.");
+    let problem = Problem::new(LIST_SKIPPED, location.to_string(), title)
+        .with_plugin(BlockedResponse::PLUGIN)
+        .with_detail(detail);
+    Some(
+        problem.with_remedy("Use the publisher's version of the list for Pi-hole or AdGuard Home."),
+    )
 }
 
 pub(crate) fn not_stored(location: &ListLocation, path: &Path, error: &io::Error) -> Problem {

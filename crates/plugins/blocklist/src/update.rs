@@ -77,6 +77,8 @@ impl ListUpdater {
             let mut progress = self.list.progress();
             (progress.text, progress.skipped_lines) = (text, skipped);
         }
+        let problem = problems::mostly_skipped(&self.list.location, &parsed);
+        self.problems.replace(problems::LIST_SKIPPED, problem);
         self.list.publish(parsed.rules);
         let metrics = &self.list.metrics;
         metrics.rules.set(gauge_value(rules));

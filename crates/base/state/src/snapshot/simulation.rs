@@ -51,7 +51,8 @@ fn change(member: &mut Member, key: u8, value: Option<String>, clock: u64) {
 }
 
 /// Runs the steps and lets all members meet until they agree. Returns their settings, and for each
-/// key the values that were written, each with whether a member had seen it when it changed the key.
+/// key the values that were written, each with whether a member had seen it when it changed the
+/// key.
 fn run(
     steps: &[(usize, Step)],
     clock: impl Fn(usize) -> u64,

@@ -2,15 +2,19 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use portolan_corefile::host_ip::HostAddresses;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::Tasks;
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
+use tokio::time::{Instant, interval_at};
 
-use super::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
-use super::{container_bridge, problems};
+use super::problems::{
+    FOREIGN_HOST_ADDRESS, LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS,
+};
+use super::{is_foreign, problems, unreachable_interface};
 
 /// This host's current addresses, and the handles of the tasks that track them for one source of
 /// records.
@@ -25,6 +29,10 @@ pub struct HostAddressContext {
     /// The spawned tasks.
     pub tasks: Tasks,
 }
+
+/// The time between two checks whether this host has its configured addresses. The first one also
+/// waits this long, because the network may still be starting.
+const FOREIGN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A directive that needs the host's addresses, as described in logs and problems.
 #[derive(Clone, Copy, Debug)]
@@ -137,7 +145,7 @@ impl HostAddressConsumer {
     }
 
     /// Reports the configured addresses that have disappeared from this host's interfaces while DNS
-    /// names still point to them.
+    /// names still point to them, and those that this host has never had.
     fn report_lost(
         self,
         configured: &[IpAddr],
@@ -151,16 +159,28 @@ impl HostAddressConsumer {
         let mut lost = context.lost.clone();
         let follow = async move {
             let reporter = ProblemReporter::new();
+            let mut checks = interval_at(
+                Instant::now() + FOREIGN_CHECK_INTERVAL,
+                FOREIGN_CHECK_INTERVAL,
+            );
+            let mut foreign = BTreeSet::new();
             loop {
                 let is_used = *users.borrow_and_update() > 0;
                 let addresses = &configured & &*lost.borrow_and_update();
+                let others = foreign.difference(&addresses).filter(|_| is_used);
+                reporter.replace(
+                    FOREIGN_HOST_ADDRESS,
+                    others.map(|it| problems::foreign_address(self.plugin, *it)),
+                );
                 let addresses = addresses.into_iter().filter(|_| is_used);
                 let found = addresses.map(|it| problems::lost_address(self.plugin, it));
                 reporter.replace(LOST_HOST_ADDRESS, found);
                 tokio::select! {
                     Ok(()) = lost.changed() => {}
                     Ok(()) = users.changed() => {}
-                    else => return,
+                    _ = checks.tick() => {
+                        foreign = configured.iter().copied().filter(|it| is_foreign(*it)).collect();
+                    }
                 }
             }
         };
@@ -192,8 +212,8 @@ impl HostAddressConsumer {
         addresses
     }
 
-    /// Logs the addresses, and reports if there are none or a detected one belongs to a container
-    /// bridge.
+    /// Logs the addresses, and reports if there are none or a detected one cannot be reached from
+    /// the LAN.
     fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &mut HostAddressReporter) {
         let Self { plugin, lost } = self;
         if addresses.is_empty() {
@@ -212,16 +232,16 @@ impl HostAddressConsumer {
         }
         let mut wrong = Vec::new();
         for &address in addresses.iter().filter(|it| !configured.contains(it)) {
-            let Some(bridge) = container_bridge(address) else {
+            let Some(interface) = unreachable_interface(address) else {
                 continue;
             };
-            let problem = problems::bridge_address(plugin, address, &bridge);
+            let problem = problems::interface_address(plugin, address, &interface);
             wrong.push(problem.subject.clone());
             report.raise(problem, |problem, hint| {
                 tracing::warn!(
                     plugin, %address, problem, hint,
-                    "detected host IP: it belongs to the container bridge {bridge}, which other \
-                     hosts cannot reach: set HOSTIP or host_ip"
+                    "detected host IP: it belongs to {interface}, which other hosts cannot reach: \
+                     set HOSTIP or host_ip"
                 );
             });
         }

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use portolan_problems::{Problem, ProblemKind};
 
 pub(super) const LOST_HOST_ADDRESS: ProblemKind = ProblemKind::warning("lost_host_address");
+pub(super) const FOREIGN_HOST_ADDRESS: ProblemKind = ProblemKind::info("foreign_host_address");
+
 pub(super) const NO_HOST_ADDRESS: ProblemKind = ProblemKind::critical("no_host_address");
 pub(super) const WRONG_HOST_ADDRESS: ProblemKind = ProblemKind::critical("wrong_host_address");
 
@@ -32,8 +34,20 @@ pub(super) fn lost_address(plugin: &'static str, address: IpAddr) -> Problem {
         .with_plugin(plugin)
 }
 
-pub(super) fn bridge_address(plugin: &'static str, address: IpAddr, bridge: &str) -> Problem {
-    let title = format!("Names point to {address}, the address of the container bridge {bridge}.");
+pub(super) fn foreign_address(plugin: &'static str, address: IpAddr) -> Problem {
+    let title = format!("Names point to {address}, which is not an address of this host.");
+    Problem::new(FOREIGN_HOST_ADDRESS, address.to_string(), title)
+        .with_detail("That is right only if another machine, such as a reverse proxy, has it.")
+        .with_remedy(
+            "If the address of this host has changed, correct HOSTIP or host_ip. If neither is \
+             set, the address is detected automatically.",
+        )
+        .with_plugin(plugin)
+}
+
+/// `interface` is a phrase such as "the container bridge docker0".
+pub(super) fn interface_address(plugin: &'static str, address: IpAddr, interface: &str) -> Problem {
+    let title = format!("Names point to {address}, the address of {interface}.");
     wrong_address(plugin, address, title)
         .with_remedy("Set HOSTIP or host_ip to the address of this host in the LAN.")
 }

@@ -8,7 +8,7 @@ use std::{fs, io};
 use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::{InterfaceFlags, if_nametoindex};
 use nix::sys::socket::{
-    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, socket,
+    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrStorage, recv, send, socket,
 };
 
 use super::address::LocalAddress;
@@ -20,6 +20,9 @@ pub(super) struct HostAddressSnapshot {
     /// The source addresses of the IPv4 and IPv6 default routes. A temporary one is replaced by a
     /// stable address on the same interface.
     pub(super) routed: Vec<IpAddr>,
+    /// The interfaces of the IPv4 default routes in the main table, best first. VPN clients leave
+    /// those routes in place, and override them with rules or with more specific routes.
+    pub(super) uplinks: Vec<String>,
 }
 
 /// Destinations for looking up the default route; no packet is sent to them. Documentation
@@ -37,6 +40,9 @@ const ROUTE_PROBES: [[IpAddr; 2]; 2] = [
 
 /// The kernel's table of IPv6 addresses in this thread's network namespace.
 const IF_INET6: &str = "/proc/thread-self/net/if_inet6";
+
+/// The kernel's main table of IPv4 routes in this thread's network namespace.
+const MAIN_ROUTES: &str = "/proc/thread-self/net/route";
 
 /// The flags that mark an IPv6 address as unstable: temporary, duplicate, deprecated and tentative.
 const UNSTABLE_FLAGS: u8 = 0x01 | 0x08 | 0x20 | 0x40;
@@ -80,12 +86,36 @@ impl HostAddressSnapshot {
         let mut host = Self {
             addresses,
             routed: Vec::new(),
+            uplinks: parse_uplinks(&fs::read_to_string(MAIN_ROUTES).unwrap_or_default()),
         };
         let stable = sources
             .into_iter()
             .filter_map(|source| host.stable_equivalent(source));
         host.routed = stable.collect();
         host
+    }
+
+    /// Returns the addresses that names should point to: the routed ones, each replaced by that of
+    /// the LAN if it belongs to a tunnel.
+    pub(super) fn preferred(&self) -> impl Iterator<Item = &LocalAddress> + Clone {
+        let routed = self.routed.iter().filter_map(|address| self.find(*address));
+        routed.map(|routed| {
+            let on_uplink = |uplink: &String| {
+                self.addresses.iter().find(|it| {
+                    it.interface == *uplink
+                        && it.address.is_ipv4() == routed.address.is_ipv4()
+                        && !it.is_tunnel
+                        && it.is_stable
+                        && super::address::is_reachable(it.address)
+                })
+            };
+            let lan = self
+                .uplinks
+                .iter()
+                .filter(|_| routed.is_tunnel)
+                .find_map(on_uplink);
+            lan.unwrap_or(routed)
+        })
     }
 
     /// Returns the entry for `address`, if the host has that address.
@@ -147,6 +177,31 @@ pub(super) fn is_veth(address: IpAddr) -> bool {
         .find(address)
         .and_then(|found| interface_kind(&found.interface));
     found.as_deref() == Some("veth")
+}
+
+/// Returns whether `address` is in the IPv4 network of an interface.
+pub(super) fn is_on_link(address: Ipv4Addr) -> bool {
+    getifaddrs().into_iter().flatten().any(|interface| {
+        let bits = |part: Option<SockaddrStorage>| Some(part?.as_sockaddr_in()?.ip().to_bits());
+        let network = bits(interface.address).zip(bits(interface.netmask));
+        network.is_some_and(|(own, mask)| (own ^ address.to_bits()) & mask == 0)
+    })
+}
+
+/// Parses the kernel's table of routes and returns the interfaces of the default routes. Each line
+/// contains the interface and the destination, and has the metric and the mask in fields 7 and 8.
+pub(super) fn parse_uplinks(routes: &str) -> Vec<String> {
+    let parse_line = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+        [interface, "00000000", _, _, _, _, metric, "00000000", ..] => {
+            Some((metric.parse::<u32>().ok()?, interface.to_owned()))
+        }
+        _ => None,
+    };
+    let uplinks: BTreeSet<_> = routes.lines().filter_map(parse_line).collect();
+    uplinks
+        .into_iter()
+        .map(|(_, interface)| interface)
+        .collect()
 }
 
 /// Returns the source address that the kernel would use for packets to `probe`.
@@ -269,6 +324,7 @@ mod tests {
             is_stable,
         };
         let host = HostAddressSnapshot {
+            uplinks: Vec::new(),
             addresses: vec![
                 address("192.0.2.1", "eth0", true),
                 address("fe80::1", "eth0", true),

@@ -60,6 +60,32 @@ fn present_address_is_kept_when_routes_change() {
 }
 
 #[test]
+fn the_lan_address_wins_whether_the_vpn_starts_before_or_after_it() {
+    let (lan, vpn, vpn6) = (
+        ("192.168.1.10", "eth0"),
+        ("10.8.0.2", "tun0"),
+        ("2001:db8::2", "tun0"),
+    );
+    for first in [&[lan][..], &[vpn, vpn6], &[vpn, vpn6, lan]] {
+        let mut world = SimulatedHost::default();
+        assert_eq!(world.select_at(0, first, &[first[0].0]).len(), 1);
+        assert_eq!(
+            world.select_at(1, &[lan, vpn, vpn6], &[vpn.0, vpn6.0]),
+            [lan.0]
+        );
+    }
+}
+
+#[test]
+fn default_routes_are_ordered_by_their_metric() {
+    let routes = "Iface Destination Gateway Flags RefCnt Use Metric Mask MTU Window IRTT\n\
+                  tun0 00000000 0100080A 0003 0 0 0 00000080 0 0 0\n\
+                  wlan0 00000000 0101A8C0 0003 0 0 600 00000000 0 0 0\n\
+                  eth0 00000000 0101A8C0 0003 0 0 100 00000000 0 0 0\n";
+    assert_eq!(system::parse_uplinks(routes), ["eth0", "wlan0"]);
+}
+
+#[test]
 fn another_interface_takes_over_once_the_address_is_gone_for_a_while() {
     let mut world = SimulatedHost::default();
     assert_eq!(
@@ -131,6 +157,7 @@ impl SimulatedHost {
         let host = HostAddressSnapshot {
             addresses: addresses.iter().map(address).collect(),
             routed: routed.iter().map(|text| text.parse().unwrap()).collect(),
+            uplinks: vec!["eth0".to_owned()],
         };
         let now = *self.start.get_or_insert_with(start) + Duration::from_secs(second);
         self.host_ips.update(&host, now);

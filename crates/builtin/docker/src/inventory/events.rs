@@ -92,6 +92,11 @@ impl ContainerInventory {
                 }
                 self.refresh_shared_addresses(&id, now, &mut actions);
             }
+            ContainerEventAction::Create => {
+                actions.relist = self.config.settings.keeps_stopped
+                    && labels::has_names(labels, self.config.label_options());
+                return actions;
+            }
             ContainerEventAction::Kill
             | ContainerEventAction::Swarm
             | ContainerEventAction::Other => return actions,

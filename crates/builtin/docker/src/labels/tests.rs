@@ -140,7 +140,8 @@ fn invalid_rules_are_counted_and_do_not_affect_others() {
     };
     let request = read(&labels, options);
     assert_eq!(texts(&request.names), ["good.example."]);
-    assert_eq!(request.problems.count, 3);
+    // A pattern provides no name, but it is valid.
+    assert_eq!(request.problems.count, 2);
 }
 
 #[test]

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use portolan_proto::{Name, Opcode, Qname, Query, Rtype};
 use portolan_tsig::{RejectedTsigRequest, TsigKeyring};
 
+use super::rejected_keys::RejectedKeys;
 use crate::UpdateHandler;
 use crate::block::routes::ZoneRoutes;
 use crate::pipeline::received::ReceivedMessage;
@@ -34,6 +35,7 @@ pub(crate) struct ListenerUpdateState {
     /// The zones of all update handlers.
     zones: BTreeSet<Name>,
     log_quota: Mutex<LogQuota>,
+    rejected_keys: RejectedKeys,
 }
 
 /// The count of log lines in the current period.
@@ -60,6 +62,7 @@ impl ListenerUpdateState {
             keys: policy.map(|it| Arc::clone(&it.keys)).unwrap_or_default(),
             zones,
             log_quota: Mutex::default(),
+            rejected_keys: RejectedKeys::default(),
         })
     }
 
@@ -116,8 +119,16 @@ impl ListenerUpdateState {
             (Opcode::QUERY, Rtype::SOA) => {
                 self.log("signed SOA query rejected", received, zone, key, reason);
             }
-            _ => {}
+            _ => return,
         }
+        if let Some(key) = key {
+            self.rejected_keys.on_rejected(key, reason, received.now);
+        }
+    }
+
+    /// Records that an update with this key had a valid signature.
+    pub(crate) fn on_valid_signature(&self, key: &Name, now: Instant) {
+        self.rejected_keys.on_accepted(key, now);
     }
 
     /// Writes a line to the log, unless too many were written recently.
@@ -182,6 +193,7 @@ mod tests {
     #[test]
     fn the_explanation_lists_a_limited_number_of_zones() {
         let state = ListenerUpdateState {
+            rejected_keys: RejectedKeys::default(),
             keys: Arc::default(),
             zones: ('a'..='l').map(|it| name(&it.to_string())).collect(),
             log_quota: Mutex::default(),

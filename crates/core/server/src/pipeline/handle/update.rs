@@ -58,6 +58,9 @@ pub(super) fn begin(
     let limit = response_params(responder.block, query, received).limit;
     let signing = signing.map(|signer| TsigResponseSigner::new(signer, limit));
     let key = signing.as_ref().map(TsigResponseSigner::key);
+    if let Some(key) = key {
+        state.on_valid_signature(key, received.now);
+    }
     let admitted = admit(responder.block, query, received).and_then(|message| {
         let handled = block.and_then(|block| Some((block, block.update_handler()?)));
         let (block, handler) = handled.ok_or_else(|| unknown_zone(state, &message.zone))?;
