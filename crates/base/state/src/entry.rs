@@ -51,6 +51,9 @@ pub struct SettingRecord {
     /// they are too many, or if a release without histories has written or passed on one of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) history: Option<Vec<u64>>,
+    /// The version with which the value was written, if it has been raised above a deletion since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_version: Option<u64>,
 }
 
 /// An entry in memory.
@@ -153,7 +156,9 @@ impl SettingEntry {
         };
         let history = winner.record.history.as_ref();
         let is_unseen = history.is_some_and(|seen| !seen.contains(&loser.checksum));
-        if is_unseen && loser.is_active(now) && !winner.is_active(now) {
+        // A value that was only raised above a deletion must not overtake a later value.
+        let is_later = loser.first_version() > winner.first_version();
+        if is_unseen && loser.is_active(now) && (!winner.is_active(now) || is_later) {
             // A deletion removes only what its writer had seen. Every member derives the same
             // entry.
             let histories = winner
@@ -162,6 +167,7 @@ impl SettingEntry {
             let record = SettingRecord {
                 version: (winner.record.version + 1).min(MAX_VERSION),
                 history: histories.map(|(one, other)| [one, other].concat()),
+                first_version: Some(loser.first_version()),
                 ..loser.to_record(now)
             };
             return Some(Self::new(record, false, now)).filter(|it| it.supersedes(winner));
@@ -177,6 +183,10 @@ impl SettingEntry {
                 .map(|(one, other)| [one, other].concat());
         }
         Some(Self::new(record, other.is_local, now))
+    }
+
+    fn first_version(&self) -> u64 {
+        self.record.first_version.unwrap_or(self.record.version)
     }
 
     /// Returns whether the entry has a value that has not expired.
