@@ -212,7 +212,9 @@ def plain(browser, base, name):
         following = page.locator("a[rel=next]")
         if not following.count():
             break
-        following.click()
+        # A click returns while the next page is still being parsed.
+        with page.expect_navigation():
+            following.click()
     page.goto(base)
     page.fill("#q", name)
     page.click("button")
