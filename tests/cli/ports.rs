@@ -135,12 +135,9 @@ fn an_admin_endpoint_on_the_dns_port_is_an_error() -> anyhow::Result<()> {
     let corefile = ports.fill(".:@dns {\n bind 127.0.0.1\n health :@dns\n whoami\n}\n");
     let ended = run(&[], &[("Corefile", &corefile)])?;
     ended.ensure_code(1)?;
-    let expected = "plugin/health: Corefile:3:2: cannot listen on :";
+    let expected = "plugin/health: Corefile:3:2 - Error during parsing: port ";
     ensure!(ended.stderr.starts_with(expected), "{ended:?}");
-    ensure!(
-        ended.stderr.contains("already uses that port for DNS"),
-        "{ended:?}"
-    );
+    ensure!(ended.stderr.contains("is also the DNS port"), "{ended:?}");
     Ok(())
 }
 

@@ -108,10 +108,11 @@ fn an_expired_certificate_of_a_proxy_is_a_warning_only_once_a_client_needs_it() 
         authority.issue(&[old], CertificateValidity::Expired)?,
         authority.issue(&[NAME], CertificateValidity::Current)?,
     ]);
-    let fixture =
-        EncryptedFixture::start_with(authority, "tls {\n traefik acme.json\n}", |launch| {
-            launch.file("acme.json", &stored)
-        })?;
+    let fixture = EncryptedFixture::start_with(
+        authority,
+        "health 127.0.0.1:@health\ntls {\n traefik acme.json\n}",
+        |launch| launch.file("acme.json", &stored),
+    )?;
     await_raised(&fixture.site, "unused_certificate_expired", old)?;
     await_cleared(&fixture.site, "certificate_expired")?;
     ensure!(ensure_resolves(&mut fixture.connect(old)?).is_err());

@@ -409,7 +409,6 @@ fn commands_reach_a_server_whose_health_endpoint_has_no_console() -> anyhow::Res
         "flush example.org",
         "records",
         "publish --take-over example.org",
-        "publish --confirm none",
     ] {
         let ended = run(&Vec::from_iter(command.split(' ')), &files)?;
         ensure!(

@@ -88,7 +88,7 @@ mod tests {
             concat!(
                 r#"[{"id":"a#0000000000000001","name":"a","address":"192.0.2.1:7946","#,
                 r#""state":"alive","epoch":1,"version":12,"records":3,"served":true,"#,
-                r#""complete":true}]"#
+                r#""complete":true,"behind":false}]"#
             )
         );
     }
