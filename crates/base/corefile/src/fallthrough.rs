@@ -31,6 +31,24 @@ impl Fallthrough {
         };
         Ok(Self { zones })
     }
+
+    /// Parses the arguments of `fallthrough`, and adds the zones to those of earlier lines.
+    pub fn read_into(
+        words: &mut ArgumentCursor<'_>,
+        fallthrough: &mut Option<Self>,
+    ) -> Result<(), ConfigError> {
+        let more = Self::read(words)?;
+        match fallthrough {
+            Some(earlier) if earlier.zones.first().is_some_and(Name::is_root) => {}
+            _ if more.zones.iter().any(Name::is_root) => {
+                let zones = vec![Name::root()];
+                *fallthrough = Some(Self { zones });
+            }
+            Some(earlier) => earlier.zones.extend(more.zones),
+            None => *fallthrough = Some(more),
+        }
+        Ok(())
+    }
 }
 
 /// Returns whether the `fallthrough_unsupported` property is set, and reports an error if it is set

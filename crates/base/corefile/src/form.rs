@@ -42,6 +42,10 @@ pub struct PropertySyntax {
     pub key: Option<&'static str>,
     /// The type of the property's TOML value.
     pub value: TomlValueKind,
+    /// Whether a later line replaces the value of an earlier one, which causes a warning. Otherwise
+    /// the parser must keep the values of all lines. By default, only words, switches and tables
+    /// have a single value.
+    pub is_single: bool,
 }
 
 /// The type of a property's value in TOML.
@@ -186,6 +190,10 @@ impl PropertySyntax {
             syntax,
             key: None,
             value,
+            is_single: matches!(
+                value,
+                TomlValueKind::Word | TomlValueKind::Switch | TomlValueKind::Table(_)
+            ),
         }
     }
 
@@ -244,6 +252,22 @@ impl PropertySyntax {
     pub const fn with_key(self, key: &'static str) -> Self {
         Self {
             key: Some(key),
+            ..self
+        }
+    }
+
+    /// Declares that the arguments form a single value, which a later line replaces.
+    pub const fn single(self) -> Self {
+        Self {
+            is_single: true,
+            ..self
+        }
+    }
+
+    /// Declares that each line adds a value to those of earlier lines.
+    pub const fn repeatable(self) -> Self {
+        Self {
+            is_single: false,
             ..self
         }
     }

@@ -24,6 +24,7 @@ pub mod mnemonic;
 pub mod normalize;
 pub mod pattern;
 pub mod position;
+mod repetition;
 pub mod scope;
 pub mod secret_file;
 pub mod secrets;

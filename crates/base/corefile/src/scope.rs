@@ -8,6 +8,7 @@ use crate::diagnostic::{ConfigError, Diagnostics, IgnoredDirectiveExtent};
 use crate::environment::Env;
 use crate::form::{DirectiveSyntax, MISPLACED_PROPERTY_HINT};
 use crate::position::SourcePosition;
+use crate::repetition::SingleValues;
 use crate::token::{RawDirective, RawServerBlock, Token};
 use crate::words::{ArgumentCursor, DirectiveDescriptor, read_boolean};
 
@@ -60,7 +61,7 @@ impl DirectiveParseContext<'_> {
         let (last, others) = written.split_last()?;
         for other in others {
             let message = format!(
-                "this '{}' has no effect: another one at {} replaces it",
+                "this '{}' has no effect: another one at {} replaces it; merge them, or remove one",
                 self.plugin.name(),
                 last.name.position
             );
@@ -90,22 +91,41 @@ impl DirectiveParseContext<'_> {
     /// `read` is called with the property's name as the current token. As in CoreDNS, tokens that
     /// it leaves unread start another property: `{ max_fails 2 expire 5s }` is two properties on
     /// one line.
+    ///
+    /// If a property with a [single value](crate::form::PropertySyntax::is_single) is repeated,
+    /// `read` must keep the last value. Each earlier one that differs causes a warning.
     pub fn properties(
         &mut self,
         directive: &RawDirective,
+        read: impl FnMut(&mut ArgumentCursor<'_>, &mut Self) -> Result<(), ConfigError>,
+    ) {
+        self.merged_properties(&[directive], read);
+    }
+
+    /// Parses the blocks of several occurrences of a directive as if they were one block. See
+    /// [`properties`](Self::properties).
+    pub fn merged_properties(
+        &mut self,
+        directives: &[&RawDirective],
         mut read: impl FnMut(&mut ArgumentCursor<'_>, &mut Self) -> Result<(), ConfigError>,
     ) {
-        for property in directive.block.iter().flatten() {
+        let mut single_values = SingleValues::default();
+        let blocks = directives.iter().flat_map(|directive| &directive.block);
+        for property in blocks.flatten() {
             let mut words = ArgumentCursor::property(self.plugin, property);
-            let mut more = true;
-            while more {
+            let mut next = Some(&property.name);
+            while let Some(name) = next {
+                let unread = words.unread();
                 if let Err(error) = read(&mut words, self) {
                     self.sink.error(error);
                     break;
                 }
-                more = words.take_property().is_some();
+                let (arguments, _) = unread.split_at(unread.len() - words.remaining());
+                single_values.record(self.plugin.form, name, arguments);
+                next = words.take_property();
             }
         }
+        single_values.warn_of_replaced(self);
     }
 
     /// Reports an error for every property of a directive that accepts none.

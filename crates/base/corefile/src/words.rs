@@ -79,6 +79,11 @@ impl<'a> ArgumentCursor<'a> {
         self.rest.as_slice().first()
     }
 
+    /// Returns the tokens that have not been read, without consuming them.
+    pub(crate) fn unread(&self) -> &'a [Token] {
+        self.rest.as_slice()
+    }
+
     /// Returns the number of tokens that have not been read.
     pub fn remaining(&self) -> usize {
         self.rest.len()
