@@ -130,6 +130,12 @@ impl ExtendedDnsError {
     pub const NETWORK_ERROR: Self = Self(23);
     /// The type is not valid in a query (RFC 9824 §3.5).
     pub const INVALID_QUERY_TYPE: Self = Self(30);
+
+    /// Returns whether the error says that DNSSEC validation has failed: the codes from "DNSSEC
+    /// Bogus" to "NSEC Missing" (RFC 8914 §4.7 to §4.13).
+    pub fn is_validation_failure(self) -> bool {
+        (6..=12).contains(&self.0)
+    }
 }
 
 #[cfg(test)]

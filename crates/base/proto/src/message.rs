@@ -32,7 +32,7 @@ pub struct Message {
     rcode: Rcode,
     /// Whether the response had an OPT record.
     edns: bool,
-    /// The first extended error of the OPT.
+    /// The extended error of the OPT.
     ede: Option<ExtendedDnsError>,
     /// The idle timeout offered in the OPT record, in units of 100 ms.
     tcp_keepalive: Option<u16>,
@@ -169,9 +169,17 @@ impl Message {
         self.edns
     }
 
-    /// Returns the first extended DNS error of the response, if any.
+    /// Returns the extended DNS error of the response, if any. Of several, it returns the first
+    /// that reports a validation failure, or else the first.
     pub fn ede(&self) -> Option<ExtendedDnsError> {
         self.ede
+    }
+
+    /// Returns whether the response is a validator's verdict that the answer is bogus: SERVFAIL
+    /// with an extended error that reports a validation failure.
+    pub fn is_bogus(&self) -> bool {
+        let is_validation_failure = ExtendedDnsError::is_validation_failure;
+        self.rcode == Rcode::SERVFAIL && self.ede.is_some_and(is_validation_failure)
     }
 
     /// Returns the idle timeout that the sender offers for the connection, in units of 100 ms (RFC
@@ -426,21 +434,22 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<ScannedRecords> {
     Some(walk)
 }
 
-/// Returns the first extended error and the TCP keepalive timeout of an OPT record.
+/// Returns the extended error and the TCP keepalive timeout of an OPT record.
 fn read_options(opt: &RawRecord<'_>) -> (Option<ExtendedDnsError>, Option<u16>) {
     let Some(edns) = Edns::read(opt.class.0, opt.ttl, opt.rdata) else {
         return (None, None);
     };
     let options = edns.options;
     let number = |octets: &[u8; 2]| u16::from_be_bytes(*octets);
-    let ede = options.find(OPTION_EDE).and_then(<[u8]>::first_chunk);
+    // RFC 8914 §2: a response may have several extended errors.
+    let errors = options.iter().filter(|(code, _)| *code == OPTION_EDE);
+    let ede = errors
+        .filter_map(|(_, data)| Some(ExtendedDnsError(number(data.first_chunk()?))))
+        .min_by_key(|error| !error.is_validation_failure());
     let idle = options.find(OPTION_TCP_KEEPALIVE);
     // RFC 7828 §3.1: in a response the option holds two octets.
     let idle = idle.and_then(|data| <&[u8; 2]>::try_from(data).ok());
-    (
-        ede.map(|code| ExtendedDnsError(number(code))),
-        idle.map(number),
-    )
+    (ede, idle.map(number))
 }
 
 /// Reads a name that may be compressed.

@@ -228,6 +228,23 @@ fn the_opt_extends_the_response_code() {
 }
 
 #[test]
+fn only_servfail_with_a_validation_error_is_bogus() {
+    let is_bogus = |flags, options: &[u8]| {
+        let response = ResponseBuilder::new(flags).opt(0, options).build();
+        Message::parse(response).unwrap().is_bogus()
+    };
+    for code in 0..=30 {
+        let option = [0, 15, 0, 2, 0, code];
+        let after_another = [[0, 15, 0, 2, 0, 22], option].concat();
+        let expected = (6..=12).contains(&code);
+        assert_eq!(is_bogus(0x8182, &option), expected, "{code}");
+        assert_eq!(is_bogus(0x8182, &after_another), expected, "{code}");
+        assert!(!is_bogus(0x8180, &option), "{code}");
+    }
+    assert!(!is_bogus(0x8182, &[]));
+}
+
+#[test]
 fn the_first_extended_error_is_returned() {
     for (options, expected) in [
         (&[][..], None),
