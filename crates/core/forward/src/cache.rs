@@ -193,7 +193,7 @@ impl ResponseCache {
         // A truncated response is retried over TCP, and that result decides.
         let is_truncated = message.flags().has(Flags::TRUNCATED);
         lifetime::is_refresh(message)
-            && (is_truncated || !keeps_positive() || lifetime::answers(message, question))
+            && (is_truncated || !keeps_positive() || lifetime::replaces_positive(message, question))
     }
 
     /// Builds the answer from an expired entry, and counts it as served stale.
@@ -404,7 +404,7 @@ impl ResponseCache {
         }
         let key = CacheKey::new(question);
         self.denial.remove(&key);
-        if !self.prefers_positive() || lifetime::answers(message, question) {
+        if !self.prefers_positive() || lifetime::replaces_positive(message, question) {
             self.success.remove(&key);
         }
     }
@@ -433,6 +433,10 @@ impl ResponseCache {
     fn insert(&self, question: &Question, entry: CacheEntry, now: Instant) {
         let key = CacheKey::new(question);
         match entry.kind() {
+            // The older answer may be from an upstream that does not validate.
+            CachedResponseKind::Failure if entry.message().is_bogus() => self.success.remove(&key),
+            // The query for this response was sent before the verdict arrived.
+            _ if self.is_bogus(&key, now) => return,
             CachedResponseKind::Success => self.denial.remove(&key),
             CachedResponseKind::Denial if !self.prefers_positive() => self.success.remove(&key),
             // A denial stays while it cannot be refreshed.
@@ -440,6 +444,12 @@ impl ResponseCache {
             CachedResponseKind::Denial | CachedResponseKind::Failure => {}
         }
         self.store_for(entry.kind()).insert(&key, entry);
+    }
+
+    /// Returns whether an unexpired verdict of a validator is cached for `key`.
+    fn is_bogus(&self, key: &CacheKey, now: Instant) -> bool {
+        let known = self.denial.peek(key);
+        known.is_some_and(|known| known.message().is_bogus() && known.remaining(now).is_some())
     }
 
     /// Returns whether a negative answer is cached for `key` that is fresh or may be served stale.

@@ -265,7 +265,6 @@ impl ForwardStanza {
         let _slot = self.slot()?;
         let upstreams = self.upstreams_for(&question.qname);
         let plan = self.plan(&upstreams, question)?;
-        let late = late.filter(|_| !self.may_fall_through());
         let race = self.race(question, &upstreams, plan, None, deadline, late);
         race.await
     }
@@ -351,6 +350,7 @@ impl ForwardStanza {
             failover: &self.config.failover,
             deadline,
             late,
+            may_fall_through: self.may_fall_through(),
         };
         let answer = race.run(plan, resumed).await?;
         let next = self.falls_through(&answer.message);
@@ -439,8 +439,12 @@ impl ForwardStanza {
         !self.config.next.is_empty() || self.config.next_on_nodata
     }
 
-    /// Returns whether this answer makes the query fall through to the next `forward` directive.
+    /// Returns whether this answer makes the query fall through to the next `forward` directive. A
+    /// validator's verdict never does, because the next upstreams may not validate.
     fn falls_through(&self, message: &Message) -> bool {
+        if message.is_bogus() {
+            return false;
+        }
         let rcode = message.rcode();
         let nodata = || {
             rcode == Rcode::NOERROR
@@ -479,7 +483,7 @@ impl FirstUpstreamAttempt {
     }
 
     /// Returns whether a response with this code is final, so that no other upstream has to be
-    /// tried.
+    /// tried. An async task judges all other responses, including a validator's verdict.
     pub(crate) fn is_final(&self, rcode: Rcode) -> bool {
         !triggers_failover(&self.stanza.config.failover, rcode)
     }

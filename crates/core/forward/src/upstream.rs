@@ -140,10 +140,13 @@ impl Upstream {
             .exchange(question, options, resumed, deadline)
             .await;
         let elapsed = started.elapsed();
+        // A verdict is the fault of the name, so it does not count as a failed domain. It only
+        // prompts the control queries, which find a validator that rejects every name.
+        let is_bogus = result.as_ref().is_ok_and(Message::is_bogus);
         let record = |cause: &ExchangeErrorKind| {
             // Only the first attempt of a query may reuse a socket.
             let name = Name::from_wire(question.qname.as_wire()).ok();
-            let name = name.filter(|_| !options.new_socket);
+            let name = name.filter(|_| !options.new_socket && !is_bogus);
             self.evidence
                 .with(|it| it.failed(cause, name, started, Instant::now()));
             self.settings.monitor_wakeup.notify_one();
@@ -199,6 +202,9 @@ impl Upstream {
     /// Records a response and its round-trip time.
     fn on_response(self: &Arc<Self>, message: &Message, transport: Transport, elapsed: Duration) {
         self.transports.record_round_trip(transport, elapsed);
+        if message.is_bogus() {
+            return self.answered();
+        }
         if self.settings.is_strict && message.rcode() == Rcode::SERVFAIL {
             // The name may be at fault; a probe will decide.
             self.failed();

@@ -48,9 +48,14 @@ pub(crate) fn kind(
 }
 
 /// Returns whether a response may replace an older one in the cache. Codes other than NOERROR and
-/// NXDOMAIN count as a failed refresh (RFC 8767 §4).
+/// NXDOMAIN count as a failed refresh (RFC 8767 §4), except for a validator's verdict.
 pub(super) fn is_refresh(message: &Message) -> bool {
-    matches!(message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN)
+    matches!(message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN) || message.is_bogus()
+}
+
+/// Returns whether a response replaces a positive entry even with `prefer_positive`.
+pub(super) fn replaces_positive(message: &Message, question: &Question) -> bool {
+    message.is_bogus() || answers(message, question)
 }
 
 /// Returns the lowest TTL in a response. For a negative response it is capped at the SOA's MINIMUM

@@ -7,6 +7,9 @@
 //! Attempts also continue after the client has been sent an error at the deadline: a resolver with
 //! a cold cache may need longer, and its answer is cached for the next client.
 //!
+//! A validator's verdict that the answer is bogus ends the query as an answer does. If it arrives
+//! after another upstream's answer, it replaces that answer in the cache.
+//!
 //! Each attempt holds a socket. While descriptors are scarce, a query therefore keeps only its
 //! oldest and its newest attempt, and none continues in the background.
 
@@ -40,8 +43,8 @@ pub const TOTAL_BUDGET: Duration = Duration::from_millis(2900);
 /// can be cached.
 const LATE_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A receiver for an answer that arrives after the client has already been sent an error.
-pub(crate) trait LateAnswerHandler: Clone + Send + 'static {
+/// A receiver for an answer that arrives after the client has already been sent a response.
+pub(crate) trait LateAnswerHandler: Clone + Send + Sync + 'static {
     /// Stores the late answer.
     fn store(self, message: Message);
 }
@@ -62,8 +65,11 @@ pub(crate) struct HedgedUpstreamQuery<'a, L> {
     pub(crate) failover: &'a [Rcode],
     /// The time at which the client gets an error if there is no answer.
     pub(crate) deadline: Instant,
-    /// Receives a usable answer that arrives after the deadline.
+    /// Receives a usable answer that arrives after the deadline, and a validator's verdict that
+    /// arrives after another upstream's answer.
     pub(crate) late: Option<L>,
+    /// Whether an answer may fall through to another stanza, so that a late one cannot be cached.
+    pub(crate) may_fall_through: bool,
 }
 
 /// The attempts that are waiting for a response, oldest first. There is usually one, and never
@@ -175,7 +181,7 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
                     match result {
                         Ok(message) => {
                             let answer = self.answer(index, message);
-                            if !triggers_failover(self.failover, answer.message.rcode()) {
+                            if is_final(self.failover, &answer.message) {
                                 self.continue_in_background(running, hedges);
                                 return Ok(answer);
                             }
@@ -256,7 +262,7 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
     /// Returns the deadline of an attempt that started `at` the given time.
     fn until(&self, at: Instant) -> Instant {
         let until = at + self.read_timeout;
-        if self.late.is_some() && until >= self.deadline {
+        if self.late.is_some() && !self.may_fall_through && until >= self.deadline {
             self.deadline + LATE_ANSWER_TIMEOUT
         } else {
             until.min(self.deadline)
@@ -265,7 +271,7 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
 
     /// Continues the attempts after the deadline, so that a late answer can be cached.
     fn continue_late(&self, mut running: RunningUpstreamAttempts) {
-        let Some(late) = self.late.clone() else {
+        let Some(late) = self.late.clone().filter(|_| !self.may_fall_through) else {
             return;
         };
         let Some(permit) = self.background() else {
@@ -274,12 +280,15 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
         let failover = self.failover.to_vec();
         self.context.spawn(async move {
             let _permit = permit;
+            let mut is_answered = false;
             while let Some((_, _, result)) = running.next().await {
-                if let Ok(message) = result
-                    && !triggers_failover(&failover, message.rcode())
-                {
-                    late.store(message);
-                    return;
+                match result {
+                    Ok(message) if message.is_bogus() => return late.store(message),
+                    Ok(message) if !is_answered && is_final(&failover, &message) => {
+                        is_answered = true;
+                        late.clone().store(message);
+                    }
+                    _ => {}
                 }
             }
         });
@@ -307,7 +316,7 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
 
     /// Continues the slow attempts in the background once the query has an answer. For each that
     /// gets no usable response, hedging was necessary, so one hedge is refunded to the budget. If
-    /// an upstream stayed silent, checks whether EDNS is the reason.
+    /// an upstream stayed silent, checks whether EDNS is the reason. A validator's verdict is cached.
     fn continue_in_background(&self, mut running: RunningUpstreamAttempts, hedges: usize) {
         if running.0.is_empty() {
             // Every upstream that was queried has responded.
@@ -319,22 +328,31 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
         };
         let failover = self.failover.to_vec();
         let (upstreams, question) = (self.upstreams.to_vec(), Arc::clone(self.question));
+        let late = self.late.clone();
         self.context.spawn(async move {
             let _permit = permit;
             let until = Instant::now() + LOSS_GRACE;
             let mut lost = running.0.len();
             let is_answer = |result: &Result<Message, _>| {
-                let rcode = result.as_ref().map(Message::rcode);
-                rcode.is_ok_and(|rcode| !triggers_failover(&failover, rcode))
+                result.as_ref().is_ok_and(|it| is_final(&failover, it))
+            };
+            let cache_verdict = |result: &Result<Message, _>| {
+                if let (Some(late), Ok(message)) = (&late, result)
+                    && message.is_bogus()
+                {
+                    late.clone().store(message.clone());
+                }
             };
             let is_silence = |error: ExchangeError| error.is_timeout();
             let mut silent = BTreeSet::new();
             while let Ok(Some((_, index, result))) = timeout_at(until, running.next()).await {
+                cache_verdict(&result);
                 lost -= usize::from(is_answer(&result));
                 silent.extend(result.is_err_and(is_silence).then_some(index));
             }
             hedging.refund(lost.min(hedges));
             while let Some((_, index, result)) = running.next().await {
+                cache_verdict(&result);
                 if is_answer(&result) {
                     if lost <= hedges {
                         hedging.spend();
@@ -442,7 +460,13 @@ impl UpstreamFallbackResult {
     }
 }
 
-/// Returns whether another upstream is tried after this response code: either it says nothing about
+/// Returns whether a response ends the query. A validator's verdict does so even if `failover` lists
+/// SERVFAIL, because an upstream that does not validate would return the rejected records.
+fn is_final(failover: &[Rcode], message: &Message) -> bool {
+    message.is_bogus() || !triggers_failover(failover, message.rcode())
+}
+
+/// Returns whether a response code is a reason to try another upstream: either it says nothing about
 /// the name, or it is listed in `failover`.
 pub(crate) fn triggers_failover(failover: &[Rcode], rcode: Rcode) -> bool {
     !is_usable_rcode(rcode) || failover.contains(&rcode)

@@ -1,0 +1,199 @@
+//! Tests that nothing replaces a validator's verdict: SERVFAIL with an extended error from 6 to 12.
+
+use std::time::Duration;
+
+use portolan_forward::{
+    CacheConfig, ForwardConfig, PrefetchConfig, ServeStaleConfig, ServeStaleMode,
+};
+use portolan_proto::{ExtendedDnsError, Rcode};
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
+
+use crate::support::{ResolverFixture, config, eventually, question, sleep_ms};
+
+#[tokio::test(start_paused = true)]
+async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
+    let changes: [fn(&mut ForwardConfig); 4] = [
+        |_| {},
+        |config| config.force_tcp = true,
+        |config| config.prefer_udp = true,
+        |config| config.failover = vec![Rcode::SERVFAIL],
+    ];
+    for change in changes {
+        for code in [0, 5, 6, 7, 8, 9, 10, 11, 12, 13, 22] {
+            let first = FakeUpstream::start(move |query| servfail(query, code));
+            let (first, lax) = (first.await.unwrap(), answering().await);
+            let setup = ResolverFixture::new(&[&first, &lax], change).await;
+            let answer = setup.query(&question("a.example")).await.unwrap();
+            let expected = match code {
+                6..=12 => (Rcode::SERVFAIL, Some(ExtendedDnsError(code)), 0),
+                _ => (Rcode::NOERROR, None, 1),
+            };
+            assert_eq!((answer.message.rcode(), answer.ede, lax.count()), expected);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn next_does_not_pass_a_verdict_on() {
+    for (code, expected) in [(6, Rcode::SERVFAIL), (22, Rcode::NOERROR)] {
+        let first = FakeUpstream::start(move |query| servfail(query, code));
+        let (first, lax) = (first.await.unwrap(), answering().await);
+        let passes_on = config(&[&first], |config| config.next = vec![Rcode::SERVFAIL]);
+        let setup =
+            ResolverFixture::with_stanzas(None, &[passes_on, config(&[&lax], |_| {})]).await;
+        assert_eq!(rcode(&setup).await, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_verdict_wins_over_a_hedged_query_that_is_answered_later() {
+    let (validator, lax) = (slow(400, bogus).await, slow(600, address).await);
+    let setup = with_cache(&[&validator, &lax], |_| {}).await;
+    assert_eq!(rcode(&setup).await, Rcode::SERVFAIL);
+    assert!(lax.count() > 0);
+    sleep_ms(1000).await;
+    assert_eq!(rcode(&setup).await, Rcode::SERVFAIL);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_verdict_replaces_the_answer_to_a_hedged_query() {
+    for next in [vec![], vec![Rcode::NXDOMAIN]] {
+        let (validator, lax) = (slow(400, bogus).await, answering().await);
+        let stanzas = [config(&[&validator, &lax], |config| config.next = next)];
+        let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &stanzas).await;
+        assert_eq!(rcode(&setup).await, Rcode::NOERROR);
+        sleep_ms(300).await;
+        assert_eq!(rcode(&setup).await, Rcode::SERVFAIL);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_verdict_replaces_a_stale_answer() {
+    let changes: [fn(&mut CacheConfig, &mut ServeStaleConfig); 3] = [
+        |_, _| {},
+        |_, stale| stale.prefer_positive = true,
+        |cache, _| cache.servfail = Duration::ZERO,
+    ];
+    let timeout = Duration::ZERO;
+    for mode in [
+        ServeStaleMode::Immediate,
+        ServeStaleMode::Verify { timeout },
+    ] {
+        for change in changes {
+            let validator = turning_bogus(1).await;
+            let setup = with_cache(&[&validator], |cache| {
+                let mut stale = ServeStaleConfig {
+                    mode,
+                    ..ServeStaleConfig::default()
+                };
+                change(cache, &mut stale);
+                cache.success.min_ttl = 1;
+                cache.serve_stale = Some(stale);
+            })
+            .await;
+            assert_eq!(rcode(&setup).await, Rcode::NOERROR);
+            sleep_ms(1100).await;
+            if mode == ServeStaleMode::Immediate {
+                // This query starts the refresh.
+                assert_eq!(rcode(&setup).await, Rcode::NOERROR);
+                sleep_ms(50).await;
+            }
+            for _ in 0..2 {
+                assert_eq!(rcode(&setup).await, Rcode::SERVFAIL, "{mode:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_verdict_on_a_prefetch_replaces_the_entry() {
+    let (validator, lax) = (turning_bogus(2).await, answering().await);
+    let setup = with_cache(&[&validator, &lax], |cache| {
+        cache.success.min_ttl = 1;
+        cache.prefetch = Some(PrefetchConfig::new(1));
+    })
+    .await;
+    assert_eq!(rcode(&setup).await, Rcode::NOERROR);
+    sleep_ms(1100).await;
+    assert_eq!(rcode(&setup).await, Rcode::NOERROR);
+    sleep_ms(50).await;
+    assert_eq!((rcode(&setup).await, lax.count()), (Rcode::SERVFAIL, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn verdicts_do_not_count_against_the_upstream() {
+    let validator = FakeUpstream::start(|query| match query.is_probe() {
+        true => ReplyBuilder::to(query).send(),
+        false => bogus(query),
+    });
+    let (validator, lax) = (validator.await.unwrap(), answering().await);
+    let strict = |config: &mut ForwardConfig| config.health_check.strict = true;
+    let setup = ResolverFixture::new(&[&validator, &lax], strict).await;
+    for number in 0..40 {
+        let name = format!("domain{number}.example");
+        let answer = setup.query(&question(&name)).await.unwrap();
+        assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
+        let status = &setup.resolver.stanzas()[0].states()[0];
+        assert_eq!((status.state, status.failures), ("good", 0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_validator_that_rejects_even_the_control_queries_is_reported() {
+    let validator = FakeUpstream::start(bogus).await.unwrap();
+    let setup = ResolverFixture::new(&[&validator], |_| {}).await;
+    assert_eq!(rcode(&setup).await, Rcode::SERVFAIL);
+    let is_failing = || setup.resolver.stanzas()[0].states()[0].state == "failing";
+    eventually("the upstream is reported", is_failing).await;
+}
+
+fn servfail(query: &ReceivedQuery, code: u16) -> UpstreamAction {
+    ReplyBuilder::to(query)
+        .rcode(Rcode::SERVFAIL)
+        .ede(code)
+        .send()
+}
+
+fn bogus(query: &ReceivedQuery) -> UpstreamAction {
+    servfail(query, 6)
+}
+
+fn address(query: &ReceivedQuery) -> UpstreamAction {
+    ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+}
+
+/// Starts an upstream that does not validate.
+async fn answering() -> FakeUpstream {
+    FakeUpstream::answering().await.unwrap()
+}
+
+async fn slow(millis: u64, reply: fn(&ReceivedQuery) -> UpstreamAction) -> FakeUpstream {
+    let delay = Duration::from_millis(millis);
+    let upstream =
+        FakeUpstream::start(move |query| UpstreamAction::After(delay, Box::new(reply(query))));
+    upstream.await.unwrap()
+}
+
+/// Starts a validator that answers its first query with `ttl`, and rejects all others.
+async fn turning_bogus(ttl: u32) -> FakeUpstream {
+    let upstream = FakeUpstream::start(move |query| match query.index {
+        0 => ReplyBuilder::to(query).a([192, 0, 2, 1], ttl).send(),
+        _ => bogus(query),
+    });
+    upstream.await.unwrap()
+}
+
+async fn with_cache(
+    upstreams: &[&FakeUpstream],
+    change: impl FnOnce(&mut CacheConfig),
+) -> ResolverFixture {
+    let mut cache = CacheConfig::default();
+    change(&mut cache);
+    ResolverFixture::with_stanzas(Some(cache), &[config(upstreams, |_| {})]).await
+}
+
+/// Returns the response code for `a.example`.
+async fn rcode(setup: &ResolverFixture) -> Rcode {
+    let answer = setup.query(&question("a.example")).await;
+    answer.unwrap().message.rcode()
+}
