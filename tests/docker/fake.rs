@@ -76,14 +76,17 @@ impl FakeEngine {
         Ok(())
     }
 
-    /// Returns the requests received so far, without API versions and `since` parameters.
+    /// Returns the requests received so far, without API versions, `since` parameters and
+    /// parameters that are `false`, their default.
     pub(super) fn request_log(&self) -> Vec<String> {
         let question = |request: EngineRequest| {
             let target = request.target.trim_start_matches("/v1.");
             let target = target.trim_start_matches(|c: char| c.is_ascii_digit());
             let (path, query) = target.split_once('?').unwrap_or((target, ""));
             let mut words: Vec<&str> = query.split('&').collect();
-            words.retain(|word| !word.is_empty() && !word.starts_with("since="));
+            words.retain(|word| {
+                !word.is_empty() && !word.starts_with("since=") && !word.ends_with("=false")
+            });
             [&[path], &words[..]].concat().join(" ")
         };
         self.engine.requests().into_iter().map(question).collect()

@@ -11,10 +11,9 @@ use portolan_testkit::wait::eventually;
 use serde_json::{Value, json};
 
 use self::reader::{EngineReader, LABEL};
-use super::engine::{DockerEngine, IMAGE, names_label};
-use super::fake::{FakeEngine, container};
+use super::engine::{DockerEngine, IMAGE};
+use super::fake::FakeEngine;
 use super::machine::SimulatedLan;
-use super::server::start_server;
 
 const COMMAND: &str = "/bin/busybox sleep 1000";
 
@@ -128,33 +127,6 @@ fn version_and_errors_agree_with_a_real_engine() -> anyhow::Result<()> {
     let errors = pair.agreed(EngineReader::errors)?;
     ensure!(errors[0][0] == 404 && errors[1][0] == 503, "{errors}");
     Ok(())
-}
-
-/// This is why the server has its own Docker client. Reconsider bollard if the test fails.
-#[test]
-fn a_state_of_podman_fails_the_whole_list_in_bollard_but_not_in_the_server() -> anyhow::Result<()> {
-    let engine = FakeEngine::in_temp_dir()?;
-    let reader = EngineReader::connect(&engine.host())?;
-    engine.control().put(container("c1", "running.example.org"));
-    let states = ["running", "exited"];
-    ensure!(reader.list(false, &states)?.len() == 1);
-
-    engine.control().put(FakeContainer {
-        state: "stopped".to_owned(),
-        ..container("c2", "stopped.example.org")
-    });
-    let error = reader.list(false, &states).err();
-    let error = error.context("bollard now accepts the state")?.to_string();
-    ensure!(error.contains("unknown variant `stopped`"), "{error}");
-
-    let server = start_server(&format!(
-        ".:@dns {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n label {}\n \
-         linger until-removed\n }}\n}}\n",
-        engine.property(),
-        names_label()
-    ))?;
-    server.await_host("running.example.org")?;
-    server.await_host("stopped.example.org")
 }
 
 impl EnginePair {

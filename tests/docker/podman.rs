@@ -1,4 +1,4 @@
-//! Tests with Podman's events, which differ from Docker's.
+//! Tests with Podman's events and responses, which differ from Docker's.
 
 use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;
@@ -45,4 +45,24 @@ fn names_follow_a_container_into_another_network() -> anyhow::Result<()> {
     site.ports.await_address(APP, [10, 88, 0, 6])?;
     control.podman_move_to("c1", "backend", "10.89.0.4");
     site.ports.await_address(APP, [10, 89, 0, 4])
+}
+
+#[test]
+fn a_state_that_docker_lacks_costs_no_name() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    let control = engine.0.control();
+    control.put(FakeContainer {
+        state: "stopped".to_owned(),
+        ..FakeContainer::new("c2", "coredns.host.name", "stopped.example.org")
+    });
+    // Podman reports this health after `unpause`. Only an inspection has the variable.
+    control.put(FakeContainer {
+        health: Some("reset".to_owned()),
+        ..app().with_variable("VIRTUAL_HOST=proxied.example.org")
+    });
+    let site = engine.serve_with("linger until-removed\nnames_of nginx-proxy", "", &[])?;
+    for name in [APP, "stopped.example.org", "proxied.example.org"] {
+        site.ports.await_address(name, [192, 0, 2, 10])?;
+    }
+    Ok(())
 }

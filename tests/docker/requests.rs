@@ -50,12 +50,12 @@ fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
     // With patterns, containers without labels have names and need no inspection.
     let patterns = "names {service}.{project}.lan {container}.lan";
     let named = record_requests(portolan(), patterns, &INSPECTED[1..])?;
-    let is_unnamed = |question: &&String| question.contains("unnamed");
-    let expected: Vec<&String> = plain.iter().filter(|it| !is_unnamed(it)).collect();
-    ensure!(named.iter().collect::<Vec<_>>() == expected, "{named:#?}");
+    let mut expected = plain.clone();
+    expected.retain(|request| !request.contains("unnamed"));
+    ensure!(sorted(&named) == sorted(&expected), "{named:#?}");
     for lines in ["names_of traefik caddy", "only a=b", "target host"] {
         let found = record_requests(portolan(), lines, &INSPECTED)?;
-        ensure!(found == plain, "{lines}: {found:#?}");
+        ensure!(sorted(&found) == sorted(&plain), "{lines}: {found:#?}");
     }
     Ok(())
 }
@@ -82,18 +82,18 @@ fn compare_requests(release: &Release) -> anyhow::Result<()> {
             .map(|it| it.replace("%2C%22restarting%22", ""))
             .collect();
     }
-    // The order within a filter is irrelevant.
-    let sorted = |questions: &BTreeSet<String>| -> BTreeSet<Vec<String>> {
-        let words = |question: &String| {
-            let words = question.split(['%', ' ']).map(str::to_owned);
-            let mut words: Vec<String> = words.collect();
-            words.sort();
-            words
-        };
-        questions.iter().map(words).collect()
-    };
     ensure!(sorted(&old) == sorted(&new), "{old:#?}\n{new:#?}");
     Ok(())
+}
+
+/// Returns the sorted words of each request, because the order within a filter is irrelevant.
+fn sorted(requests: &BTreeSet<String>) -> BTreeSet<Vec<&str>> {
+    let words = requests.iter().map(|request| {
+        let mut words: Vec<&str> = request.split(['%', ' ']).collect();
+        words.sort_unstable();
+        words
+    });
+    words.collect()
 }
 
 /// Runs a server with the properties `more` while containers change, and returns the distinct

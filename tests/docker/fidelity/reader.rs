@@ -59,7 +59,7 @@ impl EngineReader {
     }
 
     /// Lists the containers in the given states, or without that filter if there are none.
-    pub(super) fn list(&self, all: bool, states: &[&str]) -> anyhow::Result<Vec<ContainerSummary>> {
+    fn list(&self, all: bool, states: &[&str]) -> anyhow::Result<Vec<ContainerSummary>> {
         let options = ListContainersOptions {
             all,
             filters: (!states.is_empty()).then(|| filters(&[("status", states)])),

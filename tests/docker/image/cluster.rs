@@ -93,13 +93,18 @@ fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
             Ok(())
         })?;
     }
-    // Shutting a host down withdraws only its own names.
+    // The names of a host whose server is shut down are held, because its containers still run.
     let _first = fixture.named(0, "first.example.org")?;
     let _second = fixture.named(1, "second.example.org")?;
     fixture.await_everywhere("first.example.org", HOSTS[0])?;
     fixture.await_everywhere("second.example.org", HOSTS[1])?;
     two.down()?;
-    fixture.await_answer(HOSTS[0], "second.example.org", &outside())?;
+    eventually(|| {
+        let output = logs(one.machine)?;
+        ensure!(output.contains("records of a member held"), "{output}");
+        Ok(())
+    })?;
+    fixture.await_answer(HOSTS[0], "second.example.org", HOSTS[1])?;
     fixture.await_answer(HOSTS[0], "first.example.org", HOSTS[0])?;
     one.down()
 }

@@ -53,13 +53,13 @@ impl ContainerAddressReader {
         self.config.wait_until_may_connect().await;
         let client = EngineClient::new(&self.config.endpoint, &self.tasks).ok()?;
         let mut found = Vec::new();
-        client.list(false).await.ok()?.for_each(|observed| {
+        for observed in client.list(false).await.ok()? {
             let addresses = observed.networks.iter().flat_map(|it| it.all_addresses());
             found.extend(addresses.map(|address| ContainerAddress {
                 address,
                 container: observed.name.clone(),
             }));
-        });
+        }
         Some(found)
     }
 }

@@ -2,7 +2,9 @@
 
 use std::io;
 
+use bollard::errors::Error as BollardError;
 use portolan_client::{CertificateError, HttpError, SshError};
+use serde::de::Error as _;
 
 /// The failure of a request to a Docker Engine.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +32,22 @@ pub(crate) enum EngineError {
     /// The response is not the expected JSON.
     #[error("the answer cannot be read: {0}")]
     Json(#[from] serde_json::Error),
+}
+
+impl From<BollardError> for EngineError {
+    fn from(error: BollardError) -> Self {
+        match error {
+            BollardError::IOError { err } => err
+                .downcast()
+                .unwrap_or_else(|err| HttpError::Io(err).into()),
+            BollardError::JsonSerdeError { err } => err.into(),
+            // The rest of this error is the response, which may contain passwords.
+            BollardError::JsonDataError { message, .. } => {
+                serde_json::Error::custom(message).into()
+            }
+            other => HttpError::Io(io::Error::other(other)).into(),
+        }
+    }
 }
 
 impl EngineError {

@@ -1,60 +1,42 @@
-//! Parses the response to `/events`: an endless stream with one JSON event per line.
+//! Reads the response to `/events`: an endless stream with one JSON event per line.
 
 use std::sync::Arc;
 
+use bollard::models::{EventMessage, EventMessageScopeEnum, EventMessageTypeEnum};
 use futures_util::{Stream, stream};
-use hyper::body::Incoming;
+use hyper::body::{Bytes, Incoming};
 use portolan_client::BodyLineReader;
 use serde::Deserialize;
 
 use crate::error::EngineError;
+use crate::lenient;
 use crate::model::{ContainerEvent, ContainerEventAction, Labels, strip_leading_slash};
 
 /// Maximum size of an event in octets. An event contains all labels of its container.
 const MAX_EVENT_SIZE: usize = 16 << 20;
 
-/// The relevant fields of an event as the engine sends it. Missing and null values are both `None`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct EventJson {
-    #[serde(rename = "Action")]
-    action: Option<String>,
-    /// The type of object, such as `container` or `network`.
+/// The attribute that carries the result of one of Podman's health checks.
+const HEALTH_ATTRIBUTE: &str = "health_status";
+
+/// The fields of an event that bollard's model may reject or lacks.
+#[derive(Deserialize)]
+struct UnusualFields {
     #[serde(rename = "Type")]
     kind: Option<String>,
-    #[serde(rename = "Actor")]
-    actor: Option<EventActor>,
+    scope: Option<String>,
     /// The result of a health check. Only Podman reports it in this field.
     #[serde(rename = "HealthStatus")]
     health: Option<String>,
-    /// Unix time in seconds.
-    time: Option<i64>,
-    /// Unix time in nanoseconds.
-    #[serde(rename = "timeNano")]
-    time_nano: Option<i64>,
 }
 
-/// The container or network that an event is about.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct EventActor {
-    #[serde(rename = "ID")]
-    id: Option<String>,
-    /// The object's labels and its name.
-    #[serde(rename = "Attributes")]
-    attributes: Option<Labels>,
-}
-
-/// Converts the response body of `/events` into a stream of events.
-pub(crate) fn event_stream(
-    body: Incoming,
-) -> impl Stream<Item = Result<ContainerEvent, EngineError>> {
+/// Splits the response body of `/events` into events that bollard can decode.
+pub(crate) fn lines(body: Incoming) -> impl Stream<Item = Result<Bytes, EngineError>> {
     stream::try_unfold(
         BodyLineReader::new(body, MAX_EVENT_SIZE),
         |mut lines| async move {
             while let Some(line) = lines.next().await? {
-                if let Some(event) = parse_line(&line)? {
-                    return Ok(Some((event, lines)));
+                if let Some(line) = adapt(line.freeze())? {
+                    return Ok(Some((line, lines)));
                 }
             }
             Ok(None)
@@ -62,20 +44,38 @@ pub(crate) fn event_stream(
     )
 }
 
-/// Parses one line of the event stream. Returns `None` if it is blank or identifies no container.
-fn parse_line(line: &[u8]) -> Result<Option<ContainerEvent>, EngineError> {
+/// Adapts one line to bollard, which would end the stream at an unknown value. Returns `None` if the
+/// line is blank or is about an unknown type of object.
+fn adapt(line: Bytes) -> Result<Option<Bytes>, serde_json::Error> {
     if line.trim_ascii().is_empty() {
         return Ok(None);
     }
-    Ok(convert_event(serde_json::from_slice(line)?))
+    let UnusualFields {
+        kind,
+        scope,
+        health,
+    } = serde_json::from_slice(&line)?;
+    if kind.is_some_and(|kind| kind.parse::<EventMessageTypeEnum>().is_err()) {
+        return Ok(None);
+    }
+    let is_scope_known = scope.is_none_or(|scope| scope.parse::<EventMessageScopeEnum>().is_ok());
+    if is_scope_known && health.is_none() {
+        return Ok(Some(line));
+    }
+    let mut message: EventMessage = lenient::object(&String::from_utf8_lossy(&line))?;
+    if let (Some(actor), Some(health)) = (&mut message.actor, health) {
+        let attributes = actor.attributes.get_or_insert_default();
+        attributes.insert(HEALTH_ATTRIBUTE.to_owned(), health);
+    }
+    Ok(Some(serde_json::to_vec(&message)?.into()))
 }
 
-/// Converts the engine's JSON into an event. Returns `None` if it identifies no container.
-fn convert_event(message: EventJson) -> Option<ContainerEvent> {
+/// Converts bollard's model of an event. Returns `None` if it identifies no container.
+pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
     let actor = message.actor?;
     let id = actor.id.filter(|id| !id.is_empty())?;
     let mut labels = actor.attributes.unwrap_or_default();
-    if message.kind.as_deref() == Some("network") {
+    if message.typ == Some(EventMessageTypeEnum::NETWORK) {
         let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
         let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
             Some(container) => (container, ContainerEventAction::Network),
@@ -91,10 +91,11 @@ fn convert_event(message: EventJson) -> Option<ContainerEvent> {
             time: message.time_nano.unwrap_or_default(),
         });
     }
-    let health = message.health.as_deref();
-    let health = health.or_else(|| labels.get("health_status").map(String::as_str));
-    let action = match message.kind.as_deref() {
-        Some("service" | "node") => ContainerEventAction::Swarm,
+    let health = labels.get(HEALTH_ATTRIBUTE).map(String::as_str);
+    let action = match message.typ {
+        Some(EventMessageTypeEnum::SERVICE | EventMessageTypeEnum::NODE) => {
+            ContainerEventAction::Swarm
+        }
         _ => ContainerEventAction::parse(message.action.as_deref().unwrap_or_default(), health),
     };
     let seconds = || {
@@ -116,6 +117,19 @@ mod tests {
     use super::*;
     use crate::model::HealthStatus;
 
+    /// Reads a line as the client does, with bollard's strict decoding in the middle.
+    fn parse_line(line: &[u8]) -> Result<Option<ContainerEvent>, EngineError> {
+        let line = adapt(Bytes::copy_from_slice(line))?;
+        Ok(line.and_then(|line| convert(serde_json::from_slice(&line).unwrap())))
+    }
+
+    #[test]
+    fn an_unknown_scope_is_ignored() {
+        let line = br#"{"Type":"container","Action":"start","Actor":{"ID":"c1"},"scope":"pod"}"#;
+        let event = parse_line(line).unwrap().unwrap();
+        assert_eq!(event.action, ContainerEventAction::Start);
+    }
+
     #[test]
     fn lines_without_an_event_are_skipped_and_invalid_json_fails() {
         for line in [
@@ -124,6 +138,7 @@ mod tests {
             "{}",
             r#"{"Action":"pull"}"#,
             r#"{"Actor":{"ID":""}}"#,
+            r#"{"Type":"system","Action":"start","Actor":{"ID":"c1"}}"#,
         ] {
             assert!(parse_line(line.as_bytes()).unwrap().is_none(), "{line}");
         }

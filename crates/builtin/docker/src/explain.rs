@@ -19,7 +19,6 @@ pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
 use crate::client::EngineClient;
 use crate::config::DockerConfig;
 use crate::inventory::ContainerInventory;
-use crate::list::ContainerList;
 use crate::model::{HealthStatus, ObservedContainer, WorkloadKind};
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
@@ -36,7 +35,7 @@ struct DockerExplainerState {
     tasks: Tasks,
     /// The cached container list and its arrival time. The lock is held during a fetch, so
     /// concurrent callers share one request.
-    list: Mutex<Option<(Instant, Arc<ContainerList>)>>,
+    list: Mutex<Option<(Instant, Arc<Vec<ObservedContainer>>)>>,
     /// The latest list of Swarm services.
     services: watch::Receiver<Vec<SwarmService>>,
     /// The channel to the task that follows the engine.
@@ -94,7 +93,7 @@ impl DockerExplainer {
             .call(|reply_tx| ContainerExplainRequest::Rejected(name.clone(), reply_tx))
             .await?;
         let (mut matches, mut hint) = (Vec::new(), None);
-        list.for_each(|observed| {
+        for observed in list.iter() {
             hint = unnamed_hint(name, observed)
                 .or_else(|| hint.take())
                 .or_else(|| self.disabled_source_hint(observed));
@@ -106,7 +105,7 @@ impl DockerExplainer {
                     &self.0.config,
                 ));
             }
-        });
+        }
         let (config, services) = (self.0.config.for_services(), self.0.services.borrow());
         let found = services
             .iter()
@@ -167,7 +166,7 @@ impl DockerExplainer {
     }
 
     /// Returns all containers of the engine, from the cache if it is fresh.
-    async fn list(&self) -> Option<Arc<ContainerList>> {
+    async fn list(&self) -> Option<Arc<Vec<ObservedContainer>>> {
         let mut last = self.0.list.lock().await;
         if let Some((at, list)) = &*last
             && now().saturating_duration_since(*at) < LIST_CACHE_TTL

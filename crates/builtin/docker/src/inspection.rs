@@ -1,114 +1,41 @@
-//! Parses the response to `/containers/{id}/json`.
-//!
-//! The response has hundreds of fields, whose formats differ between engines and versions. Only the
-//! few that are needed are read.
+//! Converts the response to `/containers/{id}/json`.
 
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use bollard::models::{
+    ContainerConfig, ContainerInspectResponse, ContainerState, Health, HealthStatusEnum,
+};
 
 use crate::details::ContainerDetails;
-use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState, strip_leading_slash};
-use crate::network::{ContainerNetworks, NetworkModeJson};
+use crate::model::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
+use crate::network::{ContainerNetworks, network_host};
 use crate::pattern::project;
 use crate::variables::NginxProxyVariables;
 
-/// The relevant fields of a container inspection. Missing and null values are both `None`.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct ContainerInspectionJson {
-    id: Option<String>,
-    name: Option<String>,
-    config: Option<ContainerConfigJson>,
-    state: Option<ContainerStateJson>,
-    network_settings: Option<ContainerNetworks>,
-    /// The network mode that the container was created with.
-    host_config: Option<LenientJson<NetworkModeJson>>,
-}
-
-/// A JSON value that is ignored if an engine sends it in an unexpected format.
-#[derive(Debug, Deserialize)]
-#[serde(untagged)]
-enum LenientJson<T> {
-    Known(T),
-    /// A value in an unknown format.
-    Other(IgnoredAny),
-}
-
-/// The `Config` object of a container inspection: the settings that the container was created with.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct ContainerConfigJson {
-    labels: Option<Labels>,
-    /// The image reference as the user wrote it.
-    image: Option<String>,
-    hostname: Option<String>,
-    /// The domain part of the host name.
-    domainname: Option<String>,
-    /// The container's environment variables that nginx-proxy reads.
-    env: NginxProxyVariables,
-}
-
-/// The `State` object of a container inspection.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct ContainerStateJson {
-    /// The state as a word, such as `running`.
-    status: Option<String>,
-    /// Whether the container is running or restarting.
-    running: Option<bool>,
-    restarting: Option<bool>,
-    /// The state of the container's health check, if it has one.
-    health: Option<ContainerHealthJson>,
-}
-
-/// The state of a container's health check.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct ContainerHealthJson {
-    status: Option<String>,
-    /// The most recent runs of the health check, oldest first.
-    log: Option<LenientJson<Vec<HealthLogEntry>>>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct HealthLogEntry {
-    end: String,
-}
-
-/// Parses the inspection of the container `id`. Also returns the container whose network it shares,
-/// if any.
-///
-/// # Errors
-///
-/// Fails if `answer` is not the JSON of an inspection.
-pub(crate) fn parse(
+/// Converts bollard's model of the inspection of the container `id`. Also returns the container
+/// whose network it shares, if any.
+pub(crate) fn convert(
     id: &str,
-    answer: &[u8],
-) -> Result<(ObservedContainer, Option<String>), serde_json::Error> {
-    let container: ContainerInspectionJson = serde_json::from_slice(answer)?;
+    container: ContainerInspectResponse,
+) -> (ObservedContainer, Option<String>) {
     let id = container.id.as_deref().unwrap_or(id);
-    let network_host = container.host_config.and_then(|mode| match mode {
-        LenientJson::Known(mode) => mode.host().map(str::to_owned),
-        LenientJson::Other(_) => None,
-    });
+    let mode = container.host_config.and_then(|config| config.network_mode);
+    let network_host = network_host(mode.as_deref()).map(str::to_owned);
     let state = container.state.unwrap_or_default();
-    let health = state
-        .health
-        .as_ref()
-        .and_then(|check| check.status.as_deref());
-    let settings = container.config.unwrap_or_default();
+    let config = container.config.unwrap_or_default();
     let hostname = match network_host {
         // In this case the engine reports the host name of the other container.
         Some(_) => String::new(),
-        None => settings.hostname(),
+        None => hostname(&config),
     };
-    let mut networks = container.network_settings.unwrap_or_default();
-    let details = ContainerDetails::new(id, settings.env, hostname, networks.take_aliases());
-    let labels = settings.labels.unwrap_or_default();
+    let settings = container.network_settings.unwrap_or_default();
+    let endpoints = settings.networks.iter().flat_map(|it| it.values());
+    let aliases = endpoints.flat_map(|endpoint| endpoint.aliases.iter().flatten());
+    let variables = NginxProxyVariables::from_environment(config.env.iter().flatten());
+    let details = ContainerDetails::new(id, variables, hostname, aliases.cloned());
+    let labels = config.labels.unwrap_or_default();
+    let networks = ContainerNetworks::new(settings.networks).with_project(project(&labels));
     let observed = ObservedContainer {
         id: Arc::from(id),
         name: container
@@ -116,52 +43,41 @@ pub(crate) fn parse(
             .as_deref()
             .map(strip_leading_slash)
             .unwrap_or_default(),
-        image: settings.image.unwrap_or_default(),
+        image: config.image.unwrap_or_default(),
         details: Some(Arc::new(details)),
-        networks: Some(networks.with_project(project(&labels))),
+        networks: Some(networks),
         labels,
-        process: state.process(),
-        checked_at: state
-            .health
-            .as_ref()
-            .and_then(ContainerHealthJson::ended_at),
-        health: match health {
-            None | Some("") => HealthStatus::Unchecked,
-            Some(status) => HealthStatus::parse(status),
+        process: process_state(&state),
+        checked_at: state.health.as_ref().and_then(last_check_end),
+        health: match state.health.map(|health| health.status) {
+            None | Some(Some(HealthStatusEnum::EMPTY)) => HealthStatus::Unchecked,
+            Some(Some(status)) => HealthStatus::parse(status.as_ref()),
+            Some(None) => HealthStatus::Unknown,
         },
     };
-    Ok((observed, network_host))
+    (observed, network_host)
 }
 
-impl ContainerConfigJson {
-    /// Returns the container's host name joined with its domain.
-    fn hostname(&self) -> String {
-        let parts = [&self.hostname, &self.domainname];
-        let parts = parts.into_iter().flatten().map(String::as_str);
-        let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
-        parts.join(".")
-    }
+/// Returns the container's host name joined with its domain.
+fn hostname(config: &ContainerConfig) -> String {
+    let parts = [&config.hostname, &config.domainname];
+    let parts = parts.into_iter().flatten().map(String::as_str);
+    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+    parts.join(".")
 }
 
-impl ContainerHealthJson {
-    fn ended_at(&self) -> Option<i64> {
-        match self.log.as_ref()? {
-            LenientJson::Known(runs) => unix_nanos(&runs.last()?.end),
-            LenientJson::Other(_) => None,
-        }
-    }
+/// Returns the process state, from the status word if it is known and otherwise from the flags.
+fn process_state(state: &ContainerState) -> ProcessState {
+    let from_status = state.status.and_then(|it| ProcessState::parse(it.as_ref()));
+    from_status.unwrap_or(match (state.restarting, state.running) {
+        (Some(true), _) => ProcessState::Restarting,
+        (_, Some(true)) => ProcessState::Running,
+        _ => ProcessState::Stopped,
+    })
 }
 
-impl ContainerStateJson {
-    /// Returns the process state, from the status word if it is known and otherwise from the flags.
-    fn process(&self) -> ProcessState {
-        let from_status = self.status.as_deref().and_then(ProcessState::parse);
-        from_status.unwrap_or(match (self.restarting, self.running) {
-            (Some(true), _) => ProcessState::Restarting,
-            (_, Some(true)) => ProcessState::Running,
-            _ => ProcessState::Stopped,
-        })
-    }
+fn last_check_end(health: &Health) -> Option<i64> {
+    unix_nanos(health.log.as_ref()?.last()?.end.as_ref()?)
 }
 
 /// Parses an RFC 3339 timestamp into Unix nanoseconds. Engines use their local time zone, which
@@ -181,6 +97,11 @@ fn unix_nanos(text: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lenient;
+
+    fn parse(id: &str, json: &str) -> (ObservedContainer, Option<String>) {
+        convert(id, lenient::object(json).unwrap())
+    }
 
     #[test]
     fn process_state_is_read_from_the_status_or_the_flags() {
@@ -203,7 +124,7 @@ mod tests {
             (r#""Running": false"#, ProcessState::Stopped),
         ] {
             let answer = format!(r#"{{"State": {{{state}}}}}"#);
-            let (observed, _) = parse("c1", answer.as_bytes()).unwrap();
+            let (observed, _) = parse("c1", &answer);
             assert_eq!(observed.process, expected, "{state}");
         }
     }
@@ -219,7 +140,7 @@ mod tests {
             let answer = format!(
                 r#"{{"State": {{"Health": {{"Log": [{{"End": ""}}, {{"End": "{end}"}}]}}}}}}"#
             );
-            let (observed, _) = parse("c1", answer.as_bytes()).unwrap();
+            let (observed, _) = parse("c1", &answer);
             assert_eq!(observed.checked_at, expected, "{end}");
         }
     }
@@ -242,7 +163,7 @@ mod tests {
                 r#"{{"Name": "/web", "Config": {{"Labels": {{"a": "b"}}}}, "HostConfig": [7],
                     "State": {{"Status": "running", "Health": {health}, "Pid": "x"}}}}"#
             );
-            let (observed, _) = parse("c1", answer.as_bytes()).unwrap();
+            let (observed, _) = parse("c1", &answer);
             assert_eq!(observed.health, expected, "{health}");
             assert_eq!((&*observed.name, observed.labels.len()), ("web", 1));
         }
@@ -274,7 +195,7 @@ mod tests {
                     "NetworkSettings": {{"Networks": {{
                         "a": {{"Aliases": ["db", "0123456789ab"]}}, "b": {{"Aliases": null}}, "c": null}}}}}}"#
             );
-            let (observed, host) = parse("0123456789abcd", answer.as_bytes()).unwrap();
+            let (observed, host) = parse("0123456789abcd", &answer);
             let details = observed.details.unwrap();
             assert_eq!(details.hostname.as_deref(), expected, "{config}");
             assert_eq!(details.aliases, ["db"]);

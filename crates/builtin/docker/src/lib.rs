@@ -9,8 +9,8 @@
 //! [`inventory`] makes the decisions and does no I/O. [`labels`] and [`records`] turn labels into
 //! rows, [`pattern`] derives names from other container properties, and [`screening`] drops names
 //! that are not allowed. [`session`] is one connection, and [`watcher`] reconnects. [`client`]
-//! sends requests to the engine (`GET` only), and [`events`], [`list`], [`inspection`] and
-//! [`swarm`] parse its responses.
+//! sends requests with bollard, which reaches the engine through [`relay`] and [`connection`].
+//! [`events`], [`list`], [`inspection`] and [`swarm`] convert bollard's models.
 //!
 //! The crate knows nothing about zones, the cluster or other sources.
 
@@ -19,6 +19,7 @@
 mod checks;
 mod client;
 mod config;
+mod connection;
 mod container_addresses;
 mod details;
 pub mod directive;
@@ -36,6 +37,7 @@ mod host_name;
 mod inspection;
 mod inventory;
 mod labels;
+mod lenient;
 mod list;
 mod metrics;
 mod model;
@@ -46,6 +48,7 @@ mod pattern;
 mod probe_policy;
 mod problems;
 mod records;
+mod relay;
 mod screening;
 mod session;
 mod sink;

@@ -26,8 +26,7 @@ use crate::client::EngineClient;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::inventory::ContainerInventoryActions;
-use crate::list::ContainerList;
-use crate::model::{ContainerEvent, ContainerEventAction};
+use crate::model::{ContainerEvent, ContainerEventAction, ObservedContainer};
 use crate::problems::{
     INSPECTION_FAILS, PLUGIN, {self},
 };
@@ -63,7 +62,7 @@ impl EngineWatcher {
         self.await_answer(&client).await?;
         self.version = self.drive(client.version()).await?;
         let since = events_since(&self.config.endpoint);
-        let mut events = pin!(client.events(since.as_deref(), &self.config));
+        let mut events = pin!(client.events(since, &self.config));
         let first = self.subscribe(&client, &mut events).await?;
 
         // Over SSH, the event stream occupies the connection that is already logged in, so a slow
@@ -125,7 +124,7 @@ impl EngineWatcher {
 
     /// Waits until the engine responds to a ping.
     async fn await_answer(&mut self, client: &EngineClient) -> Result<(), EngineDisconnectReason> {
-        let mut ping = Box::pin(client.ping());
+        let mut ping = Box::pin(client.connection().ping());
         if let Ok(answer) = self.drive(timeout(UNRESPONSIVE_TIMEOUT, &mut ping)).await? {
             return Ok(answer?);
         }
@@ -217,7 +216,7 @@ impl EngineWatcher {
 
     async fn on_list(
         &mut self,
-        list: Result<ContainerList, EngineError>,
+        list: Result<Vec<ObservedContainer>, EngineError>,
         lists: &mut ContainerListScheduler,
         inspections: &mut ContainerInspectQueue,
     ) -> Result<(), EngineDisconnectReason> {

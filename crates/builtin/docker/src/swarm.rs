@@ -1,13 +1,15 @@
-//! Parses and joins a Swarm manager's responses to `/services`, `/tasks` and `/nodes`.
+//! Joins a Swarm manager's responses to `/services`, `/tasks` and `/nodes`.
 //!
-//! The environment variables of services are never read, because they hold passwords.
+//! The environment variables of services are never kept, because they hold passwords.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use bollard::models::{EndpointPortConfigPublishModeEnum, Node, NodeState, Service};
 use serde::Deserialize;
+use serde::de::Error as _;
 
-use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState};
+use crate::model::{HealthStatus, ObservedContainer, ProcessState};
 use crate::network::ContainerNetworks;
 use crate::pattern::project;
 
@@ -32,105 +34,74 @@ pub(crate) struct SwarmTask {
     pub(crate) networks: ContainerNetworks,
 }
 
-/// The relevant fields of a Swarm service, task, node or network. All four share this struct, and
-/// each omits the fields of the others.
+/// The relevant fields of a Swarm task. bollard's model expects the task's networks in the format of
+/// `/networks`, and so loses their names.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct SwarmObjectJson {
-    #[serde(rename = "ID")]
-    id: String,
-    #[serde(default)]
-    spec: SwarmSpecJson,
-    /// The status of a task or node.
-    #[serde(default)]
-    status: SwarmStatusJson,
-    /// The status of a node in its role as a manager.
-    manager_status: Option<SwarmStatusJson>,
-    /// The published ports of a service.
-    endpoint: Option<ServiceEndpointJson>,
-    /// The service of a task.
+struct TaskJson {
     #[serde(default, rename = "ServiceID")]
     service: String,
-    /// The node of a task.
     #[serde(default, rename = "NodeID")]
     node: String,
-    /// The networks of a task.
-    networks_attachments: Option<Vec<TaskNetworkAttachmentJson>>,
+    status: TaskStatusJson,
+    networks_attachments: Option<Vec<TaskNetworkJson>>,
 }
 
-/// The `Spec` field of a Swarm object: its user-defined settings.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct SwarmSpecJson {
-    /// The object's name. In a stack, it is prefixed with the stack's name and an underscore.
-    name: String,
-    labels: Option<Labels>,
-    /// Whether a network is the ingress network of the routing mesh.
-    ingress: bool,
-}
-
-/// The status of a Swarm task or node.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct SwarmStatusJson {
-    /// The state as a word, such as `running` or `down`.
+struct TaskStatusJson {
     state: String,
-    /// The address of a node. In a manager status it includes the port.
-    addr: String,
 }
 
-/// The published ports of a Swarm service.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct ServiceEndpointJson {
-    ports: Option<Vec<PublishedPortJson>>,
-}
-
-/// A published port.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct PublishedPortJson {
-    /// `ingress` if every node publishes the port, `host` if only nodes with a task do.
-    publish_mode: Option<String>,
-}
-
-/// A Swarm task's attachment to a network.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct TaskNetworkAttachmentJson {
-    network: SwarmObjectJson,
+struct TaskNetworkJson {
+    network: NetworkJson,
     /// The task's addresses in CIDR notation.
     addresses: Option<Vec<String>>,
 }
 
-/// Parses the responses that list Swarm services, tasks and nodes, and joins them. They are not one
-/// atomic snapshot, so tasks of unknown services or nodes are skipped.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct NetworkJson {
+    spec: NetworkSpecJson,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct NetworkSpecJson {
+    /// The network's name. In a stack, it is prefixed with the stack's name and an underscore.
+    name: String,
+    /// Whether this is the ingress network of the routing mesh.
+    ingress: bool,
+}
+
+/// Joins the services and nodes with the response to `/tasks`. They are not one atomic snapshot, so
+/// tasks of unknown services or nodes are skipped.
 ///
 /// # Errors
 ///
-/// Fails if a response is not the expected JSON list.
-pub(crate) fn parse_services(
-    services: &[u8],
+/// Fails if `tasks` is not the expected JSON list, or if a service or node has no ID.
+pub(crate) fn join(
+    services: Vec<Service>,
     tasks: &[u8],
-    nodes: &[u8],
+    nodes: Vec<Node>,
 ) -> Result<Vec<SwarmService>, serde_json::Error> {
-    let objects = |answer| {
-        serde_json::from_slice::<Option<Vec<SwarmObjectJson>>>(answer)
-            .map(Option::unwrap_or_default)
-    };
+    let required = |id: Option<String>| id.ok_or_else(|| serde_json::Error::missing_field("ID"));
     let mut found = BTreeMap::new();
-    for service in objects(services)? {
-        found.insert(service.id.clone(), SwarmService::new(service));
+    for mut service in services {
+        let id = required(service.id.take())?;
+        found.insert(id.clone(), SwarmService::new(id, service));
     }
     let mut addresses = BTreeMap::new();
-    // The tasks of a node that is down are listed as running until they are replaced.
-    for node in objects(nodes)?
-        .iter()
-        .filter(|node| node.status.state != "down")
-    {
-        addresses.insert(node.id.clone(), node_address(node));
+    for node in nodes {
+        let address = node_address(&node);
+        // The tasks of a node that is down are listed as running until they are replaced.
+        if node.status.and_then(|status| status.state) != Some(NodeState::DOWN) {
+            addresses.insert(required(node.id)?, address);
+        }
     }
-    for task in objects(tasks)? {
+    for task in serde_json::from_slice::<Option<Vec<TaskJson>>>(tasks)?.unwrap_or_default() {
         if task.status.state == "running"
             && let Some(service) = found.get_mut(&task.service)
             && let Some(node) = addresses.get(&task.node)
@@ -143,13 +114,14 @@ pub(crate) fn parse_services(
 
 impl SwarmService {
     /// Creates a service without tasks.
-    fn new(object: SwarmObjectJson) -> Self {
-        let ports = object.endpoint.and_then(|it| it.ports).unwrap_or_default();
+    fn new(id: String, service: Service) -> Self {
+        let ports = service.endpoint.and_then(|it| it.ports).unwrap_or_default();
+        let spec = service.spec.unwrap_or_default();
         Self {
             observed: ObservedContainer {
-                id: object.id.into(),
-                name: object.spec.name,
-                labels: object.spec.labels.unwrap_or_default(),
+                id: id.into(),
+                name: spec.name.unwrap_or_default(),
+                labels: spec.labels.unwrap_or_default(),
                 image: String::new(),
                 details: None,
                 checked_at: None,
@@ -160,17 +132,16 @@ impl SwarmService {
             },
             is_bound_to_nodes: ports
                 .iter()
-                .any(|it| it.publish_mode.as_deref() == Some("host")),
+                .any(|it| it.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST)),
             tasks: Vec::new(),
         }
     }
 
     /// Adds a running task whose node has the address `node`.
-    fn add_task(&mut self, task: SwarmObjectJson, node: Option<IpAddr>) {
+    fn add_task(&mut self, task: TaskJson, node: Option<IpAddr>) {
         let mut networks =
             ContainerNetworks::default().with_project(project(&self.observed.labels));
-        for TaskNetworkAttachmentJson { network, addresses } in
-            task.networks_attachments.unwrap_or_default()
+        for TaskNetworkJson { network, addresses } in task.networks_attachments.unwrap_or_default()
         {
             self.is_bound_to_nodes |= network.spec.name == "host";
             if !network.spec.ingress {
@@ -184,16 +155,10 @@ impl SwarmService {
 
 /// Returns a node's address. If a manager reports `0.0.0.0` or a loopback address for itself, uses
 /// the address at which other managers reach it.
-fn node_address(node: &SwarmObjectJson) -> Option<IpAddr> {
-    let as_manager = node
-        .manager_status
-        .as_ref()
-        .and_then(|it| it.addr.parse().ok());
-    let addresses = [
-        node.status.addr.parse().ok(),
-        as_manager.as_ref().map(SocketAddr::ip),
-    ];
-    addresses
+fn node_address(node: &Node) -> Option<IpAddr> {
+    let reported = || node.status.as_ref()?.addr.as_ref()?.parse().ok();
+    let as_manager = || node.manager_status.as_ref()?.addr.as_ref()?.parse().ok();
+    [reported(), as_manager().as_ref().map(SocketAddr::ip)]
         .into_iter()
         .flatten()
         .find(|it| !it.is_unspecified() && !it.is_loopback())
@@ -202,10 +167,19 @@ fn node_address(node: &SwarmObjectJson) -> Option<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lenient;
+
+    fn parse_services(
+        services: &str,
+        tasks: &[u8],
+        nodes: &str,
+    ) -> Result<Vec<SwarmService>, serde_json::Error> {
+        join(lenient::list(services)?, tasks, lenient::list(nodes)?)
+    }
 
     #[test]
     fn only_running_tasks_on_nodes_that_are_up_count() {
-        let nodes = br#"[
+        let nodes = r#"[
             {"ID":"a","Status":{"State":"ready","Addr":"0.0.0.0"},"ManagerStatus":{"Addr":"192.0.2.1:2377"}},
             {"ID":"b","Status":{"State":"unknown","Addr":"2001:db8::2"}},
             {"ID":"c","Status":{"State":"down","Addr":"192.0.2.3"}}]"#;
@@ -217,7 +191,7 @@ mod tests {
             {"ID":"5","ServiceID":"s","Status":{"State":"pending"}},
             {"ID":"6","ServiceID":"gone","NodeID":"a","Status":{"State":"running"}}]"#;
         let services =
-            parse_services(br#"[{"ID":"s","Spec":{"Labels":null}}]"#, tasks, nodes).unwrap();
+            parse_services(r#"[{"ID":"s","Spec":{"Labels":null}}]"#, tasks, nodes).unwrap();
         let nodes: Vec<_> = services[0]
             .tasks
             .iter()
@@ -229,10 +203,12 @@ mod tests {
     #[test]
     fn invalid_response_is_not_treated_as_an_empty_swarm() {
         for answer in ["", "{}", "[{}]", "<html>", r#"[{"ID":"s"}"#] {
+            assert!(parse_services(answer, b"[]", "[]").is_err(), "{answer}");
             assert!(
-                parse_services(b"[]", answer.as_bytes(), b"[]").is_err(),
+                parse_services("[]", answer.as_bytes(), "[]").is_err(),
                 "{answer}"
             );
+            assert!(parse_services("[]", b"[]", answer).is_err(), "{answer}");
         }
     }
 }

@@ -1,12 +1,10 @@
 //! Parses the environment variables that nginx-proxy reads.
 //!
-//! Other variables may be passwords, so they are skipped during parsing and never stored.
+//! Other variables may be passwords, so they are never stored.
 
 use std::fmt;
 
 use saphyr_parser::{Event, Parser};
-use serde::de::{SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
 
 /// The nginx-proxy environment variables of a container.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -21,22 +19,21 @@ pub(crate) struct NginxProxyVariables {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InvalidVirtualHostMap;
 
-/// A serde visitor that picks the nginx-proxy variables out of a container's environment.
-struct EnvironmentVisitor;
-
-/// One `NAME=value` entry of an environment, or `None` if it is not an nginx-proxy variable.
-struct EnvironmentEntry(Option<(NginxVariableName, String)>);
-
-/// The name of an environment variable that nginx-proxy reads.
-#[derive(Clone, Copy)]
-enum NginxVariableName {
-    /// `VIRTUAL_HOST`.
-    VirtualHost,
-    /// `VIRTUAL_HOST_MULTIPORTS`.
-    Multiports,
-}
-
 impl NginxProxyVariables {
+    /// Picks the variables out of the `NAME=value` entries of a container's environment.
+    pub(crate) fn from_environment(entries: impl IntoIterator<Item: AsRef<str>>) -> Self {
+        let mut variables = Self::default();
+        for entry in entries {
+            let entry = entry.as_ref();
+            match entry.split_once('=').unwrap_or((entry, "")) {
+                ("VIRTUAL_HOST", value) => variables.virtual_host = Some(value.to_owned()),
+                ("VIRTUAL_HOST_MULTIPORTS", value) => variables.multiports = Some(value.to_owned()),
+                _ => {}
+            }
+        }
+        variables
+    }
+
     /// Returns the name of the variable that provides the hosts.
     pub(crate) fn key(&self) -> &'static str {
         match self.multiports {
@@ -62,65 +59,6 @@ impl NginxProxyVariables {
 impl fmt::Debug for NginxProxyVariables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Variables(...)")
-    }
-}
-
-impl<'de> Deserialize<'de> for NginxProxyVariables {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(EnvironmentVisitor)
-    }
-}
-
-impl<'de> Visitor<'de> for EnvironmentVisitor {
-    type Value = NginxProxyVariables;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list of variables")
-    }
-
-    fn visit_unit<E>(self) -> Result<NginxProxyVariables, E> {
-        Ok(NginxProxyVariables::default())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<NginxProxyVariables, A::Error> {
-        let mut variables = NginxProxyVariables::default();
-        while let Some(EnvironmentEntry(variable)) = list.next_element()? {
-            match variable {
-                Some((NginxVariableName::VirtualHost, value)) => {
-                    variables.virtual_host = Some(value);
-                }
-                Some((NginxVariableName::Multiports, value)) => variables.multiports = Some(value),
-                None => {}
-            }
-        }
-        Ok(variables)
-    }
-}
-
-impl<'de> Deserialize<'de> for EnvironmentEntry {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        /// A serde visitor that parses one entry without copying irrelevant ones.
-        struct EnvironmentEntryVisitor;
-
-        impl Visitor<'_> for EnvironmentEntryVisitor {
-            type Value = EnvironmentEntry;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a variable")
-            }
-
-            fn visit_str<E>(self, text: &str) -> Result<EnvironmentEntry, E> {
-                let (name, value) = text.split_once('=').unwrap_or((text, ""));
-                let known = match name {
-                    "VIRTUAL_HOST" => NginxVariableName::VirtualHost,
-                    "VIRTUAL_HOST_MULTIPORTS" => NginxVariableName::Multiports,
-                    _ => return Ok(EnvironmentEntry(None)),
-                };
-                Ok(EnvironmentEntry(Some((known, value.to_owned()))))
-            }
-        }
-
-        deserializer.deserialize_str(EnvironmentEntryVisitor)
     }
 }
 
@@ -166,13 +104,18 @@ mod tests {
 
     #[test]
     fn only_nginx_proxy_variables_are_kept() {
-        let read = |json: &str| serde_json::from_str::<NginxProxyVariables>(json).unwrap();
-        let variables = read(r#"["PASSWORD=x=y", "VIRTUAL_HOST=a.lan=b", "VIRTUAL_HOSTS=c", "Z"]"#);
+        let read = |entries: &[&str]| NginxProxyVariables::from_environment(entries);
+        let variables = read(&[
+            "PASSWORD=x=y",
+            "VIRTUAL_HOST=a.lan=b",
+            "VIRTUAL_HOSTS=c",
+            "Z",
+        ]);
         assert_eq!(variables.virtual_host.as_deref(), Some("a.lan=b"));
         assert_eq!(variables.multiports, None);
-        assert_eq!(read("null"), NginxProxyVariables::default());
+        assert_eq!(read(&[]), NginxProxyVariables::default());
         assert_eq!(format!("{variables:?}"), "Variables(...)");
-        let certificate = read(r#"["LETSENCRYPT_HOST=a.lan", "ACME_HOST=b.lan"]"#);
+        let certificate = read(&["LETSENCRYPT_HOST=a.lan", "ACME_HOST=b.lan"]);
         assert_eq!(certificate.hosts(), Ok(Vec::new()));
     }
 

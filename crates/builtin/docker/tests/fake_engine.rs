@@ -533,9 +533,9 @@ async fn names_that_come_with_the_list_cost_no_request() {
         assert_eq!(names.contains(".lan. c2"), has_patterns, "{names}");
         // A container without name labels is inspected, since the event may have omitted them.
         let unnamed = (!has_patterns).then_some("/containers/c2/json");
-        let expected = ["/_ping", "/version", EVENTS_TARGET, LIST_TARGET].into_iter();
+        let expected = ["/_ping", "/version", "/events", "/containers/json"].into_iter();
         let expected: Vec<&str> = expected.chain(unnamed).collect();
-        assert_eq!(fixture.request_targets(), expected, "{names}");
+        assert_eq!(fixture.request_paths(), expected, "{names}");
     }
 }
 
@@ -586,8 +586,8 @@ async fn only_one_refused_inspection_is_retried_at_a_time() {
     .await;
     fixture.synced().await;
     tokio::time::sleep(Duration::from_millis(1_500)).await;
-    let targets = fixture.request_targets().into_iter();
-    let inspections = targets.filter(|path_and_query| path_and_query.contains("/containers/c"));
+    let paths = fixture.request_paths().into_iter();
+    let inspections = paths.filter(|path| path.contains("/containers/c"));
     let inspections = inspections.count();
     assert!((31..40).contains(&inspections), "{inspections}");
     fixture.control.restrict_paths(|_| true);
@@ -802,16 +802,16 @@ impl DockerFixture {
         }
     }
 
-    /// Returns the targets of all requests to the engine, without API version and `since`
-    /// parameter.
-    fn request_targets(&self) -> Vec<String> {
-        let requests = self.docker.requests().into_iter();
-        let path_and_query = |request: EngineRequest| {
-            let target = request.target.replace("/v1.53", "");
-            let (path_and_query, _) = target.split_once("&since=").unwrap_or((&target, ""));
-            path_and_query.to_owned()
+    /// Returns the paths of all requests to the engine, without the API version.
+    fn request_paths(&self) -> Vec<String> {
+        let path = |request: EngineRequest| {
+            let (path, _) = request
+                .target
+                .split_once('?')
+                .unwrap_or((&request.target, ""));
+            path.replace("/v1.53", "")
         };
-        requests.map(path_and_query).collect()
+        self.docker.requests().into_iter().map(path).collect()
     }
 
     async fn synced(&self) {
@@ -949,16 +949,6 @@ fn derived(placeholder: NamePatternPlaceholder) -> NamePatternConfig {
         node: "host-a".into(),
     }
 }
-
-/// The expected `/events` request when only container events are needed.
-const EVENTS_TARGET: &str = "/events?filters=%7B%22type%22%3A%5B%22container%22%5D%2C%22event%22\
-                            %3A%5B%22start%22%2C%22restart%22%2C%22die%22%2C%22died%22%2C%22stop\
-                            %22%2C%22destroy%22%2C%22remove%22%2C%22pause%22%2C%22unpause%22%2C\
-                            %22rename%22%2C%22health_status%22%5D%7D";
-
-/// The expected list request when stopped containers do not keep their names.
-const LIST_TARGET: &str = "/containers/json?filters=%7B%22status%22%3A%5B%22running%22%2C%22paused\
-                          %22%2C%22restarting%22%5D%7D";
 
 fn container(id: &str, names: &str) -> FakeContainer {
     FakeContainer::new(id, "coredns.host.name", names)

@@ -7,7 +7,6 @@ use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::limits::MAX_CONTAINERS;
 use crate::labels;
-use crate::list::ContainerList;
 use crate::model::{ContainerId, HealthStatus, ObservedContainer, ProcessState};
 use crate::swarm::SwarmService;
 
@@ -21,7 +20,7 @@ impl ContainerInventory {
     /// `keeps_stopped` is set.
     pub(crate) fn handle_list(
         &mut self,
-        list: ContainerList,
+        list: Vec<ObservedContainer>,
         now: Instant,
     ) -> ContainerInventoryActions {
         let mut actions = ContainerInventoryActions::default();
@@ -37,7 +36,7 @@ impl ContainerInventory {
         // Allocate long-lived state first and the changes afterwards: memory that is freed between
         // long-lived allocations is lost to fragmentation.
         let with_stopped = self.config.settings.keeps_stopped;
-        list.for_each(|observed| {
+        for observed in &list {
             let is_wanted = with_stopped || observed.is_alive();
             if is_wanted && !touched.contains(&observed.id) {
                 self.expire_reassigned_addresses(observed, now, &mut actions);
@@ -45,7 +44,7 @@ impl ContainerInventory {
                 let runs = observed.process == ProcessState::Running;
                 self.mislabeled.set_running(&observed.id, runs);
             }
-        });
+        }
         drop(list);
         let untouched = self.containers.iter_mut();
         let untouched = untouched.filter(|(id, _)| !touched.contains(*id));

@@ -285,15 +285,21 @@ mod tests {
 
     use super::*;
     use crate::inventory::ContainerInventory;
-    use crate::{EngineEndpoint, swarm};
+    use crate::{EngineEndpoint, lenient, swarm};
 
     #[test]
     fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {
-        let service = br#"[{"ID":"s","Spec":{"Labels":{"coredns.host.name":"a.lan"}}}]"#;
+        let service = r#"[{"ID":"s","Spec":{"Labels":{"coredns.host.name":"a.lan"}}}]"#;
         let task = br#"[{"ID":"1","ServiceID":"s","NodeID":"a","Status":{"State":"running"},
             "NetworksAttachments":[{"Network":{"ID":"n","Spec":{"Name":"host"}}}]}]"#;
-        let node = br#"[{"ID":"a","Status":{"Addr":"192.0.2.2"}}]"#;
-        let list = |tasks: &[u8]| swarm::parse_services(service, tasks, node).unwrap();
+        let node = r#"[{"ID":"a","Status":{"Addr":"192.0.2.2"}}]"#;
+        let list = |tasks: &[u8]| {
+            let (services, nodes) = (
+                lenient::list(service).unwrap(),
+                lenient::list(node).unwrap(),
+            );
+            swarm::join(services, tasks, nodes).unwrap()
+        };
         let endpoint = EngineEndpoint::Unix("unused".into());
         let mut config = DockerConfig::new(
             TableLayerId(1),

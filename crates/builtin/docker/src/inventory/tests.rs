@@ -10,11 +10,12 @@ use super::serving::MAX_FORMER_NAMES;
 use super::*;
 use crate::details::ContainerDetails;
 use crate::endpoint::EngineEndpoint;
-use crate::list::ContainerList;
 use crate::model::{
     ContainerEvent, ContainerEventAction, ContainerInspectResult, HealthStatus, Labels,
     ObservedContainer, ProcessState, WorkloadKind,
 };
+use crate::network::ContainerNetworks;
+use crate::variables::NginxProxyVariables;
 
 mod networks;
 mod patterns;
@@ -510,7 +511,7 @@ fn stopped_container_with_own_address_loses_its_names_despite_keeps_stopped() {
     let requested = world.event(started("c1", "web.example"));
     let networks = json!({"Networks": {"lan": {"IPAddress": "192.0.2.7"}}});
     let found = ObservedContainer {
-        networks: Some(serde_json::from_value(networks).unwrap()),
+        networks: Some(ContainerNetworks::parse(&networks.to_string())),
         ..observed("c1", "web.example")
     };
     world.inspected(&requested.inspect[0], ContainerInspectResult::Found(found));
@@ -874,7 +875,7 @@ fn restarting(id: &str, names: &str) -> ObservedContainer {
     }
 }
 
-fn listing(containers: &[ObservedContainer]) -> ContainerList {
+fn listing(containers: &[ObservedContainer]) -> Vec<ObservedContainer> {
     let show = |observed: &ObservedContainer| {
         json!({
             "Id": &*observed.id,
@@ -888,7 +889,7 @@ fn listing(containers: &[ObservedContainer]) -> ContainerList {
         })
     };
     let list: serde_json::Value = containers.iter().map(show).collect();
-    ContainerList::new(list.to_string().into()).unwrap()
+    crate::list::parse(&list.to_string())
 }
 
 fn labels(names: &str) -> Labels {
@@ -937,7 +938,7 @@ fn variables_are_fetched_once_and_do_not_delay_other_names() {
     assert!(refused.inspect.is_empty() && refused.changes.is_empty());
     let again = world.advance(100).inspect;
     let details = ContainerDetails {
-        variables: serde_json::from_str(r#"["VIRTUAL_HOST=app.example"]"#).unwrap(),
+        variables: NginxProxyVariables::from_environment(["VIRTUAL_HOST=app.example"]),
         ..ContainerDetails::default()
     };
     let found = ObservedContainer {
@@ -978,7 +979,7 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
         let networks = address.map(|it| json!({"lan": {"IPAddress": it}}));
         let networks = json!({"Networks": networks});
         ContainerInspectResult::Found(ObservedContainer {
-            networks: Some(serde_json::from_value(networks).unwrap()),
+            networks: Some(ContainerNetworks::parse(&networks.to_string())),
             ..observed("c1", "web.example")
         })
     };
@@ -1010,7 +1011,9 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     let died = world.event(event("c1", ContainerEventAction::Die));
     let exited = ContainerInspectResult::Found(ObservedContainer {
         process: ProcessState::Stopped,
-        networks: serde_json::from_str(r#"{"Networks": {"lan": {"IPAddress": ""}}}"#).unwrap(),
+        networks: Some(ContainerNetworks::parse(
+            r#"{"Networks": {"lan": {"IPAddress": ""}}}"#,
+        )),
         ..observed("c1", "web.example")
     });
     let found = world.inspected(&died.inspect[0], exited);

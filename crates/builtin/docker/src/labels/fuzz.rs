@@ -61,7 +61,7 @@ pub fn check(input: &[u8]) -> bool {
 fn read_lines(lines: &[String]) -> ParsedContainerLabels {
     let pairs = lines.iter().filter_map(|line| line.split_once('='));
     let labels: Labels = pairs.map(|(key, text)| (key.into(), text.into())).collect();
-    let variables = serde_json::from_value(lines.into()).expect("a list of strings");
+    let variables = crate::variables::NginxProxyVariables::from_environment(lines);
     let details = Arc::new(ContainerDetails::new("id", variables, String::new(), []));
     let facts = ContainerNamingInputs {
         labels: &labels,

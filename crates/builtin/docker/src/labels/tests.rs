@@ -376,7 +376,8 @@ fn variables_of_nginx_proxy_name_a_container() {
         ),
         (r#"["VIRTUAL_HOST=port.lan:8080", "A=secret"]"#, &[], 1),
     ] {
-        let variables = serde_json::from_str(env).unwrap();
+        let entries: Option<Vec<String>> = serde_json::from_str(env).unwrap();
+        let variables = NginxProxyVariables::from_environment(entries.iter().flatten());
         let details = Arc::new(ContainerDetails {
             variables,
             ..ContainerDetails::default()

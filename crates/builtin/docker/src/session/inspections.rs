@@ -45,7 +45,7 @@ impl ContainerInspectQueue {
             self.waiting.insert(ContainerId::clone(&ticket.id), ticket);
         }
         // A request that waits for its turn in the client would use up its timeout there.
-        let limit = match self.client.is_sequential() {
+        let limit = match self.client.connection().is_sequential() {
             true => 1,
             false => MAX_INSPECTIONS,
         };

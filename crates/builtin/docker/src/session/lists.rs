@@ -7,7 +7,7 @@ use portolan_runtime::clock::now;
 
 use crate::client::EngineClient;
 use crate::error::EngineError;
-use crate::list::ContainerList;
+use crate::model::ObservedContainer;
 
 /// The scheduler of container list requests on one engine connection. Only one request is in flight
 /// at a time.
@@ -15,7 +15,7 @@ pub(super) struct ContainerListScheduler {
     /// Whether lists include stopped containers.
     with_stopped: bool,
     /// The request in flight.
-    pending: Option<BoxFuture<'static, Result<ContainerList, EngineError>>>,
+    pending: Option<BoxFuture<'static, Result<Vec<ObservedContainer>, EngineError>>>,
     /// The time at which the request in flight is reported as overdue, unless that has happened.
     pub(super) overdue: Option<Instant>,
     /// The time of the next request.
@@ -67,7 +67,7 @@ impl ContainerListScheduler {
     }
 
     /// Waits for the list in flight, or forever if there is none. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<ContainerList, EngineError> {
+    pub(super) async fn next(&mut self) -> Result<Vec<ObservedContainer>, EngineError> {
         match &mut self.pending {
             Some(pending) => {
                 let list = pending.await;

@@ -144,7 +144,7 @@ impl InventoryFixture {
         let networks = json!({"Networks": {"lan": {"IPAddress": address}}});
         let found = ObservedContainer {
             labels: start.labels.clone(),
-            networks: Some(serde_json::from_value(networks).unwrap()),
+            networks: Some(ContainerNetworks::parse(&networks.to_string())),
             ..observed(id, names)
         };
         for ticket in self.event(start).inspect {
@@ -160,7 +160,7 @@ impl InventoryFixture {
     fn listed(&mut self, containers: &[serde_json::Value]) -> ContainerInventoryActions {
         self.inventory.begin_list(self.now);
         let list = serde_json::Value::from(containers).to_string();
-        let list = ContainerList::new(list.into()).unwrap();
+        let list = crate::list::parse(&list);
         let actions = self.inventory.handle_list(list, self.now);
         self.apply(&actions);
         actions
