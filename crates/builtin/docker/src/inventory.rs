@@ -7,7 +7,7 @@
 //! Two facts about a container are kept apart: whether it *should* be served (it is running or
 //! restarting, is healthy enough and has names) and whether it *is* (its rows are in the table).
 //! [`ContainerInventory::reconcile`] reconciles the second with the first, with one delay: rows
-//! outlive their container by the linger time.
+//! outlive their container by the [`linger`] time.
 //!
 //! ```text
 //!            start                       stop, die, destroy,
@@ -63,6 +63,7 @@ mod events;
 mod faults;
 mod inspections;
 mod limits;
+mod linger;
 mod lists;
 mod mislabeled;
 mod naming;
@@ -89,6 +90,10 @@ pub(crate) struct ContainerInventory {
     services: ServiceInventory,
     /// The times at which containers must be re-evaluated.
     deadlines: BTreeSet<(Instant, ContainerId)>,
+    /// The time of the engine's last list.
+    responded_at: Option<Instant>,
+    /// The containers whose linger time is over, and whose names stay until the engine responds.
+    overdue: BTreeSet<ContainerId>,
     /// The containers that had an event since the pending list was requested, or `None` if no list
     /// is pending.
     touched: Option<BTreeSet<ContainerId>>,
@@ -129,6 +134,8 @@ impl ContainerInventory {
             host_ips,
             containers: BTreeMap::new(),
             deadlines: BTreeSet::new(),
+            responded_at: None,
+            overdue: BTreeSet::new(),
             touched: None,
             ended: RecentContainerExits::default(),
             faulty: BTreeSet::new(),

@@ -223,6 +223,7 @@ impl EngineWatcher {
         let list = match list {
             Ok(list) => list,
             Err(error) => {
+                self.away_since.get_or_insert_with(now);
                 lists.failures += 1;
                 if self.synced_at.is_none() || lists.failures >= MAX_LIST_FAILURES {
                     return Err(EngineDisconnectReason::Lost(error));
@@ -242,8 +243,11 @@ impl EngineWatcher {
                 self.config.reconcile
             };
         lists.needs_another = false;
+        if let Some(away_since) = self.away_since.take() {
+            self.inventory.handle_return(away_since, now());
+        }
         let served = self.inventory.container_count();
-        let actions = self.inventory.handle_list(list, now());
+        let mut actions = self.inventory.handle_list(list, now());
         if self.synced_at.is_some() && self.inventory.container_count() != served {
             lists.unannounced_changes += 1;
             if lists.unannounced_changes == MAX_UNANNOUNCED_CHANGES {
@@ -251,6 +255,7 @@ impl EngineWatcher {
                 self.reporter.raise(problem);
             }
         }
+        self.inventory.handle_response(now(), &mut actions);
         if actions.relist {
             return self.apply_actions(actions, lists, inspections).await;
         }

@@ -1,8 +1,7 @@
 //! The reconnect loop for one engine.
 //!
 //! A failed connection is retried after 1 s, doubling up to 10 s, or as soon as the engine's socket
-//! is recreated. Meanwhile the linger times of stopped containers keep running, and all other
-//! records stay.
+//! is recreated. Meanwhile all records stay, also those of stopped containers.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -63,6 +62,8 @@ pub(crate) struct EngineWatcher {
     pub(crate) tasks: Tasks,
     /// The time at which the current connection first synced.
     pub(crate) synced_at: Option<Instant>,
+    /// The time at which the engine stopped responding, until it sends a list again.
+    pub(crate) away_since: Option<Instant>,
     /// Whether the containers have been synchronized with the engine at least once, on any
     /// connection.
     pub(crate) was_synced: bool,
@@ -111,6 +112,7 @@ impl EngineWatcher {
             reporter: ProblemReporter::new(),
             tasks,
             synced_at: None,
+            away_since: None,
             was_synced: false,
             awaits_inspections: false,
             version: None,
@@ -152,6 +154,7 @@ impl EngineWatcher {
 
     /// Handles a lost connection or a failed attempt to connect.
     fn on_connection_lost(&mut self, error: &EngineError) {
+        self.away_since.get_or_insert_with(now);
         let mut was_stable = false;
         if let Some(since) = self.synced_at.take() {
             self.backoff.reset();
@@ -178,6 +181,7 @@ impl EngineWatcher {
 
     /// Counts a failure, and reports it unless it is already reported.
     pub(crate) fn report_failure(&mut self, error: &EngineError) {
+        self.away_since.get_or_insert_with(now);
         self.sink.count_error();
         self.outage
             .failed(error, &self.config.endpoint, self.was_synced, now());

@@ -228,6 +228,33 @@ async fn records_survive_an_outage_and_update_immediately_after_it() {
 }
 
 #[tokio::test]
+async fn an_engine_that_stops_its_containers_and_goes_away_removes_nothing() {
+    let linger = Duration::from_millis(500);
+    // A real engine stops listening first, and ends the event stream when all containers have exited.
+    for ends_events in [true, false] {
+        let mut fixture = DockerFixture::start(
+            |config| config.settings.linger = linger,
+            |control| control.put(container("c1", "web.example")),
+        )
+        .await;
+        fixture.synced().await;
+        fixture.docker.subscribed(1).await;
+        std::fs::remove_file(fixture.docker.path()).unwrap();
+        fixture.control.stop("c1");
+        tokio::time::sleep(linger / 5).await;
+        if ends_events {
+            fixture.docker.stop();
+        }
+        tokio::time::sleep(2 * linger).await;
+        assert_eq!(fixture.names(), ["web.example. c1"], "{ends_events}");
+        let back = Instant::now();
+        fixture.docker.resume().unwrap();
+        fixture.until(&[]).await;
+        assert!(back.elapsed() >= linger, "{:?}", back.elapsed());
+    }
+}
+
+#[tokio::test]
 async fn an_engine_that_left_its_socket_behind_is_found_again_at_once() {
     let mut fixture = DockerFixture::start(|_| {}, |_| {}).await;
     fixture.synced().await;

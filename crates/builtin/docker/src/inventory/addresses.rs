@@ -133,11 +133,8 @@ impl ContainerInventory {
         for id in lost.unwrap_or_default() {
             if let Some(container) = self.containers.get_mut(&id) {
                 container.addresses = None;
-                let until = container.served.as_mut().map(|served| &mut served.until);
-                if let Some(at) = until.and_then(|until| until.replace(now)) {
-                    self.deadlines.remove(&(at, Arc::clone(&id)));
-                }
             }
+            self.withdraw(&id, actions);
             self.reconcile(&id, now, actions);
         }
     }

@@ -137,6 +137,13 @@ impl ServiceInventory {
         });
     }
 
+    /// Moves the end of each running linger time to the result of `later`.
+    pub(super) fn postpone(&mut self, later: impl Fn(Instant) -> Instant) {
+        for served in self.served.values_mut() {
+            served.until = served.until.map(&later);
+        }
+    }
+
     /// Emits all rows again with the current host addresses.
     pub(super) fn emit_all(&self, host_ips: &[IpAddr], actions: &mut ContainerInventoryActions) {
         for (id, served) in &self.served {

@@ -7,7 +7,6 @@ use super::ContainerInventory;
 use super::actions::{ContainerInventoryActions, NameChangeNotice};
 use super::container::ServedContainer;
 use super::emitter::{ContainerRecordEmitter, default_addresses};
-use super::limits::MAX_LINGER;
 use crate::model::{ContainerId, ProcessState};
 
 /// Maximum number of a renamed container's previous names that are still served at the same time.
@@ -36,7 +35,7 @@ impl ContainerInventory {
         let goes_on_standby = was_active && container.process != ProcessState::Running;
         if !container.is_eligible(&self.config) {
             self.retire(id, now, actions);
-        } else if goes_on_standby && self.lingers(id, now) {
+        } else if goes_on_standby && self.lingers(id, now, actions) {
             self.put_on_standby(id, actions);
         } else {
             self.serve(id, actions);
@@ -186,35 +185,27 @@ impl ContainerInventory {
         });
     }
 
-    /// Starts the grace period (`linger`) for a stopped container's records if necessary. Returns
-    /// `false` if the period is over or the container has no records.
-    fn lingers(&mut self, id: &ContainerId, now: Instant) -> bool {
-        let container = self.containers.get_mut(id);
-        let Some(served) = container.and_then(|container| container.served.as_mut()) else {
-            return false;
-        };
-        let linger = self.config.settings.linger.min(MAX_LINGER);
-        let until = *served.until.get_or_insert(now + linger);
-        let lingers = until > now;
-        if lingers {
-            self.deadlines.insert((until, Arc::clone(id)));
-        }
-        lingers
-    }
-
     /// Keeps a stopped container's records on standby during the grace period (`linger`), and
     /// withdraws them when it is over.
     fn retire(&mut self, id: &ContainerId, now: Instant, actions: &mut ContainerInventoryActions) {
-        if self.lingers(id, now) {
+        if self.lingers(id, now, actions) {
             self.put_on_standby(id, actions);
-            return;
+        } else {
+            self.withdraw(id, actions);
         }
+    }
+
+    /// Withdraws all records of a container.
+    pub(super) fn withdraw(&mut self, id: &ContainerId, actions: &mut ContainerInventoryActions) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
         let Some(served) = container.served.take() else {
             return;
         };
+        if let Some(until) = served.until {
+            self.deadlines.remove(&(until, Arc::clone(id)));
+        }
         let emitter = ContainerRecordEmitter::for_container(id, &self.config, &self.host_ips);
         for former in &served.former {
             emitter.withdraw_derived(&former.name, actions);

@@ -18,6 +18,7 @@ use crate::network::ContainerNetworks;
 use crate::variables::NginxProxyVariables;
 
 mod networks;
+mod outages;
 mod patterns;
 mod refusals;
 
@@ -723,7 +724,16 @@ impl InventoryFixture {
         actions
     }
 
+    /// Lets time pass while the engine responds.
     fn advance(&mut self, millis: u64) -> ContainerInventoryActions {
+        self.now += Duration::from_millis(millis);
+        let mut actions = self.inventory.handle_timeout(self.now);
+        self.inventory.handle_response(self.now, &mut actions);
+        self.apply(&actions);
+        actions
+    }
+
+    fn advance_without_engine(&mut self, millis: u64) -> ContainerInventoryActions {
         self.now += Duration::from_millis(millis);
         let actions = self.inventory.handle_timeout(self.now);
         self.apply(&actions);

@@ -1,0 +1,77 @@
+//! Decides when the names of a stopped container end.
+//!
+//! An engine that shuts down reports its containers as stopped, and keeps the event stream open
+//! until the slowest has exited. Only a request shows that it is gone. So names end when their linger
+//! time is over and the engine has responded since.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::ContainerInventory;
+use super::actions::ContainerInventoryActions;
+use super::limits::MAX_LINGER;
+use crate::model::ContainerId;
+
+/// The time without an engine after which linger times start again. A shorter gap only pauses them,
+/// or they would never end behind a proxy that closes idle connections.
+const MIN_OUTAGE: Duration = Duration::from_secs(2);
+
+impl ContainerInventory {
+    /// Records that the engine has sent a list, and ends the names that only waited for that.
+    pub(crate) fn handle_response(
+        &mut self,
+        now: Instant,
+        actions: &mut ContainerInventoryActions,
+    ) {
+        self.responded_at = Some(now);
+        for id in std::mem::take(&mut self.overdue) {
+            self.reconcile(&id, now, actions);
+        }
+    }
+
+    /// Gives stopped containers and services time to start, because the engine is back after it was
+    /// unreachable from `away_since`.
+    pub(crate) fn handle_return(&mut self, away_since: Instant, now: Instant) {
+        let (gap, linger) = (now.saturating_duration_since(away_since), self.linger());
+        let postpone = |until: Instant| match gap < MIN_OUTAGE && until > now {
+            true => until + gap,
+            false => now + linger,
+        };
+        for (id, container) in &mut self.containers {
+            if let Some(until) = container.served.as_mut().and_then(|it| it.until.as_mut()) {
+                self.deadlines.remove(&(*until, Arc::clone(id)));
+                *until = postpone(*until);
+                self.deadlines.insert((*until, Arc::clone(id)));
+            }
+        }
+        self.services.postpone(postpone);
+    }
+
+    /// Starts the linger time of a stopped container if necessary. Returns whether its names stay.
+    pub(super) fn lingers(
+        &mut self,
+        id: &ContainerId,
+        now: Instant,
+        actions: &mut ContainerInventoryActions,
+    ) -> bool {
+        let linger = self.linger();
+        let container = self.containers.get_mut(id);
+        let Some(served) = container.and_then(|container| container.served.as_mut()) else {
+            return false;
+        };
+        let until = *served.until.get_or_insert(now + linger);
+        if until > now {
+            self.deadlines.insert((until, Arc::clone(id)));
+            return true;
+        }
+        if linger.is_zero() || self.responded_at.is_some_and(|at| at >= until) {
+            return false;
+        }
+        actions.relist |= self.overdue.insert(Arc::clone(id));
+        true
+    }
+
+    fn linger(&self) -> Duration {
+        self.config.settings.linger.min(MAX_LINGER)
+    }
+}
