@@ -36,6 +36,9 @@ pub struct DockerConfig {
     /// The current addresses of this host. Names point to them unless a container sets its own
     /// target.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
+    /// The further addresses of this host. The names of a container whose ports are published only
+    /// there point to them.
+    pub other_ips: watch::Receiver<Vec<IpAddr>>,
     /// The number of Docker engines with DNS names that point to this host's addresses. Several
     /// engines may share the counter.
     pub host_users: watch::Sender<usize>,
@@ -77,6 +80,7 @@ impl DockerConfig {
             has_final_user: watch::channel(true).1,
             derived: None,
             host_ips: watch::channel(host_ips).1,
+            other_ips: watch::channel(Vec::new()).1,
             host_users: watch::Sender::default(),
             public: watch::channel(PublicAddresses::default()).1,
             prober: None,
@@ -134,6 +138,12 @@ impl DockerConfig {
         self.settings.own_networks.is_some() || self.has_aliases()
     }
 
+    /// Returns whether published ports may decide the address of names, because the configuration
+    /// does not.
+    pub(crate) fn follows_ports(&self) -> bool {
+        self.settings.is_host_detected() && self.settings.own_networks.is_none()
+    }
+
     /// Returns the settings that select which labels provide names.
     pub(crate) fn label_options(&self) -> LabelParseOptions<'_> {
         LabelParseOptions {
@@ -145,6 +155,7 @@ impl DockerConfig {
             only: &self.settings.only,
             max_names: self.settings.max_names,
             publishes: self.desired.is_some(),
+            finds_proxied: self.follows_ports(),
         }
     }
 }

@@ -134,6 +134,11 @@ impl DockerSettings {
         environment::apply(scope, position, self);
     }
 
+    /// Returns whether `host_ip` gives no address of its own.
+    pub(crate) fn is_host_detected(&self) -> bool {
+        self.host.addresses.is_empty() && self.host.public.is_empty()
+    }
+
     /// Returns whether names point to this host's public IP addresses. If so, the names exist even
     /// before those addresses are discovered.
     pub(crate) fn host_is_public(&self) -> bool {

@@ -39,6 +39,8 @@ const MISSING_ADDRESS_GRACE: Duration = Duration::from_secs(3);
 pub struct HostIps {
     v4: Option<SelectedAddress>,
     v6: Option<SelectedAddress>,
+    /// The host's further addresses, at which containers may publish ports for other hosts.
+    others: Vec<IpAddr>,
 }
 
 /// The host address that is selected for one address family.
@@ -88,6 +90,11 @@ impl HostIps {
         held.map(|held| held.address).collect()
     }
 
+    /// Returns the host's further addresses, at which containers may publish ports for other hosts.
+    pub fn others(&self) -> &[IpAddr] {
+        &self.others
+    }
+
     /// Updates the selection from a snapshot of the host's addresses.
     fn update(&mut self, host: &HostAddressSnapshot, now: Instant) {
         // The address of a tunnel is used only until there is another one, whichever comes first.
@@ -114,6 +121,15 @@ impl HostIps {
         let (has_v4, has_v6) = (is_present(&v4), is_present(&v6));
         self.v4 = v4.filter(|held| !(has_v6 && is_over(held)));
         self.v6 = v6.filter(|held| !(has_v4 && is_over(held)));
+        let selected = self.addresses();
+        let others = host.addresses.iter().filter(|it| {
+            let is_unique_local = matches!(it.address, IpAddr::V6(v6) if v6.is_unique_local());
+            (is_reachable(it.address) || is_unique_local)
+                && it.is_stable
+                && !is_container_bridge(&it.interface)
+                && !selected.contains(&it.address)
+        });
+        self.others = others.map(|it| it.address).collect();
     }
 }
 

@@ -11,6 +11,7 @@ use crate::details::ContainerDetails;
 use crate::model::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
 use crate::network::{ContainerNetworks, network_host};
 use crate::pattern::project;
+use crate::ports::PublishedPorts;
 use crate::variables::NginxProxyVariables;
 
 /// Converts bollard's model of the inspection of the container `id`. Also returns the container
@@ -35,7 +36,9 @@ pub(crate) fn convert(
     let variables = NginxProxyVariables::from_environment(config.env.iter().flatten());
     let details = ContainerDetails::new(id, variables, hostname, aliases.cloned());
     let labels = config.labels.unwrap_or_default();
-    let networks = ContainerNetworks::new(settings.networks).with_project(project(&labels));
+    let networks = ContainerNetworks::new(settings.networks)
+        .with_ports(PublishedPorts::from_inspection(settings.ports.as_ref()))
+        .with_project(project(&labels));
     let observed = ObservedContainer {
         id: Arc::from(id),
         name: container

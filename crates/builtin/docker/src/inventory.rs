@@ -42,6 +42,7 @@ use self::clashes::NameClashDetector;
 use self::container::{ContainerInspectState, TrackedContainer};
 use self::limits::MAX_CONTAINERS;
 use self::mislabeled::MislabeledContainers;
+use self::placement::SecondAddresses;
 use self::recent_exits::RecentContainerExits;
 use self::refusals::RefusedInspectionBackoff;
 use self::released_addresses::ReleasedAddresses;
@@ -68,6 +69,7 @@ mod lists;
 mod mislabeled;
 mod naming;
 mod pending_check;
+mod placement;
 mod recent_exits;
 mod refusals;
 mod released_addresses;
@@ -84,6 +86,7 @@ pub(crate) use faults::{ContainerAddressProblem, ContainerProblem, LabelDiagnost
 pub(crate) struct ContainerInventory {
     config: Arc<DockerConfig>,
     host_ips: Vec<IpAddr>,
+    second: SecondAddresses,
     /// The containers that are running or whose rows are in the table. Boxed because the nodes of
     /// the map are half empty.
     containers: BTreeMap<ContainerId, Box<TrackedContainer>>,
@@ -130,6 +133,7 @@ impl ContainerInventory {
         let unused_networks = UnusedNetworks::new(config.settings.own_networks.as_deref());
         Self {
             services: ServiceInventory::new(&config),
+            second: SecondAddresses::new(&config),
             config,
             host_ips,
             containers: BTreeMap::new(),
@@ -271,8 +275,8 @@ impl ContainerInventory {
                 self.first_ignored.get_or_insert_with(|| Arc::from(name));
                 return None;
             }
-            self.containers
-                .insert(Arc::clone(id), Box::new(TrackedContainer::new(name)));
+            let container = TrackedContainer::new(name, self.second.exist());
+            self.containers.insert(Arc::clone(id), Box::new(container));
         }
         self.containers.get_mut(id).map(Box::as_mut)
     }

@@ -53,6 +53,10 @@ pub(crate) struct ParsedContainerLabels {
     pub(crate) names: Vec<Name>,
     /// The number of explicit names at the start of `names`. The rest are derived from patterns.
     pub(crate) explicit_count: usize,
+    /// The names that a reverse proxy serves for the container, whether or not they are in `names`.
+    pub(crate) proxied: Vec<Name>,
+    /// Whether Compose created the container for a single command, with the labels of a service.
+    pub(crate) is_one_off: bool,
     /// The target of the names, or `None` for the default target.
     pub(crate) target: Option<ContainerDnsTarget>,
     /// The health check for the addresses, if any.
@@ -91,6 +95,8 @@ pub(crate) struct LabelParseOptions<'a> {
     pub(crate) max_names: usize,
     /// Whether to read the labels that request publishing to external DNS servers.
     pub(crate) publishes: bool,
+    /// Whether to find out which names a reverse proxy serves.
+    pub(crate) finds_proxied: bool,
 }
 
 /// A collector of the DNS names in a container's labels, which removes duplicates and enforces the
@@ -129,6 +135,10 @@ pub(crate) fn read(
         request.published = publish::read(labels, options.max_names, &mut request.problems);
     }
     if !request.names.is_empty() || request.published.is_some() {
+        request.is_one_off = pattern::is_one_off(labels);
+        if options.finds_proxied {
+            request.proxied = proxied_names(facts, options);
+        }
         if let Some(text) = labels.get(TARGET_LABEL) {
             request.target = read_target(TARGET_LABEL, text, &mut request.problems);
             if matches!(request.target, Some(ContainerDnsTarget::Alias(_))) {
@@ -151,7 +161,31 @@ pub(crate) fn read(
     request
 }
 
-impl ContainerNameCollector<'_> {
+impl<'r> ContainerNameCollector<'r> {
+    fn new(request: &'r mut ParsedContainerLabels, max_names: usize) -> Self {
+        Self {
+            request,
+            seen: HashSet::new(),
+            max_names,
+            excess: 0,
+        }
+    }
+
+    /// Reads the names that are configured for the reverse proxies that `options` selects.
+    fn read_proxies(&mut self, facts: ContainerNamingInputs<'_>, options: LabelParseOptions<'_>) {
+        if options.rules {
+            for (key, text) in rules::rules(facts.labels) {
+                self.read_rule(key, text);
+            }
+        }
+        for prefix in options.caddy {
+            self.read_sites(facts, prefix);
+        }
+        if let Some(details) = facts.details.filter(|_| options.nginx_proxy) {
+            self.read_variables(&details.variables);
+        }
+    }
+
     /// Reads a label that contains a list of names.
     fn read_list(&mut self, key: &str, text: &str) {
         for word in words(bounded(key, text, &mut self.request.problems)) {
@@ -278,34 +312,35 @@ fn read_names(
 ) {
     let labels = facts.labels;
     let allows_implicit_names = allows_implicit_names(labels, options.only, &mut request.problems);
-    let mut names = ContainerNameCollector {
-        request,
-        seen: HashSet::new(),
-        max_names: options.max_names,
-        excess: 0,
-    };
+    let mut names = ContainerNameCollector::new(request, options.max_names);
     for key in options.keys {
         if let Some(text) = labels.get(key) {
             names.read_list(key, text);
         }
     }
-    if options.rules && allows_implicit_names {
-        for (key, text) in rules::rules(labels) {
-            names.read_rule(key, text);
-        }
-    }
     if allows_implicit_names {
-        for prefix in options.caddy {
-            names.read_sites(facts, prefix);
-        }
-        if let Some(details) = facts.details.filter(|_| options.nginx_proxy) {
-            names.read_variables(&details.variables);
-        }
+        names.read_proxies(facts, options);
     }
     names.request.explicit_count = names.request.names.len();
     if let Some(derived) = options.derived.filter(|_| allows_implicit_names) {
         names.derive(facts, derived);
     }
+}
+
+/// Returns the names that reverse proxies serve for the container. The labels of Traefik and Caddy
+/// count even if `names_of` omits them, because many containers repeat those names in a label of ours.
+fn proxied_names(facts: ContainerNamingInputs<'_>, options: LabelParseOptions<'_>) -> Vec<Name> {
+    let mut found = ParsedContainerLabels::default();
+    let mut names = ContainerNameCollector::new(&mut found, options.max_names);
+    names.read_proxies(
+        facts,
+        LabelParseOptions {
+            rules: true,
+            ..options
+        },
+    );
+    names.read_sites(facts, "caddy");
+    found.names
 }
 
 /// Returns whether patterns and other tools' labels may provide names for the container.

@@ -45,6 +45,7 @@ mod names;
 mod network;
 mod outage;
 mod pattern;
+mod ports;
 mod probe_policy;
 mod problems;
 mod records;

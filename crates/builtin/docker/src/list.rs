@@ -7,6 +7,7 @@ use bollard::models::ContainerSummary;
 use crate::model::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
 use crate::network::{ContainerNetworks, network_host};
 use crate::pattern::project;
+use crate::ports::PublishedPorts;
 
 /// Converts bollard's model of a container list. Entries without an ID are skipped.
 pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ObservedContainer> {
@@ -40,7 +41,9 @@ fn convert_entry(summary: ContainerSummary) -> Option<ObservedContainer> {
         details: None,
         checked_at: None,
         networks: own_networks.map(|settings| {
-            ContainerNetworks::new(settings.networks).with_project(project(&labels))
+            ContainerNetworks::new(settings.networks)
+                .with_ports(PublishedPorts::from_list(summary.ports))
+                .with_project(project(&labels))
         }),
         labels,
         // An entry without a known state counts as running, since the list is filtered by state.

@@ -7,11 +7,13 @@ use std::sync::Arc;
 use bollard::models::EndpointSettings;
 
 use crate::escape::escape_list_for_log;
+use crate::ports::PublishedPorts;
 
 /// The networks that a container is in, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContainerNetworks {
     networks: BTreeMap<String, NetworkAttachment>,
+    ports: PublishedPorts,
     /// The container's Compose project, which prefixes the names of its networks.
     project: Option<String>,
     /// The container that owns these networks, if they are shared.
@@ -57,6 +59,18 @@ impl ContainerNetworks {
             project: project.map(str::to_owned),
             ..self
         }
+    }
+
+    /// Sets the published ports. A container in the host's network needs none to be reachable.
+    pub(crate) fn with_ports(self, ports: PublishedPorts) -> Self {
+        match self.networks.contains_key("host") {
+            true => self,
+            false => Self { ports, ..self },
+        }
+    }
+
+    pub(crate) fn ports(&self) -> &PublishedPorts {
+        &self.ports
     }
 
     /// Marks the networks as shared from the container `host`.

@@ -19,6 +19,10 @@ pub(crate) struct ContainerRecords {
     names: PackedNames,
     /// The number of explicit names at the start of `names`. The rest are derived from patterns.
     explicit_count: u32,
+    /// The names that a reverse proxy serves for the container, if there are any.
+    proxied: Option<PackedNames>,
+    /// Whether Compose created the container for a single command, with the labels of a service.
+    is_one_off: bool,
     /// The target of the names, or `None` for the default target.
     target: Option<Box<ContainerDnsTarget>>,
     check: Option<Box<HealthCheckLabel>>,
@@ -48,6 +52,8 @@ impl ContainerRecords {
         Self {
             names: PackedNames::new(&request.names),
             explicit_count: u32::try_from(request.explicit_count).unwrap_or(u32::MAX),
+            proxied: (!request.proxied.is_empty()).then(|| PackedNames::new(&request.proxied)),
+            is_one_off: request.is_one_off,
             target: request.target.clone().map(Box::new),
             check: request.check.clone().map(Box::new),
             ttl: request.ttl,
@@ -66,6 +72,25 @@ impl ContainerRecords {
     /// that this host has an address.
     pub(crate) fn has_rows(&self) -> bool {
         self.has_rows
+    }
+
+    pub(crate) fn is_one_off(&self) -> bool {
+        self.is_one_off
+    }
+
+    /// Returns whether a reverse proxy serves `name` for the container.
+    pub(crate) fn is_proxied(&self, name: &Name) -> bool {
+        let covers = |rule: &Name| {
+            let parent = rule.parent().filter(|_| rule.is_wildcard());
+            parent.is_some_and(|parent| *name != parent && name.is_within(&parent))
+        };
+        let mut rules = self.proxied.iter().flat_map(PackedNames::iter);
+        rules.any(|rule| rule == *name || covers(&rule))
+    }
+
+    /// Returns whether the container's published ports may decide the address of its names.
+    pub(crate) fn follows_ports(&self, config: &DockerConfig) -> bool {
+        self.target.is_none() && config.follows_ports()
     }
 
     /// Returns whether the names may point to this host.

@@ -31,7 +31,7 @@ use crate::problems::{
     INSPECTION_FAILS, PLUGIN, {self},
 };
 use crate::socket_watch::SocketWatch;
-use crate::watcher::{EngineDisconnectReason, EngineWatcher, host_ips_changed};
+use crate::watcher::{EngineDisconnectReason, EngineWatcher};
 
 /// The time after which an unresponsive engine is reported. The wait continues, because a starting
 /// engine accepts connections before it responds.
@@ -99,7 +99,7 @@ impl EngineWatcher {
                     self.report_failure(&EngineError::Timeout);
                 }
                 changes = self.checks.changed() => self.send_checked(changes).await?,
-                host_ips = host_ips_changed(&mut self.host_ips, &mut self.public) => {
+                host_ips = self.addresses.changed() => {
                     let actions = self.inventory.handle_host_ips(host_ips);
                     self.apply_actions(actions, &mut lists, &mut inspections).await?;
                 }

@@ -44,8 +44,7 @@ const MIN_STABLE_DURATION: Duration = Duration::from_secs(10);
 /// The state of the task that tracks one Docker engine's containers across reconnects.
 pub(crate) struct EngineWatcher {
     pub(crate) config: Arc<DockerConfig>,
-    pub(crate) host_ips: watch::Receiver<Vec<IpAddr>>,
-    pub(crate) public: watch::Receiver<PublicAddresses>,
+    pub(crate) addresses: HostAddressWatch,
     /// The health checks of containers.
     pub(crate) checks: ContainerHealthChecks,
     pub(crate) inventory: ContainerInventory,
@@ -78,6 +77,13 @@ pub(crate) struct EngineWatcher {
     quick_until: Option<Instant>,
 }
 
+/// The addresses of this host on which names depend.
+pub(crate) struct HostAddressWatch {
+    host_ips: watch::Receiver<Vec<IpAddr>>,
+    other_ips: watch::Receiver<Vec<IpAddr>>,
+    public: watch::Receiver<PublicAddresses>,
+}
+
 /// The reason why a connection to the engine ended.
 #[derive(Debug)]
 pub(crate) enum EngineDisconnectReason {
@@ -94,16 +100,17 @@ impl EngineWatcher {
         explain_requests: ExplainRequestReceiver,
         tasks: Tasks,
     ) -> Self {
-        let host = &config.settings.host;
-        let is_detected =
-            host.public.is_empty() && host.addresses.iter().all(IpAddr::is_unspecified);
-        let is_misdirected = is_detected && config.endpoint.is_on_another_host();
+        let is_misdirected =
+            config.settings.is_host_detected() && config.endpoint.is_on_another_host();
         Self {
             explain_requests,
             remote_engine: is_misdirected.then(|| remote_engine(&config.endpoint)),
             awaits_services: config.settings.swarm,
-            host_ips: config.host_ips.clone(),
-            public: config.public.clone(),
+            addresses: HostAddressWatch {
+                host_ips: config.host_ips.clone(),
+                other_ips: config.other_ips.clone(),
+                public: config.public.clone(),
+            },
             checks: ContainerHealthChecks::new(&config),
             inventory: ContainerInventory::new(Arc::clone(&config)),
             config,
@@ -239,7 +246,7 @@ impl EngineWatcher {
                     self.sink.update_gauges(false, &self.inventory);
                 }
                 changes = self.checks.changed() => self.send_checked(changes).await?,
-                host_ips = host_ips_changed(&mut self.host_ips, &mut self.public) => {
+                host_ips = self.addresses.changed() => {
                     let mut actions = self.inventory.handle_host_ips(host_ips);
                     self.sink.send_desired(&mut actions.desired);
                     self.send(actions.changes).await?;
@@ -298,16 +305,16 @@ impl From<EngineError> for EngineDisconnectReason {
     }
 }
 
-/// Waits until the host or public addresses change and returns the host addresses. Never returns if
-/// both senders are gone. Cancel safe.
-pub(crate) async fn host_ips_changed(
-    host_ips: &mut watch::Receiver<Vec<IpAddr>>,
-    public: &mut watch::Receiver<PublicAddresses>,
-) -> Vec<IpAddr> {
-    tokio::select! {
-        Ok(()) = host_ips.changed() => {}
-        Ok(()) = public.changed() => {}
-        else => std::future::pending().await,
+impl HostAddressWatch {
+    /// Waits until any of the addresses change, and returns those that names point to by default.
+    /// Never returns if all senders are gone. Cancel safe.
+    pub(crate) async fn changed(&mut self) -> Vec<IpAddr> {
+        tokio::select! {
+            Ok(()) = self.host_ips.changed() => {}
+            Ok(()) = self.other_ips.changed() => {}
+            Ok(()) = self.public.changed() => {}
+            else => std::future::pending().await,
+        }
+        self.host_ips.borrow_and_update().clone()
     }
-    host_ips.borrow_and_update().clone()
 }

@@ -228,6 +228,7 @@ impl DockerSourceConfig {
                 has_final_user: context.parts.has_final_user.subscribe(),
                 derived: self.derived_names(layer),
                 host_ips: host_ips.clone(),
+                other_ips: context.parts.network.other_addresses(),
                 host_users: host_users.clone(),
                 public: context.parts.wan.public(),
                 prober: Some(context.parts.prober.clone()),

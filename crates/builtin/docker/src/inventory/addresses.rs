@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
+use super::container::TrackedContainer;
 use super::emitter::{ContainerRecordEmitter, default_addresses};
 use super::faults::ContainerAddressProblem;
 use crate::labels;
@@ -21,21 +22,36 @@ impl ContainerInventory {
             actions.relist = self.invalidate_screening();
         }
         self.host_ips = host_ips;
+        self.refresh_second_addresses(&mut actions);
         self.services.emit_all(&self.host_ips, &mut actions);
         for (id, container) in &self.containers {
-            if let (Some(served), Some(records)) = (&container.served, &container.records)
-                && records.follows_host()
-            {
-                let own = container.addresses.as_deref();
-                let addresses = default_addresses(records, own, &self.config, &self.host_ips);
-                let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses);
-                for former in &served.former {
-                    emitter.emit_former(former, &mut actions);
-                }
-                emitter.emit(&served.name, records, served.is_standby, &mut actions);
-            }
+            self.emit_again(id, container, &mut actions);
         }
         actions
+    }
+
+    /// Emits the rows of a served container again, if they may point to this host.
+    pub(super) fn emit_again(
+        &self,
+        id: &ContainerId,
+        container: &TrackedContainer,
+        actions: &mut ContainerInventoryActions,
+    ) {
+        if let (Some(served), Some(records)) = (&container.served, &container.records)
+            && records.follows_host()
+        {
+            let own = container.addresses.as_deref();
+            let addresses = default_addresses(records, own, &self.config, &self.host_ips);
+            let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses)
+                .with_placement(
+                    self.second
+                        .placement(container.ports.as_ref(), &self.host_ips),
+                );
+            for former in &served.former {
+                emitter.emit_former(former, actions);
+            }
+            emitter.emit(&served.name, records, served.is_standby, actions);
+        }
     }
 
     /// Marks for rechecking the containers whose target may have become, or ceased to be, an
@@ -73,13 +89,17 @@ impl ContainerInventory {
         }
     }
 
-    /// Updates the addresses of a container whose names point to its own addresses.
-    pub(super) fn update_own_addresses(
+    /// Updates the ports of a running container, and its own addresses if its names point to them.
+    pub(super) fn update_addresses(
         &mut self,
         id: &ContainerId,
         networks: Option<&ContainerNetworks>,
     ) {
-        let (Some(container), Some(networks)) = (self.containers.get_mut(id), networks) else {
+        let Some(networks) = networks else {
+            return;
+        };
+        self.update_ports(id, networks.ports());
+        let Some(container) = self.containers.get_mut(id) else {
             return;
         };
         let records = container.records.as_ref();

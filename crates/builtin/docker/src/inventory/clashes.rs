@@ -61,7 +61,7 @@ impl NameClashDetector {
         &mut self,
         now: Instant,
         derived: &NamePatternConfig,
-        containers: impl Iterator<Item = (&'a TrackedContainer, &'a [IpAddr])>,
+        containers: impl Iterator<Item = (&'a TrackedContainer, Vec<IpAddr>)>,
     ) {
         if self.due.is_none_or(|due| due > now) {
             return;
@@ -77,7 +77,7 @@ impl NameClashDetector {
             else {
                 continue;
             };
-            let data = records.data(addresses);
+            let data = records.data(&addresses);
             for name in records.derived() {
                 let holders = holders
                     .entry(name.clone())

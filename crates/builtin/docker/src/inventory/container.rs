@@ -10,6 +10,7 @@ use super::pending_check::PendingHealthCheck;
 use crate::config::DockerConfig;
 use crate::details::ContainerDetails;
 use crate::model::{ContainerId, HealthStatus, ProcessState};
+use crate::ports::PublishedPorts;
 use crate::records::ContainerRecords;
 
 /// The inventory's state for one container.
@@ -49,6 +50,10 @@ pub(super) struct TrackedContainer {
     pub(super) network_host: Option<ContainerId>,
     /// The reason why `addresses` are missing.
     pub(super) address_fault: Option<Box<ContainerAddressProblem>>,
+    /// The container's published ports, if they are known and may decide the address of its names.
+    pub(super) ports: Option<PublishedPorts>,
+    /// Whether the container is served only once `ports` are known.
+    pub(super) needs_ports: bool,
     /// The state of the container's rows, or `None` if it has none in the table.
     pub(super) served: Option<ServedContainer>,
     pub(super) inspection: ContainerInspectState,
@@ -114,8 +119,15 @@ pub(super) enum ContainerInspectState {
 /// these attempts take 3 s.
 const MAX_FAILURES: u32 = 6;
 
+impl ContainerInspectState {
+    /// Returns whether the last request was refused or has failed.
+    pub(super) fn has_failed(self) -> bool {
+        !matches!(self, Self::Idle | Self::InFlight { failures: 0, .. })
+    }
+}
+
 impl TrackedContainer {
-    pub(super) fn new(name: &str) -> Self {
+    pub(super) fn new(name: &str, needs_ports: bool) -> Self {
         Self {
             name: Arc::from(name),
             process: ProcessState::Stopped,
@@ -134,6 +146,8 @@ impl TrackedContainer {
             may_reuse_address: false,
             network_host: None,
             address_fault: None,
+            ports: None,
+            needs_ports,
             served: None,
             inspection: ContainerInspectState::Idle,
             generation: 0,
@@ -183,9 +197,19 @@ impl TrackedContainer {
         records.is_some_and(|records| records.own_networks(config).is_some())
     }
 
-    /// Returns whether the container's own addresses are needed but unknown or stale.
+    /// Returns whether the container runs, and its ports are needed but unknown.
+    pub(super) fn lacks_ports(&self, config: &DockerConfig) -> bool {
+        let follows_ports = |records: &ContainerRecords| records.follows_ports(config);
+        self.needs_ports
+            && self.ports.is_none()
+            && self.process == ProcessState::Running
+            && self.records.as_ref().is_some_and(follows_ports)
+    }
+
+    /// Returns whether the container's ports or own addresses are needed but unknown or stale.
     pub(super) fn lacks_address(&self, config: &DockerConfig) -> bool {
         self.has_own_target(config) && (self.addresses.is_none() || self.is_address_stale)
+            || self.lacks_ports(config)
     }
 
     /// Returns whether the container is served with the addresses of this host.
@@ -237,6 +261,7 @@ impl TrackedContainer {
         let is_located = self.addresses.is_some() || !self.has_own_target(config);
         has_rows
             && is_located
+            && !self.lacks_ports(config)
             && match self.process {
                 ProcessState::Running => {
                     !config.settings.healthy_only

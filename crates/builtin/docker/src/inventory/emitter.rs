@@ -3,10 +3,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_proto::{Name, Rdata};
 use portolan_table::{RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
 
 use super::actions::ContainerInventoryActions;
 use super::container::FormerContainerName;
+use super::placement::Placement;
 use crate::config::DockerConfig;
 use crate::model::{ContainerId, WorkloadKind};
 use crate::records::ContainerRecords;
@@ -28,6 +30,7 @@ pub(super) struct ContainerRecordEmitter<'a> {
     pub(super) config: &'a DockerConfig,
     /// The addresses that names point to unless they have an explicit target.
     pub(super) host_ips: &'a [IpAddr],
+    pub(super) placement: Placement<'a>,
     pub(super) kind: WorkloadKind,
     pub(super) id: &'a ContainerId,
 }
@@ -41,9 +44,14 @@ impl<'a> ContainerRecordEmitter<'a> {
         Self {
             config,
             host_ips,
+            placement: Placement::Usual,
             kind: WorkloadKind::Container,
             id,
         }
+    }
+
+    pub(super) fn with_placement(self, placement: Placement<'a>) -> Self {
+        Self { placement, ..self }
     }
 
     /// Adds `records` to the pending changes for the record table and for external publishers,
@@ -58,10 +66,14 @@ impl<'a> ContainerRecordEmitter<'a> {
         let public = records.public(self.config);
         let host_ips = public.as_deref().unwrap_or(self.host_ips);
         if self.config.desired.is_some() {
-            let mut desired = records.desired_records(host_ips);
-            if self.config.desires_all_names {
-                desired.extend(records.unlabelled_desired_records(host_ips));
-            }
+            let build = |addresses: &[IpAddr]| {
+                let mut desired = records.desired_records(addresses);
+                if self.config.desires_all_names {
+                    desired.extend(records.unlabelled_desired_records(addresses));
+                }
+                desired
+            };
+            let mut desired = self.place(records, host_ips, build, |record| &record.name);
             if records.is_wan(self.config) {
                 let data = records.data(host_ips);
                 for record in desired.iter_mut().filter(|it| it.data == data) {
@@ -71,14 +83,17 @@ impl<'a> ContainerRecordEmitter<'a> {
             let source = self.source(name);
             actions.desired.push((source, desired));
         }
-        let mark = |rows: Vec<RecordRow>| match is_standby {
+        // A container of `docker compose run` has the names of its service, but does not serve them.
+        let mark = |rows: Vec<RecordRow>| match is_standby || records.is_one_off() {
             true => rows.into_iter().map(RecordRow::standby).collect(),
             false => rows,
         };
-        let rows = mark(records.rows(self.config, host_ips));
+        let build = |addresses: &[IpAddr]| records.rows(self.config, addresses);
+        let rows = mark(self.place(records, host_ips, build, served_name));
         self.push(self.config.layer, name, rows, actions);
         if let Some(derived) = &self.config.derived {
-            let rows = mark(records.derived_rows(self.config, host_ips));
+            let build = |addresses: &[IpAddr]| records.derived_rows(self.config, addresses);
+            let rows = mark(self.place(records, host_ips, build, served_name));
             self.push(derived.layer, name, rows, actions);
         }
     }
@@ -92,7 +107,8 @@ impl<'a> ContainerRecordEmitter<'a> {
         if let Some(derived) = &self.config.derived {
             let public = former.records.public(self.config);
             let host_ips = public.as_deref().unwrap_or(self.host_ips);
-            let rows = former.records.derived_rows(self.config, host_ips);
+            let build = |addresses: &[IpAddr]| former.records.derived_rows(self.config, addresses);
+            let rows = self.place(&former.records, host_ips, build, served_name);
             self.push(derived.layer, &former.name, rows, actions);
         }
     }
@@ -127,6 +143,30 @@ impl<'a> ContainerRecordEmitter<'a> {
         }
     }
 
+    /// Builds records for the `usual` addresses, and applies the placement to those whose `name` no
+    /// reverse proxy serves.
+    fn place<T>(
+        &self,
+        records: &ContainerRecords,
+        usual: &[IpAddr],
+        build: impl Fn(&[IpAddr]) -> Vec<T>,
+        name: fn(&T) -> &Name,
+    ) -> Vec<T> {
+        let is_proxied = |record: &T| records.is_proxied(name(record));
+        let mut placed = build(usual);
+        match &self.placement {
+            Placement::Usual => {}
+            Placement::At(addresses) => {
+                placed.retain(is_proxied);
+                placed.extend(build(addresses).into_iter().filter(|it| !is_proxied(it)));
+            }
+            Placement::Unpublished(second) => {
+                placed.retain(|it| is_proxied(it) || !second.is_claimed(name(it)));
+            }
+        }
+        placed
+    }
+
     /// Returns the source that owns the rows emitted under `name`.
     fn source(&self, name: &Arc<str>) -> RecordSource {
         let member = Arc::clone(&self.config.member);
@@ -147,5 +187,13 @@ impl<'a> ContainerRecordEmitter<'a> {
             source,
             rows,
         });
+    }
+}
+
+/// Returns the container's name that a row is about.
+fn served_name(row: &RecordRow) -> &Name {
+    match &row.rdata {
+        Rdata::Ptr(name) => name,
+        _ => &row.owner,
     }
 }

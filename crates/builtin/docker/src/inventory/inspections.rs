@@ -86,7 +86,7 @@ impl ContainerInventory {
                 self.update_records(id, observed.facts(), now);
                 if is_current && runs {
                     self.expire_reassigned_addresses(&observed, now, &mut actions);
-                    self.update_own_addresses(id, observed.networks.as_ref());
+                    self.update_addresses(id, observed.networks.as_ref());
                 }
                 // A pending list may contain more containers.
                 if self.touched.is_none() {

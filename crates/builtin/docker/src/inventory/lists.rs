@@ -94,10 +94,12 @@ impl ContainerInventory {
         container.last_event = 0;
         // A list omits networks that are shared from another container.
         container.is_address_stale |= observed.networks.is_none();
+        // If neither a list nor an inspection shows the ports, the names point to the usual address.
+        container.needs_ports &= observed.networks.is_some() || !container.inspection.has_failed();
         self.update_records(id, observed.facts(), now);
         // Only running containers have addresses.
         if observed.process == ProcessState::Running {
-            self.update_own_addresses(id, observed.networks.as_ref());
+            self.update_addresses(id, observed.networks.as_ref());
         }
     }
 }

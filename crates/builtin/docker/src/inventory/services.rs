@@ -14,6 +14,7 @@ use super::actions::{ContainerInventoryActions, NameChangeNotice};
 use super::emitter::ContainerRecordEmitter;
 use super::faults::{ContainerProblem, LabelDiagnostics, MislabeledWorkload};
 use super::limits::MAX_LINGER;
+use super::placement::Placement;
 use crate::config::DockerConfig;
 use crate::labels::{ContainerDnsTarget, MAX_TARGETS};
 use crate::model::{ContainerId, WorkloadKind};
@@ -254,6 +255,7 @@ impl ServedService {
         ContainerRecordEmitter {
             config,
             host_ips,
+            placement: Placement::Usual,
             kind: WorkloadKind::Service,
             id,
         }

@@ -41,6 +41,7 @@ impl ContainerInventory {
             self.serve(id, actions);
         }
         self.expire_former_names(id, now, actions);
+        self.update_claim(id, actions);
         if may_clash && actions.changes.len() > change_count {
             self.clashes.note_change(now);
         }
@@ -88,7 +89,11 @@ impl ContainerInventory {
             &self.config,
             &self.host_ips,
         );
-        let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses);
+        let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses)
+            .with_placement(
+                self.second
+                    .placement(container.ports.as_ref(), &self.host_ips),
+            );
         let name = Arc::clone(&container.name);
         let was_standby = container.served.as_ref().is_some_and(|it| it.is_standby);
         let is_standby = container.process != ProcessState::Running

@@ -20,6 +20,7 @@ use crate::variables::NginxProxyVariables;
 mod networks;
 mod outages;
 mod patterns;
+mod ports;
 mod refusals;
 
 #[test]

@@ -5,6 +5,7 @@ use std::time::Instant;
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::emitter::default_addresses;
+use super::placement::Placement;
 
 impl ContainerInventory {
     /// Returns the time at which [`ContainerInventory::handle_timeout`] must be called next.
@@ -39,7 +40,13 @@ impl ContainerInventory {
                 let records = container.records.as_ref();
                 let addresses = records
                     .map(|records| default_addresses(records, own, &self.config, &self.host_ips));
-                (&**container, addresses.unwrap_or_default())
+                match self
+                    .second
+                    .placement(container.ports.as_ref(), &self.host_ips)
+                {
+                    Placement::At(second) => (&**container, second),
+                    _ => (&**container, addresses.unwrap_or_default().to_vec()),
+                }
             });
             self.clashes.find(now, derived, containers);
         }

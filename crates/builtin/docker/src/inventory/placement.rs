@@ -1,0 +1,159 @@
+//! Points names to the address at which their container's ports are published.
+//!
+//! A host may have a second address so that two containers can use the same port. At the first
+//! address, clients would reach the wrong one. Events do not mention ports, so on such a host a new
+//! container is inspected before it is served.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+
+use super::ContainerInventory;
+use super::actions::ContainerInventoryActions;
+use super::container::TrackedContainer;
+use crate::config::DockerConfig;
+use crate::model::ContainerId;
+use crate::ports::PublishedPorts;
+use crate::records::ContainerRecords;
+
+/// The further addresses of this host, and the names that point to them.
+#[derive(Debug)]
+pub(super) struct SecondAddresses {
+    addresses: Vec<IpAddr>,
+    /// The names that point to one of `addresses`, by container.
+    claims: BTreeMap<ContainerId, Vec<Name>>,
+}
+
+/// The effect of a container's ports on those of its names that no reverse proxy serves.
+pub(super) enum Placement<'a> {
+    /// The names have their usual addresses.
+    Usual,
+    /// The names point to these addresses instead.
+    At(Vec<IpAddr>),
+    /// The container publishes no port, so it does not join a name that points to a second address.
+    Unpublished(&'a SecondAddresses),
+}
+
+impl SecondAddresses {
+    pub(super) fn new(config: &DockerConfig) -> Self {
+        Self {
+            addresses: config.other_ips.borrow().clone(),
+            claims: BTreeMap::new(),
+        }
+    }
+
+    /// Returns whether the host has a second address.
+    pub(super) fn exist(&self) -> bool {
+        !self.addresses.is_empty()
+    }
+
+    /// Returns whether `name` points to a second address.
+    pub(super) fn is_claimed(&self, name: &Name) -> bool {
+        self.claims.values().any(|names| names.contains(name))
+    }
+
+    /// Decides the effect of `ports`, which are known only if they may have one.
+    pub(super) fn placement(
+        &self,
+        ports: Option<&PublishedPorts>,
+        host_ips: &[IpAddr],
+    ) -> Placement<'_> {
+        match ports {
+            Some(PublishedPorts::None) if !self.claims.is_empty() => Placement::Unpublished(self),
+            Some(PublishedPorts::At(bound)) if !bound.iter().any(|it| host_ips.contains(it)) => {
+                // Ports at a loopback or bridge address are meant for a proxy on this host.
+                let second = bound.iter().filter(|it| self.addresses.contains(it));
+                let second: Vec<IpAddr> = second.copied().collect();
+                match second.is_empty() {
+                    true => Placement::Usual,
+                    false => Placement::At(second),
+                }
+            }
+            _ => Placement::Usual,
+        }
+    }
+
+    /// Returns the names of a container that point to a second address.
+    fn claim_of(&self, container: &TrackedContainer, host_ips: &[IpAddr]) -> Vec<Name> {
+        let placement = self.placement(container.ports.as_ref(), host_ips);
+        match (&container.records, &container.served, placement) {
+            (Some(records), Some(_), Placement::At(_)) => {
+                let names = records.names().iter();
+                names.filter(|name| !records.is_proxied(name)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+impl ContainerInventory {
+    /// Records the ports of a running container, if they may decide the address of its names.
+    pub(super) fn update_ports(&mut self, id: &ContainerId, ports: &PublishedPorts) {
+        let Some(container) = self.containers.get_mut(id) else {
+            return;
+        };
+        let follows_ports = |records: &ContainerRecords| records.follows_ports(&self.config);
+        // An engine lists no ports while it stops a container.
+        let is_new = container
+            .ports
+            .as_ref()
+            .is_none_or(|known| known != ports && *ports != PublishedPorts::None);
+        if is_new && container.records.as_ref().is_some_and(follows_ports) {
+            container.ports = Some(ports.clone());
+            if let Some(served) = &mut container.served {
+                served.is_outdated |= self.second.exist();
+            }
+        }
+    }
+
+    /// Reads the further addresses of this host again. One that a container is bound to stays,
+    /// because it may only have moved to another host, and the first address would be wrong anyway.
+    pub(super) fn refresh_second_addresses(&mut self, actions: &mut ContainerInventoryActions) {
+        let ports = self.containers.values().filter_map(|it| it.ports.as_ref());
+        let bound: Vec<&IpAddr> = ports.flat_map(PublishedPorts::addresses).collect();
+        let addresses = &mut self.second.addresses;
+        let had_none = addresses.is_empty();
+        let current = self.config.other_ips.borrow();
+        addresses.retain(|it| bound.contains(&it) && !current.contains(it));
+        addresses.extend(current.iter());
+        // Without a second address, new containers were not inspected.
+        actions.relist |= had_none && !addresses.is_empty() && self.config.follows_ports();
+        let claims = self.containers.iter().map(|(id, container)| {
+            (
+                Arc::clone(id),
+                self.second.claim_of(container, &self.host_ips),
+            )
+        });
+        self.second.claims = claims.filter(|(_, names)| !names.is_empty()).collect();
+    }
+
+    /// Updates the names that the container `id` has at a second address. If they change, emits the
+    /// containers again that share them without publishing a port.
+    pub(super) fn update_claim(
+        &mut self,
+        id: &ContainerId,
+        actions: &mut ContainerInventoryActions,
+    ) {
+        let Some(container) = self.containers.get(id) else {
+            return;
+        };
+        let claim = self.second.claim_of(container, &self.host_ips);
+        let before = match claim.is_empty() {
+            true => self.second.claims.remove(id),
+            false => self.second.claims.insert(Arc::clone(id), claim.clone()),
+        };
+        let before = before.unwrap_or_default();
+        if before == claim {
+            return;
+        }
+        let is_affected = |name: Name| before.contains(&name) != claim.contains(&name);
+        for (id, container) in &self.containers {
+            let mut names = container.records.iter().flat_map(|it| it.names().iter());
+            if container.ports == Some(PublishedPorts::None) && names.any(is_affected) {
+                self.emit_again(id, container, actions);
+            }
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Tests of containers whose ports are published at a second address of the host.
+
+use std::net::IpAddr;
+
+use portolan_proto::Rdata;
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::*;
+
+const FIRST: &str = "192.0.2.1";
+const SECOND: &str = "192.0.2.2";
+
+/// An inventory on a host with two addresses, and the address records that it has emitted.
+struct TwoAddresses {
+    inventory: ContainerInventory,
+    other_ips: watch::Sender<Vec<IpAddr>>,
+    rows: BTreeMap<RecordSource, Vec<RecordRow>>,
+    now: Instant,
+}
+
+#[test]
+fn a_name_points_to_the_second_address_only_if_its_container_listens_nowhere_else() {
+    for (published, expected) in [
+        (&[SECOND][..], SECOND),
+        (&[SECOND, "127.0.0.1"], SECOND),
+        (&[SECOND, FIRST], FIRST),
+        (&[SECOND, "0.0.0.0"], FIRST),
+        (&["127.0.0.1"], FIRST),
+        (&["172.17.0.1"], FIRST),
+        (&[], FIRST),
+    ] {
+        let mut host = TwoAddresses::new(|_| {});
+        host.list(&[entry("c1", "a.example", published)]);
+        assert_eq!(host.addresses("a.example."), [expected], "{published:?}");
+    }
+}
+
+#[test]
+fn a_target_or_host_ip_or_the_rule_of_a_proxy_wins() {
+    for (label, value, expected) in [
+        ("portolan.target", "host", [FIRST, FIRST]),
+        (
+            "traefik.http.routers.a.rule",
+            "Host(`a.example`)",
+            [FIRST, SECOND],
+        ),
+        ("caddy", "*.example", [FIRST, FIRST]),
+    ] {
+        let mut container = entry("c1", "a.example b.example", &[SECOND]);
+        container["Labels"][label] = value.into();
+        let mut host = TwoAddresses::new(|_| {});
+        host.list(&[container]);
+        let found = [host.addresses("a.example."), host.addresses("b.example.")];
+        assert_eq!(found.concat(), expected, "{label}");
+    }
+    let mut host = TwoAddresses::new(|it| it.settings.host.addresses = vec![ip(FIRST)]);
+    host.list(&[entry("c1", "a.example", &[SECOND])]);
+    assert_eq!(host.addresses("a.example."), [FIRST]);
+}
+
+#[test]
+fn a_new_container_never_has_the_first_address_while_its_ports_are_unknown() {
+    let listed = [entry("c1", "a.example", &[SECOND])];
+    let found = crate::list::parse(&json!(listed).to_string()).remove(0);
+    for outcome in [
+        ContainerInspectResult::Found(found),
+        ContainerInspectResult::Refused,
+    ] {
+        let mut host = TwoAddresses::new(|_| {});
+        let requested = host.run(|it, now| it.handle_event(started("c1", "a.example"), now));
+        assert!(host.addresses("a.example.").is_empty());
+        if host
+            .run(|it, now| it.handle_inspect(&requested.inspect[0], outcome, now))
+            .relist
+        {
+            host.list(&listed);
+        }
+        assert_eq!(host.addresses("a.example."), [SECOND]);
+    }
+}
+
+#[test]
+fn a_container_in_a_shared_network_is_served_even_if_it_cannot_be_inspected() {
+    let mut sidecar = entry("c1", "a.example", &[]);
+    sidecar["HostConfig"] = json!({ "NetworkMode": "container:c2" });
+    let mut host = TwoAddresses::new(|_| {});
+    let ticket = host.list(&[sidecar.clone()]).inspect.remove(0);
+    let refused = ContainerInspectResult::Refused;
+    assert!(
+        host.run(|it, now| it.handle_inspect(&ticket, refused, now))
+            .relist
+    );
+    host.list(&[sidecar]);
+    assert_eq!(host.addresses("a.example."), [FIRST]);
+}
+
+#[test]
+fn a_container_without_ports_does_not_join_a_name_at_the_second_address() {
+    let mut host = TwoAddresses::new(|config| config.settings.linger = Duration::ZERO);
+    let worker = || entry("c1", "a.example worker.example", &[]);
+    host.list(&[worker(), entry("c2", "a.example", &[SECOND])]);
+    assert_eq!(host.addresses("a.example."), [SECOND]);
+    assert_eq!(host.addresses("worker.example."), [FIRST]);
+    host.list(&[worker()]);
+    assert_eq!(host.addresses("a.example."), [FIRST]);
+}
+
+#[test]
+fn a_one_off_container_yields_to_the_service_whose_labels_it_has() {
+    let mut world = InventoryFixture::new(|_| {});
+    let mut start = started("c1", "a.example");
+    start
+        .labels
+        .insert("com.docker.compose.oneoff".to_owned(), "True".to_owned());
+    world.event(start);
+    assert_eq!(world.served(), ["c1 a.example. (standby)"]);
+}
+
+#[test]
+fn names_follow_an_address_that_comes_late_and_stay_when_it_moves_away() {
+    let mut host = TwoAddresses::new(|_| {});
+    host.set_other_ips(&[]);
+    let start = host.run(|it, now| it.handle_event(started("c1", "a.example"), now));
+    assert!(start.inspect.is_empty());
+    assert!(host.set_other_ips(&[SECOND]).relist);
+    host.list(&[entry("c1", "a.example", &[SECOND])]);
+    assert_eq!(host.addresses("a.example."), [SECOND]);
+    host.set_other_ips(&[]);
+    assert_eq!(host.addresses("a.example."), [SECOND]);
+}
+
+impl TwoAddresses {
+    fn new(adjust: impl FnOnce(&mut DockerConfig)) -> Self {
+        let other_ips = watch::Sender::new(vec![ip(SECOND)]);
+        let InventoryFixture { inventory, now, .. } = InventoryFixture::new(|config| {
+            config.other_ips = other_ips.subscribe();
+            adjust(config);
+        });
+        Self {
+            inventory,
+            other_ips,
+            rows: BTreeMap::new(),
+            now,
+        }
+    }
+
+    fn run(
+        &mut self,
+        input: impl FnOnce(&mut ContainerInventory, Instant) -> ContainerInventoryActions,
+    ) -> ContainerInventoryActions {
+        let actions = input(&mut self.inventory, self.now);
+        for change in &actions.changes {
+            self.rows.insert(change.source.clone(), change.rows.clone());
+        }
+        actions
+    }
+
+    fn list(&mut self, entries: &[Value]) -> ContainerInventoryActions {
+        self.inventory.begin_list(self.now);
+        let list = crate::list::parse(&json!(entries).to_string());
+        self.run(|inventory, now| inventory.handle_list(list, now))
+    }
+
+    fn set_other_ips(&mut self, texts: &[&str]) -> ContainerInventoryActions {
+        self.other_ips
+            .send_replace(texts.iter().copied().map(ip).collect());
+        self.run(|inventory, _| inventory.handle_host_ips(vec![ip(FIRST)]))
+    }
+
+    fn addresses(&self, name: &str) -> Vec<String> {
+        let rows = self.rows.values().flatten();
+        let rows = rows.filter(|row| row.owner.to_string() == name);
+        rows.map(|row| match row.rdata {
+            Rdata::A(address) => address.to_string(),
+            _ => panic!("{row:?}"),
+        })
+        .collect()
+    }
+}
+
+/// Returns the list entry of a container whose port is published at the given addresses.
+fn entry(id: &str, names: &str, published: &[&str]) -> Value {
+    let port = |ip| json!({ "IP": ip, "Type": "tcp", "PrivatePort": 80, "PublicPort": 80 });
+    json!({
+        "Id": id,
+        "Names": [format!("/name-{id}")],
+        "Labels": labels(names),
+        "Ports": published.iter().map(port).collect::<Value>(),
+        "NetworkSettings": {},
+    })
+}
+
+fn ip(text: &str) -> IpAddr {
+    text.parse().unwrap()
+}
