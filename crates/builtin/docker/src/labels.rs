@@ -258,9 +258,10 @@ impl<'r> ContainerNameCollector<'r> {
 
     /// Adds the names that are derived from patterns.
     fn derive(&mut self, facts: ContainerNamingInputs<'_>, derived: &NamePatternConfig) {
-        if pattern::is_one_off(facts.labels) {
+        if pattern::is_one_off(facts.labels) || pattern::is_infra(&facts) {
             return;
         }
+        let mut may_have_twins = pattern::quadlet_name(&facts).is_some();
         for pattern in &derived.patterns {
             let names = pattern::expand(pattern, &facts, &derived.node, self.max_names);
             let Ok(names) = names else {
@@ -269,12 +270,21 @@ impl<'r> ContainerNameCollector<'r> {
                 continue;
             };
             for text in names {
+                may_have_twins |= text.contains('_');
                 match Name::from_host(&text) {
                     Ok(name) => self.add(name),
                     Err(reason) => self.request.problems.add(PATTERNS_KEY, &text, reason),
                 }
             }
             self.finish_label(PATTERNS_KEY);
+        }
+        // Twins come last and go unreported, so that the limit costs none of the other names.
+        for pattern in derived.patterns.iter().filter(|_| may_have_twins) {
+            for text in pattern::expand_twins(pattern, &facts, &derived.node, self.max_names) {
+                if let Ok(name) = Name::from_host(&text) {
+                    self.add(name);
+                }
+            }
         }
     }
 

@@ -95,21 +95,59 @@ pub(crate) fn expand(
     node: &str,
     limit: usize,
 ) -> Result<Vec<String>, DnsLabelTooLong> {
+    expand_with(pattern, facts, node, limit, |value| value)
+}
+
+/// Expands a pattern into the names that people would type: with `-` for `_`, which many programs
+/// reject in a URL, and without the prefix that Quadlet gives its containers.
+pub(crate) fn expand_twins(
+    pattern: &NamePattern,
+    facts: &ContainerNamingInputs<'_>,
+    node: &str,
+    limit: usize,
+) -> Vec<String> {
+    let facts = ContainerNamingInputs {
+        name: quadlet_name(facts).unwrap_or(facts.name),
+        ..*facts
+    };
+    let twins = expand_with(pattern, &facts, node, limit, |value| {
+        Cow::Owned(value.replace('_', "-").trim_matches('-').to_owned())
+    });
+    twins.unwrap_or_default()
+}
+
+/// Returns the name of a container of Quadlet without the prefix, which its author did not write.
+pub(crate) fn quadlet_name<'a>(facts: &ContainerNamingInputs<'a>) -> Option<&'a str> {
+    let name = facts.name.strip_prefix("systemd-")?;
+    facts.labels.contains_key(QUADLET_UNIT).then_some(name)
+}
+
+/// Expands a pattern, and applies `spell` to each value.
+fn expand_with(
+    pattern: &NamePattern,
+    facts: &ContainerNamingInputs<'_>,
+    node: &str,
+    limit: usize,
+    spell: fn(Cow<'_, str>) -> Cow<'_, str>,
+) -> Result<Vec<String>, DnsLabelTooLong> {
     let mut names = vec![String::new()];
     for part in &pattern.0 {
         let values = match part {
             NamePatternSegment::Text(text) => vec![Cow::Borrowed(text.as_str())],
             NamePatternSegment::Value(placeholder) => {
                 match placeholder_value(placeholder, facts, node) {
-                    NamePlaceholderValue::Names(names) => {
-                        names.into_iter().take(limit).map(Cow::Borrowed).collect()
-                    }
+                    NamePlaceholderValue::Names(names) => names
+                        .into_iter()
+                        .take(limit)
+                        .map(Cow::Borrowed)
+                        .map(spell)
+                        .collect(),
                     NamePlaceholderValue::Label(text) => {
                         let label = label(&text);
                         if label.len() > MAX_LABEL {
                             return Err(DnsLabelTooLong);
                         }
-                        Some(label)
+                        Some(spell(label))
                             .filter(|it| !it.is_empty())
                             .into_iter()
                             .collect()
@@ -174,6 +212,16 @@ fn placeholder_value<'a>(
 pub(crate) fn is_one_off(labels: &Labels) -> bool {
     let is_true = |value: &String| value.eq_ignore_ascii_case("true");
     labels.get(ONE_OFF).is_some_and(is_true) || labels.contains_key(HOOK)
+}
+
+/// Returns whether the container only holds the namespaces of one of Podman's pods. Such containers
+/// get no derived names. Newer versions of Podman run them without an image.
+pub(crate) fn is_infra(facts: &ContainerNamingInputs<'_>) -> bool {
+    match image(facts.image) {
+        Some("podman-pause") => true,
+        Some("pause" | "") => facts.name.ends_with("-infra"),
+        _ => false,
+    }
 }
 
 /// Returns whether the container is a Swarm task.
@@ -249,6 +297,9 @@ const STACK: &str = "com.docker.stack.namespace";
 
 /// The Swarm label with the task name: service, replica number and task ID.
 const TASK: &str = "com.docker.swarm.task.name";
+
+/// The label with which Podman marks the container of a systemd unit.
+const QUADLET_UNIT: &str = "PODMAN_SYSTEMD_UNIT";
 
 /// Maximum length of a DNS label in octets (RFC 1035 §2.3.4).
 const MAX_LABEL: usize = 63;

@@ -490,3 +490,52 @@ fn target_text(request: &ParsedContainerLabels) -> Option<String> {
         }
     })
 }
+
+#[test]
+fn derived_names_have_twins_for_urls_and_quadlet_and_pods_have_none() {
+    use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
+    let derived = NamePatternConfig {
+        layer: portolan_table::TableLayerId(2),
+        patterns: vec![NamePattern(vec![
+            NamePatternSegment::Value(NamePatternPlaceholder::Container),
+            NamePatternSegment::Text("._x.lan".to_owned()),
+        ])],
+        node: "nas".into(),
+    };
+    let unit = "PODMAN_SYSTEMD_UNIT";
+    for (name, image, label, max_names, expected) in [
+        ("my_app", "app", "x", 9, "my_app my-app"),
+        ("my_app", "app", "x", 1, "my_app"),
+        ("systemd-wiki", "app", unit, 9, "systemd-wiki wiki"),
+        ("systemd-wiki", "app", "x", 9, "systemd-wiki"),
+        (
+            "0123456789ab-infra",
+            "localhost/podman-pause:4.3.1-0",
+            "x",
+            9,
+            "",
+        ),
+        ("media-infra", "", "x", 9, ""),
+        ("media-infra", "app", "x", 9, "media-infra"),
+    ] {
+        let labels = Labels::from([(label.to_owned(), String::new())]);
+        let facts = ContainerNamingInputs {
+            labels: &labels,
+            name,
+            image,
+            details: None,
+        };
+        let options = LabelParseOptions {
+            derived: Some(&derived),
+            max_names,
+            ..LabelParseOptions::default()
+        };
+        let request = super::read(facts, options);
+        let names = request
+            .names
+            .iter()
+            .map(|it| it.to_string().replace("._x.lan.", ""));
+        assert_eq!(Vec::from_iter(names).join(" "), expected, "{name}");
+        assert_eq!(request.problems.count, 0, "{name}");
+    }
+}
