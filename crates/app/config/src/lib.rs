@@ -27,6 +27,7 @@ mod misplaced;
 mod overlap;
 mod parser;
 mod plugin;
+mod precedence;
 mod proxy;
 mod reachability;
 mod toml;
@@ -65,5 +66,6 @@ pub use portolan_corefile::key::{DEFAULT_PORT, ServerBlockKey, ServerBlockScheme
 pub use portolan_corefile::position::{Located, SourcePosition};
 pub use portolan_corefile::secrets::ConfigSecrets;
 pub use portolan_corefile::unknown_action::UnknownNameAction;
+pub use precedence::ZonePrecedence;
 pub use reachability::StageReachability;
 pub use toml::toml_keys;

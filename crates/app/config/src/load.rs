@@ -22,7 +22,7 @@ use crate::parser::parse;
 use crate::validate::{
     admin_ports, console, docker_cluster, listener, pool, sources, tls, transfer, tsig, wan_address,
 };
-use crate::{forward_blocks, lint, misplaced, overlap, proxy, reachability, toml};
+use crate::{forward_blocks, lint, misplaced, overlap, precedence, proxy, reachability, toml};
 
 /// The inputs for loading a configuration, other than its text.
 #[derive(Clone, Copy)]
@@ -217,6 +217,7 @@ fn warn_about(config: &ValidatedConfig, sink: &mut Diagnostics) {
     docker_cluster::warn_of_foreign_names(&config.blocks, sink);
     for block in &config.blocks {
         transfer::warn_without_zones(block, sink);
+        precedence::check(block, sink);
         if !block.answers() && !block.has_publish_only() {
             sink.warn(
                 &block.position,

@@ -58,7 +58,7 @@ struct TlsFiles {
 
 impl ConnectionSettings {
     /// The syntax of the property `endpoint`.
-    pub const ENDPOINT: PropertySyntax = PropertySyntax::words("endpoint URL...");
+    pub const ENDPOINT: PropertySyntax = PropertySyntax::words("endpoint URL...").single();
     /// The syntax of the property `credentials`.
     pub const CREDENTIALS: PropertySyntax = PropertySyntax::table(
         "credentials USER PASSWORD",
@@ -68,7 +68,7 @@ impl ConnectionSettings {
         ],
     );
     /// The syntax of the property `tls`. In TOML, it is a list of files or `true`.
-    pub const TLS: PropertySyntax = PropertySyntax::zones("tls [CA | CERT KEY [CA]]");
+    pub const TLS: PropertySyntax = PropertySyntax::zones("tls [CA | CERT KEY [CA]]").single();
 
     /// Parses the property whose name is the current token of `words`.
     ///

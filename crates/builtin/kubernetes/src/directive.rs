@@ -1,9 +1,10 @@
 //! The `k8s_gateway` directive: names from the objects of a Kubernetes cluster.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::form::{
     ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, PropertySyntax,
@@ -11,7 +12,7 @@ use portolan_corefile::form::{
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::suggestion::suggestion;
-use portolan_corefile::token::{RawDirective, Token};
+use portolan_corefile::token::{RawDirective, RawProperty, Token};
 use portolan_corefile::values::read_ttl;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
@@ -39,20 +40,20 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("k8s_gateway [ZONES...]")
         PropertySyntax::word("negative_ttl SECONDS"),
         PropertySyntax::word("apex NAME"),
         PropertySyntax::word("secondary NAME"),
-        PropertySyntax::words("kubeconfig PATH [CONTEXT]"),
+        PropertySyntax::words("kubeconfig PATH [CONTEXT]").single(),
         PropertySyntax::words("namespaces NAMES..."),
         PropertySyntax::words("ingressClasses NAMES..."),
         PropertySyntax::words("gatewayClasses NAMES..."),
         PropertySyntax::words("gateways [NAMESPACE/]NAME..."),
         PropertySyntax::words("gateway_namespaces NAMES..."),
-        PropertySyntax::word("gateway_labels SELECTOR"),
+        PropertySyntax::word("gateway_labels SELECTOR").repeatable(),
         PropertySyntax::words("serviceLabelSelectors SELECTORS..."),
         PropertySyntax::words("service_types TYPES..."),
-        PropertySyntax::word("labels SELECTOR"),
-        PropertySyntax::word("annotations SELECTOR"),
+        PropertySyntax::word("labels SELECTOR").repeatable(),
+        PropertySyntax::word("annotations SELECTOR").repeatable(),
         PropertySyntax::words("annotation_prefix PREFIXES..."),
         PropertySyntax::word("nodeAddressType InternalIP|ExternalIP"),
-        PropertySyntax::words("target TARGETS..."),
+        PropertySyntax::words("target TARGETS...").single(),
         PropertySyntax::word("address_hold DURATION"),
         PropertySyntax::word("linger DURATION"),
         PropertySyntax::flag("publish_only"),
@@ -214,6 +215,7 @@ pub fn setup(
     written: &[&RawDirective],
 ) -> Vec<Located<K8sGateway>> {
     let mut all = Vec::new();
+    let mut first_of_zone = BTreeMap::new();
     for directive in written {
         let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
         let zones = words.rest();
@@ -230,9 +232,41 @@ pub fn setup(
         scope.properties(directive, |words, scope| {
             read_property(words, scope, &mut gateway)
         });
+        for zone in gateway.zones.iter().filter(|_| !gateway.publish_only) {
+            let first = *first_of_zone.entry(zone.clone()).or_insert(all.len());
+            if let Some(first) = all.get(first).filter(|_| !zone.is_root()) {
+                warn_of_zone_settings(scope, directive, &gateway, first);
+            }
+        }
         all.push(Located::new(gateway, &directive.name.position));
     }
     all
+}
+
+/// Warns of the properties of `directive` that describe a zone differently from the `first`
+/// directive for that zone, which builds it.
+fn warn_of_zone_settings(
+    scope: &mut DirectiveParseContext<'_>,
+    directive: &RawDirective,
+    gateway: &K8sGateway,
+    first: &Located<K8sGateway>,
+) {
+    for RawProperty { name, .. } in directive.block.iter().flatten() {
+        let differs = match name.text.as_str() {
+            "apex" => gateway.apex != first.apex,
+            "secondary" => gateway.secondary != first.secondary,
+            "negative_ttl" => gateway.negative_ttl != first.negative_ttl,
+            _ => false,
+        };
+        if differs {
+            let message = format!(
+                "this '{}' has no effect on a zone that the '{PLUGIN}' at {} serves too: the value \
+                 of that one is used; move the line there",
+                name.text, first.position
+            );
+            scope.warn_ignored(name, IgnoredDirectiveExtent::Part, message);
+        }
+    }
 }
 
 fn read_property(
@@ -290,7 +324,7 @@ fn read_property(
         "address_hold" => gateway.address_hold = read_time(words, "address_hold")?,
         "linger" => gateway.linger = read_time(words, "linger")?,
         "publish_only" => gateway.publish_only = true,
-        "fallthrough" => gateway.fallthrough = Some(Fallthrough::read(words)?),
+        "fallthrough" => Fallthrough::read_into(words, &mut gateway.fallthrough)?,
         _ => return Err(words.unknown_property()),
     }
     words.end()

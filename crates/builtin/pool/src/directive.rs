@@ -46,7 +46,7 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("pool NAME...")
         PropertySyntax::word("ttl SECONDS"),
         PropertySyntax::word("answer all|N"),
         PropertySyntax::word("min_up N"),
-        PropertySyntax::words("all_down all|last|nodata|ADDRESS..."),
+        PropertySyntax::words("all_down all|last|nodata|ADDRESS...").single(),
         PropertySyntax::word("agree PERCENT|local"),
     ]);
 

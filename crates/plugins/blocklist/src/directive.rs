@@ -157,6 +157,7 @@ impl Directive for BlocklistSettings {
     fn validate(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
         for block in blocks {
             validate::check_forward(block, sink);
+            validate::check_shared_lists(block, sink);
         }
         validate::check_client_names(blocks, sink);
     }

@@ -1,12 +1,14 @@
 //! Checks that `blocklist` has forwarded queries to filter, and looks for missing files and
 //! mistyped client names.
 
+use std::collections::BTreeMap;
+
 use portolan_clients::{ClientNameRule, ClientPattern};
 use portolan_config::{ConfigWarning, ServerBlock};
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{Diagnostics, IgnoredDirectiveExtent};
 use portolan_corefile::position::Located;
 
-use crate::directive::BlocklistSettings;
+use crate::directive::{BlocklistSettings, FORM};
 use crate::location::ListLocation;
 
 /// Warns about `blocklist` in a block without `forward`.
@@ -16,6 +18,36 @@ pub(crate) fn check_forward(block: &ServerBlock, sink: &mut Diagnostics) {
         let message = "'blocklist' has no effect, because it filters only forwarded names: move it \
                        to the server block that has 'forward'";
         sink.warn(&first.position, message);
+    }
+}
+
+/// Warns if a directive sets `store` or `bootstrap_dns` for a list that an earlier directive
+/// downloads with another value. Each list is downloaded only once.
+pub(crate) fn check_shared_lists(block: &ServerBlock, sink: &mut Diagnostics) {
+    let mut first_of_url = BTreeMap::new();
+    for directive in block.plugins.get::<BlocklistSettings>() {
+        for list in directive.lists() {
+            let ListLocation::Url(url) = &list.value else {
+                continue;
+            };
+            // `Display` leaves out the query of a URL.
+            let first = *first_of_url.entry(format!("{url:?}")).or_insert(directive);
+            let (store, server) = (&directive.store, directive.bootstrap_dns);
+            let property = if store.is_some() && *store != first.store {
+                "store"
+            } else if server.is_some() && server != first.bootstrap_dns {
+                "bootstrap_dns"
+            } else {
+                continue;
+            };
+            let message = format!(
+                "'{property}' has no effect on this list: the 'blocklist' at {} names it too, and \
+                 the value of that one is used; make the two equal",
+                first.position
+            );
+            let extent = IgnoredDirectiveExtent::Part;
+            sink.warn_ignored(FORM.name(), extent, &list.position, message);
+        }
     }
 }
 

@@ -37,7 +37,7 @@ pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("dynupdate [ZONE]"
         ),
         PropertySyntax::word("file DBFILE"),
         PropertySyntax::word("database PATH"),
-        PropertySyntax::words("store etcd [PATH]"),
+        PropertySyntax::words("store etcd [PATH]").single(),
         ConnectionSettings::ENDPOINT,
         ConnectionSettings::CREDENTIALS,
         ConnectionSettings::TLS,

@@ -136,7 +136,7 @@ fn read(scope: &mut DirectiveParseContext<'_>, directive: &RawDirective) -> Etcd
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "path" => etcd.prefix = prefix_of(&words.expect()?.text),
-            "fallthrough" => etcd.fallthrough = Some(Fallthrough::read(words)?),
+            "fallthrough" => Fallthrough::read_into(words, &mut etcd.fallthrough)?,
             "min-lease-ttl" => min = Some(read_ttl(words)?),
             "max-lease-ttl" => max = Some(read_ttl(words)?),
             "exact" => etcd.is_exact = true,

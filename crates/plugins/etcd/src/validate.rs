@@ -1,14 +1,23 @@
 //! Checks that queries can reach the keys of `etcd`.
 
-use portolan_config::ServerBlock;
+use portolan_config::{ServerBlock, ZonePrecedence};
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_proto::Name;
 
-use crate::directive::EtcdDirective;
+use crate::directive::{EtcdDirective, PLUGIN};
 
 /// Warns about each zone of `etcd` for which another directive answers every query first.
 pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     let directives = block.plugins.get::<EtcdDirective>();
+    let precedence = ZonePrecedence::<EtcdDirective> {
+        directive: PLUGIN,
+        // With `exact`, the keys of all directives become part of the zone.
+        zones: |etcd| if etcd.is_exact { &[] } else { &etcd.zones },
+        hides_subzones: true,
+        hides: |earlier, _| earlier.fallthrough.is_none(),
+        remedy: "add 'fallthrough' there, or remove one",
+    };
+    precedence.check(directives, sink);
     for etcd in directives.iter().filter(|it| !it.is_exact) {
         for zone in &etcd.zones {
             let apexes = block.configured_zones().filter(|it| zone.is_within(it));

@@ -306,14 +306,17 @@ impl TomlTableBuilder<'_> {
             self.table.push((key.to_owned(), value));
             return;
         };
+        let is_single = |property: &PropertySyntax| {
+            property.is_single && property_keys(property).iter().any(|own| own == key)
+        };
+        let combines = self.repeated == RepeatedPropertyPolicy::Combine
+            && !self.form.properties.iter().any(is_single);
         match (there, value) {
             (TomlValue::Lines(there), TomlValue::Lines(more)) => there.extend(more),
             (TomlValue::Tables(there), TomlValue::Tables(more)) => there.extend(more),
-            (TomlValue::Words(there), TomlValue::Words(more))
-                if self.repeated == RepeatedPropertyPolicy::Combine =>
-            {
-                there.extend(more);
-            }
+            (TomlValue::Words(there), TomlValue::Words(more)) if combines => there.extend(more),
+            // `true` stands for all zones, which include the listed ones.
+            (TomlValue::Flag(true), TomlValue::Words(_)) if combines => {}
             (there, value) => *there = value,
         }
     }

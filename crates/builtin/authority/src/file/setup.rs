@@ -87,7 +87,7 @@ fn read_property(
         "reload" => file.reload = read_reload(words, scope)?,
         // Accepted for compatibility: changes are always detected by content.
         "reload_by_mtime" => words.end()?,
-        "fallthrough" => file.fallthrough = Some(Fallthrough::read(words)?),
+        "fallthrough" => Fallthrough::read_into(words, &mut file.fallthrough)?,
         // Accepted for compatibility: CNAMEs are always followed.
         "upstream" => {
             words.rest();

@@ -76,7 +76,7 @@ pub fn setup(
                     secondary.store = Some(scope.path(&directory.text));
                     words.end()?;
                 }
-                "fallthrough" => secondary.fallthrough = Some(Fallthrough::read(words)?),
+                "fallthrough" => Fallthrough::read_into(words, &mut secondary.fallthrough)?,
                 // Accepted for compatibility: CNAMEs are always followed.
                 "upstream" => {
                     words.rest();

@@ -15,7 +15,7 @@ use super::Dns64Settings;
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("dns64 [PREFIX]")
     .arguments(&[ArgumentSyntax::word("prefix")])
     .properties(&[
-        PropertySyntax::line("prefix PREFIX"),
+        PropertySyntax::line("prefix PREFIX").single(),
         PropertySyntax::flag("translate_all"),
         PropertySyntax::flag("allow_ipv4"),
     ]);
@@ -35,9 +35,12 @@ pub(crate) fn setup(
         let prefix = prefix(&words, token).and_then(|prefix| words.end().map(|()| prefix));
         dns64.prefix = scope.sink.ok_or_record(prefix).unwrap_or(dns64.prefix);
     }
+    let mut property = None;
+    let argument_prefix = dns64.prefix;
     scope.properties(directive, |words, _| {
         match words.current().text.as_str() {
             "prefix" => {
+                property = Some(words.current().clone());
                 let token = words.expect()?;
                 dns64.prefix = prefix(words, token)?;
             }
@@ -47,6 +50,11 @@ pub(crate) fn setup(
         }
         Ok(())
     });
+    if let (Some(argument), Some(property)) = (directive.arguments.first(), property)
+        && argument_prefix != dns64.prefix
+    {
+        scope.warn_replaced(argument, &property, &format!("'prefix {}'", dns64.prefix));
+    }
     Some(Located::new(dns64, &directive.name.position))
 }
 

@@ -14,7 +14,7 @@ use super::ErraticSettings;
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("erratic").properties(&[
     PropertySyntax::word("drop [AMOUNT]"),
     PropertySyntax::word("truncate [AMOUNT]"),
-    PropertySyntax::words("delay [AMOUNT [DURATION]]"),
+    PropertySyntax::words("delay [AMOUNT [DURATION]]").single(),
 ]);
 
 pub(crate) fn setup(

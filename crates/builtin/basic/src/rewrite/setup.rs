@@ -1,5 +1,6 @@
 //! Parsing of the `rewrite` directive.
 
+mod hidden;
 mod options;
 
 use portolan_corefile::diagnostic::ConfigError;
@@ -41,6 +42,7 @@ pub(crate) fn setup(
             rules.push(Located::new(rule, &directive.name.position));
         }
     }
+    hidden::warn(scope, &rules);
     rules
 }
 

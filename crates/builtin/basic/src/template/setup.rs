@@ -31,7 +31,7 @@ pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("template CLASS TY
         PropertySyntax::words("additional RECORD..."),
         PropertySyntax::words("authority RECORD..."),
         PropertySyntax::word("rcode RCODE"),
-        PropertySyntax::words("ederror CODE [TEXT]"),
+        PropertySyntax::words("ederror CODE [TEXT]").single(),
         PropertySyntax::zones("fallthrough [ZONES...]"),
     ]);
 
@@ -118,7 +118,7 @@ fn read_property(
             return words.end();
         }
         "fallthrough" => {
-            template.fallthrough = Some(Fallthrough::read(words)?);
+            Fallthrough::read_into(words, &mut template.fallthrough)?;
             return Ok(());
         }
         // Accepted for compatibility: CNAMEs are always followed.

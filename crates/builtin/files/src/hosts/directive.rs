@@ -34,7 +34,7 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("hosts [FILE... [ZONES...
         PropertySyntax::word("reload DURATION"),
         PropertySyntax::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
         PropertySyntax::word("negative_ttl SECONDS"),
-        PropertySyntax::zones("localise_queries [NETWORK...]"),
+        PropertySyntax::zones("localise_queries [NETWORK...]").single(),
         PropertySyntax::zones("fallthrough [ZONES...]"),
         PropertySyntax::flag("fallthrough_unsupported"),
     ]);
@@ -199,7 +199,7 @@ fn read_property(
     hosts: &mut HostsFileConfig,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
-        "fallthrough" => hosts.fallthrough = Some(Fallthrough::read(words)?),
+        "fallthrough" => Fallthrough::read_into(words, &mut hosts.fallthrough)?,
         "no_reverse" => hosts.reverse = false,
         "ttl" => {
             hosts.ttl = read_ttl(words)?;

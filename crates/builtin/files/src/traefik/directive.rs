@@ -19,7 +19,7 @@ use portolan_corefile::words::ArgumentCursor;
 pub const FORM: DirectiveSyntax = DirectiveSyntax::new("traefik-externals").properties(&[
     PropertySyntax::word("directory PATH"),
     PropertySyntax::words("env_file PATH..."),
-    PropertySyntax::words("host_ip ADDRESS..."),
+    PropertySyntax::words("host_ip ADDRESS...").single(),
     PropertySyntax::word("ttl SECONDS"),
     PropertySyntax::zones("fallthrough [ZONES...]"),
 ]);
@@ -71,11 +71,11 @@ pub fn setup(
     let mut has_host = false;
     for directive in written {
         scope.warn_of_arguments(directive);
-        scope.properties(directive, |words, _| {
-            has_host |= words.current().text == "host_ip";
-            read_property(words, &mut traefik)
-        });
     }
+    scope.merged_properties(written, |words, _| {
+        has_host |= words.current().text == "host_ip";
+        read_property(words, &mut traefik)
+    });
     apply_environment(scope, position, &mut traefik, &mut has_host);
     if !has_host {
         scope.error_in(
@@ -106,7 +106,7 @@ fn read_property(
         }
         "host_ip" => traefik.host = read_host(words)?,
         "ttl" => traefik.ttl = read_ttl(words)?,
-        "fallthrough" => traefik.fallthrough = Some(Fallthrough::read(words)?),
+        "fallthrough" => Fallthrough::read_into(words, &mut traefik.fallthrough)?,
         _ => {
             return Err(words.unknown_property());
         }

@@ -31,7 +31,7 @@ pub const FORM: DirectiveSyntax =
             ),
             PropertySyntax::words("traefik FILE..."),
             PropertySyntax::words("caddy DIRECTORY..."),
-            PropertySyntax::words("designated off | [always] [NAME [ADDRESS...]]"),
+            PropertySyntax::words("designated off | [always] [NAME [ADDRESS...]]").single(),
             PropertySyntax::word("client_auth MODE"),
             PropertySyntax::word("client_ca FILE"),
             PropertySyntax::word("keylog FILE"),
@@ -116,9 +116,18 @@ pub fn setup(
             scope.error_at(first, USAGE);
         }
     }
+    let mut client_ca = None;
     scope.properties(directive, |words, scope| {
+        if words.current().text == "client_ca" {
+            client_ca = Some(words.current().clone());
+        }
         read_property(&mut tls, words, scope).inspect_err(|_| is_reported = true)
     });
+    if let ([_, _, argument], Some(property)) = (directive.arguments.as_slice(), client_ca)
+        && tls.authorities != Some(scope.path(&argument.text))
+    {
+        scope.warn_replaced(argument, &property, "the 'client_ca'");
+    }
     if tls.certificates.is_empty() {
         if !is_reported {
             scope.error_at(&directive.name, USAGE);

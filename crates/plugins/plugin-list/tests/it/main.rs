@@ -31,6 +31,8 @@ mod querylog;
 mod ranges;
 mod reachability;
 mod reference;
+mod repeated;
+mod repeated_everywhere;
 mod scale;
 mod secrets;
 mod support;

@@ -5,7 +5,7 @@ use portolan_corefile::form::{ArgumentSyntax, DirectiveSyntax, PropertySyntax};
 use portolan_corefile::mnemonic;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
-use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::list;
 use portolan_proto::{Name, Opcode, Rtype};
@@ -24,7 +24,7 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("tsig [ZONES...]")
                 ArgumentSyntax::word("algorithm"),
             ],
         ),
-        PropertySyntax::word("secrets FILE"),
+        PropertySyntax::word("secrets FILE").repeatable(),
         PropertySyntax::words("require TYPE..."),
         PropertySyntax::words("require_opcode OPCODE..."),
     ]);
@@ -71,6 +71,30 @@ impl<T: PartialEq> TsigRequirement<T> {
             Self::Only(some) => some.contains(value),
         }
     }
+
+    /// Adds the requirement of the line at `property` to that of the lines up to `previous`. `none`
+    /// contradicts any other value, so there the later line is used, with a warning.
+    fn add(
+        &mut self,
+        more: Self,
+        property: &Token,
+        previous: &mut Option<Token>,
+        scope: &mut DirectiveParseContext<'_>,
+    ) {
+        let is_none = |it: &Self| matches!(it, Self::Only(some) if some.is_empty());
+        let previous = previous.replace(property.clone());
+        if is_none(self) != is_none(&more) {
+            if let Some(previous) = previous {
+                scope.warn_replaced(&previous, property, &format!("the '{}'", property.text));
+            }
+            *self = more;
+        } else if let Self::Only(some) = self {
+            match more {
+                Self::All => *self = Self::All,
+                Self::Only(more) => some.extend(more),
+            }
+        }
+    }
 }
 
 /// Returns a one-line description of the `tsig` directive's effect on queries.
@@ -97,7 +121,9 @@ pub fn setup(
     let tokens = words.rest();
     let zones = scope.zones_or_own(words, tokens);
     let mut tsig = TsigDirective::optional(scope.sink.ok_or_record(zones).unwrap_or_default());
+    let (mut last_require, mut last_require_opcode) = (None, None);
     scope.properties(directive, |words, scope| {
+        let property = words.current();
         match words.current().text.as_str() {
             "secret" => tsig.keys.push(read_secret(words)?),
             "secrets" => {
@@ -110,18 +136,21 @@ pub fn setup(
                 tsig.keys.extend(keys);
             }
             "require" => {
-                tsig.require = read_required(words, |text| {
+                let types = read_required(words, |text| {
                     mnemonic::record_type(text).ok_or_else(|| format!("invalid RR type {text}"))
                 })?;
+                tsig.require.add(types, property, &mut last_require, scope);
             }
             "require_opcode" => {
-                tsig.require_opcode = read_required(words, |text| {
+                let opcodes = read_required(words, |text| {
                     text.parse().map_err(|_| {
                         format!(
                             "invalid opcode {text} (valid: QUERY, IQUERY, STATUS, NOTIFY, UPDATE)"
                         )
                     })
                 })?;
+                tsig.require_opcode
+                    .add(opcodes, property, &mut last_require_opcode, scope);
             }
             _ => return Err(words.unknown_property()),
         }

@@ -48,23 +48,23 @@ pub fn setup(
     let (mut proxies, mut has_allow) = (TrustedProxies::default(), false);
     for directive in written {
         scope.warn_of_arguments(directive);
-        scope.properties(directive, |words, _| {
-            match words.current().text.as_str() {
-                "allow" => {
-                    has_allow = true;
-                    let networks = networks(words)?;
-                    let allowed = proxies
-                        .allowed
-                        .get_or_insert_with(|| AllowedClients::from_iter([]));
-                    allowed.extend(networks);
-                }
-                "default" => proxies.others = read_policy(words)?,
-                "udp_session_tracking" => return Err(words.error(SESSION_TRACKING_ERROR)),
-                _ => return Err(words.unknown_property()),
-            }
-            words.end()
-        });
     }
+    scope.merged_properties(written, |words, _| {
+        match words.current().text.as_str() {
+            "allow" => {
+                has_allow = true;
+                let networks = networks(words)?;
+                let allowed = proxies
+                    .allowed
+                    .get_or_insert_with(|| AllowedClients::from_iter([]));
+                allowed.extend(networks);
+            }
+            "default" => proxies.others = read_policy(words)?,
+            "udp_session_tracking" => return Err(words.error(SESSION_TRACKING_ERROR)),
+            _ => return Err(words.unknown_property()),
+        }
+        words.end()
+    });
     if proxies.others == ProxyHeaderPolicy::Use {
         scope
             .sink
