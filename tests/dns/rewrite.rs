@@ -6,7 +6,7 @@ use portolan_proto::{Name, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::answer::{addresses, ips, rcode};
+use super::answer::{addresses, ips, rcode, types};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 use crate::support::portolan;
@@ -72,6 +72,57 @@ fn cname_target_is_rewritten() -> anyhow::Result<()> {
             assert_eq!(addresses(&response), ips(&["192.0.2.3"]));
         }
     }
+    Ok(())
+}
+
+#[test]
+fn an_unchanged_cname_target_is_looked_up_again() -> anyhow::Result<()> {
+    let (nas, edge): (Name, Name) = ("nas.test".parse()?, "edge.test".parse()?);
+    let upstream = ScriptedUpstream::start(move |query| {
+        let reply = ReplyBuilder::to(query);
+        let target = match query.qname.to_string().as_str() {
+            "git.test." => &nas,
+            "cdn.test." => &edge,
+            _ => return reply.a([192, 0, 2, 1], 300).send(),
+        };
+        let reply = reply.answer(Rtype::CNAME, 300, target.as_wire());
+        reply
+            .answer_of(target, Rtype::A, 300, &[203, 0, 113, 1])
+            .send()
+    })?;
+    let server = server(&upstream, "rewrite cname suffix .test .test")?;
+    // Only the first round reaches the upstream.
+    for client in [server.both(), server.both()].into_iter().flatten() {
+        for (name, address) in [
+            ("git.test", "198.51.100.1"),
+            ("cdn.test", "192.0.2.1"),
+            ("far.test", "192.0.2.1"),
+        ] {
+            let response = client.query(name, RecordType::A)?;
+            assert_eq!(addresses(&response), ips(&[address]), "{name}");
+            assert_eq!(types(&response.answers), [RecordType::CNAME, RecordType::A]);
+        }
+    }
+    assert!(upstream.count() < 8, "{}", upstream.count());
+    Ok(())
+}
+
+#[test]
+fn looking_up_unchanged_targets_ends_with_the_upstreams_answer() -> anyhow::Result<()> {
+    // Every name is an alias of the same one, even that name itself when it is queried.
+    let gate: Name = "gate.test".parse()?;
+    let upstream = ScriptedUpstream::start(move |query| {
+        let reply = ReplyBuilder::to(query).answer(Rtype::CNAME, 300, gate.as_wire());
+        reply
+            .answer_of(&gate, Rtype::A, 300, &[203, 0, 113, 1])
+            .send()
+    })?;
+    let server = server(&upstream, "rewrite cname exact gate.test gate.test")?;
+    for client in server.both() {
+        let response = client.query("git.test", RecordType::A)?;
+        assert_eq!(addresses(&response), ips(&["203.0.113.1"]));
+    }
+    assert!(upstream.count() < 20, "{}", upstream.count());
     Ok(())
 }
 

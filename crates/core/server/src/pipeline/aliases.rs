@@ -81,10 +81,9 @@ pub(crate) fn with_question(message: &[u8], query: &Query<'_>, question: &[u8]) 
     [header, question, rest].concat()
 }
 
-/// Returns the rewritten form of the CNAME `target`, or `None` if no rewrite rule changes it.
+/// Returns the rewritten form of the CNAME `target`, or `None` if no rewrite rule matches it.
 pub(crate) fn redirect(reverts: &[Arc<dyn ResponseRewriter>], target: &Name) -> Option<Name> {
-    let other = reverts.iter().rev().find_map(|it| it.redirect(target));
-    other.filter(|other| other != target)
+    reverts.iter().rev().find_map(|it| it.redirect(target))
 }
 
 /// Returns whether any of the response rewriters can change CNAME targets.
@@ -93,21 +92,37 @@ pub(crate) fn may_redirect(reverts: &[Arc<dyn ResponseRewriter>]) -> bool {
 }
 
 /// Rewrites the first CNAME target that a rewrite rule matches, and returns the response up to that
-/// record with the new target to resolve. Returns `None` if no target changes.
+/// record with the target to resolve. Returns `None` if there is none.
+///
+/// A rule that leaves the target unchanged counts only with `may_repeat`, and only in a response
+/// that is not an error.
 pub(crate) fn redirected(
     reverts: &[Arc<dyn ResponseRewriter>],
     message: &Message,
+    may_repeat: bool,
 ) -> Option<PartialResponse> {
+    let may_repeat = may_repeat && matches!(message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
     let mut reply = DecodedReply::from_message(message);
     let mut records = reply.records.iter_mut().enumerate();
-    let (last, target) = records.find_map(|(at, record)| {
+    let (last, target, unchanged_alias) = records.find_map(|(at, record)| {
         let is_alias = record.section == Section::Answer && record.rtype == Rtype::CNAME;
         let target = Name::from_wire(&record.rdata).ok().filter(|_| is_alias)?;
         let other = redirect(reverts, &target)?;
+        if other == target {
+            return may_repeat.then(|| (at, other, Some(record.owner.clone())));
+        }
         record.rdata = other.as_wire().to_vec();
-        Some((at, other))
+        Some((at, other, None))
     })?;
-    reply.records.truncate(last + 1);
+    let rest = reply.records.split_off(last + 1);
+    if let Some(alias) = unchanged_alias {
+        // The signature and the wildcard proof of an unchanged record stay valid.
+        let signs_alias = |it: &ReplyRecord| it.owner == alias && covered_type(it) == Rtype::CNAME;
+        let valid = rest
+            .into_iter()
+            .filter(|it| signs_alias(it) || is_proof(it));
+        reply.records.extend(valid);
+    }
     reply.rcode = Rcode::NOERROR;
     let kind = PartialResponseKind::Alias;
     Some(PartialResponse {
@@ -115,6 +130,12 @@ pub(crate) fn redirected(
         target,
         kind,
     })
+}
+
+/// Returns whether a CNAME target that a rewrite rule leaves unchanged is resolved again, for a query
+/// that has followed `aliases` CNAMEs. At the limit, the answer is used as it is.
+pub(crate) fn may_repeat_lookup(qtype: Rtype, aliases: u8) -> bool {
+    !is_answered_by_cname(qtype) && aliases < MAX_ALIASES
 }
 
 /// Returns whether a CNAME record itself answers queries of this type, so that it is not followed.

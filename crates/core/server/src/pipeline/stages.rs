@@ -5,6 +5,7 @@ pub(crate) mod forward;
 mod signatures;
 mod table;
 
+use std::cell::Cell;
 use std::ptr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +44,8 @@ pub(crate) struct QueryStageRunner<'a> {
     params: ResponseParams<'a>,
     /// The rewriters that are applied to the response after it is written.
     reverts: &'a [Arc<dyn ResponseRewriter>],
+    /// Whether a CNAME target has been resolved by this block, and so under its rewrite rules.
+    has_chased: Cell<bool>,
 }
 
 impl<'a> QueryStageRunner<'a> {
@@ -55,6 +58,7 @@ impl<'a> QueryStageRunner<'a> {
             received: context.received,
             params: response_params(Some(context.block), context.query, context.received),
             reverts: &[],
+            has_chased: Cell::new(false),
         }
     }
 

@@ -98,7 +98,8 @@ pub trait ResponseRewriter: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns the name that replaces the CNAME `target`, or `None` to keep it.
+    /// Returns the name that replaces the CNAME `target`, or `None` if no rule matches it. The name
+    /// is resolved even if it equals `target`.
     fn redirect(&self, _target: &Name) -> Option<Name> {
         None
     }

@@ -19,9 +19,15 @@ impl PendingQuery {
         aliases::may_redirect(self.reverts())
     }
 
-    /// Returns whether a rewrite rule changes a CNAME target in `answer`.
+    /// Returns whether a rewrite rule applies to a CNAME target in `answer`.
     pub(crate) fn redirects(&self, answer: &ForwardAnswer) -> bool {
-        aliases::redirected(self.reverts(), &answer.message).is_some()
+        self.redirected(answer).is_some()
+    }
+
+    fn redirected(&self, answer: &ForwardAnswer) -> Option<PartialResponse> {
+        let qtype = Query::read(&self.message).ok()?.qtype;
+        let may_repeat = aliases::may_repeat_lookup(qtype, self.aliases);
+        aliases::redirected(self.reverts(), &answer.message, may_repeat)
     }
 
     /// Rewrites a CNAME target in `answer` and adds the records of the new target. Returns `None`
@@ -32,9 +38,7 @@ impl PendingQuery {
         answer: ForwardAnswer,
         out: &mut Vec<u8>,
     ) -> Option<Result<ForwardAnswer, ForwardError>> {
-        let Some(PartialResponse { reply, target, .. }) =
-            aliases::redirected(self.reverts(), &answer.message)
-        else {
+        let Some(PartialResponse { reply, target, .. }) = self.redirected(&answer) else {
             return Some(Ok(answer));
         };
         let query = Query::read(&self.message).ok()?;

@@ -14,8 +14,8 @@ use portolan_proto::{
 use super::QueryStageRunner;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::{
-    CnameChain, MAX_ALIASES, is_answered_by_cname, may_redirect, query_for_target, redirect,
-    redirected,
+    CnameChain, MAX_ALIASES, is_answered_by_cname, may_redirect, may_repeat_lookup,
+    query_for_target, redirect, redirected,
 };
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::OriginalQuery;
@@ -46,7 +46,10 @@ impl QueryStageRunner<'_> {
             return Done(outcome);
         }
         let message = Message::parse(out.clone()).ok();
-        let Some(chase) = message.and_then(|message| redirected(self.reverts, &message)) else {
+        let may_repeat =
+            !self.has_chased.get() && may_repeat_lookup(self.query.qtype, self.received.aliases);
+        let chase = message.and_then(|message| redirected(self.reverts, &message, may_repeat));
+        let Some(chase) = chase else {
             return Done(outcome);
         };
         if is_answered_by_cname(self.query.qtype) {
@@ -113,6 +116,7 @@ impl QueryStageRunner<'_> {
         let (Some(block), Some(query)) = (query.as_ref().and_then(block_for), &query) else {
             return Done(self.write(plugin, &reply, None, out));
         };
+        self.has_chased.set(Arc::ptr_eq(&block, self.block));
         let progress = pipeline::run(QueryContext {
             shared: self.shared,
             snapshot: self.snapshot,
