@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use crate::TableLayerId;
 use crate::packed::PackedRow;
-use crate::row::{DOWN, STANDBY, seconds};
+use crate::row::{DOWN, HELD, STANDBY, seconds};
 use crate::row_type::StoredRecordType;
 use crate::shard::{ShardEntryKind, ShardEntrySlice, ShardRecordProvenance, ShardView};
 
@@ -23,7 +23,7 @@ pub(crate) struct SourcedRecord<'a> {
     pub(crate) value: &'a [u8],
     /// The source's number in the `RecordSourceRegistry`.
     pub(crate) source: u32,
-    /// The TTL from the source, with the standby and down flags in its two highest bits.
+    /// The TTL from the source, with the standby, down and held flags in its three highest bits.
     pub(crate) ttl: u32,
 }
 
@@ -35,6 +35,8 @@ pub(crate) type SourcedRecords<'a> = SmallVec<[SourcedRecord<'a>; 4]>;
 pub(crate) enum RecordPriority {
     /// A normal row.
     Active,
+    /// The row was active when its source went away.
+    Held,
     /// The row fails its health check.
     Down,
     /// The row's container is not running.
@@ -64,12 +66,14 @@ impl<'a> SourcedRecord<'a> {
             RecordPriority::Placeholder
         } else if self.ttl & DOWN != 0 {
             RecordPriority::Down
+        } else if self.ttl & HELD != 0 {
+            RecordPriority::Held
         } else {
             RecordPriority::Standby
         }
     }
 
-    /// Returns the TTL in seconds, without the standby and down flag bits.
+    /// Returns the TTL in seconds, without the flag bits.
     pub(crate) fn seconds(&self) -> u32 {
         seconds(self.ttl)
     }

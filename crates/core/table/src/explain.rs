@@ -34,6 +34,8 @@ pub enum HiddenRecordReason {
     RrsetFull,
     /// The record is only a fallback (standby), and another source provides the name.
     Standby,
+    /// The record is held for a source that is away, and another source provides the name.
+    Held,
     /// The row fails its health check, and the name has a healthy address.
     Down,
     /// The row is a placeholder that keeps a name without an address in existence.
@@ -47,6 +49,7 @@ impl fmt::Display for HiddenRecordReason {
                 "a CNAME record cannot coexist with other records of the name"
             }
             Self::SeveralCnames => "another CNAME record of the name takes precedence",
+            Self::Held => "its source is away, and another source has the name",
             Self::Down => "its health check fails",
             Self::NoAddress => "it currently has no address",
             Self::RrsetFull => "too many values",

@@ -126,7 +126,7 @@ impl RecordRow {
     /// an active record for the same name.
     #[must_use]
     pub fn standby(self) -> Self {
-        let ttl = seconds(self.ttl).min(DOWN - 1) | STANDBY;
+        let ttl = seconds(self.ttl).min(HELD - 1) | STANDBY;
         Self { ttl, ..self }
     }
 
@@ -141,7 +141,20 @@ impl RecordRow {
         }
     }
 
-    /// Removes the standby and down flags.
+    /// Marks the record as the last known one of a source that is away, and limits its TTL to
+    /// `max_ttl`. It then yields to active records, but not to those that are on standby or down. A
+    /// record that is on standby or down itself stays so.
+    #[must_use]
+    pub fn held(self, max_ttl: u32) -> Self {
+        let flags = match self.is_standby() {
+            true => self.ttl & !(HELD - 1),
+            false => STANDBY | HELD,
+        };
+        let ttl = seconds(self.ttl).min(max_ttl).min(HELD - 1) | flags;
+        Self { ttl, ..self }
+    }
+
+    /// Removes the standby, down and held flags.
     #[must_use]
     pub fn unmarked(self) -> Self {
         Self {
@@ -162,7 +175,7 @@ impl RecordRow {
     }
 
     /// Returns whether the record is a standby that yields to active records. That includes records
-    /// that fail their health check, and placeholders.
+    /// that fail their health check, held records, and placeholders.
     pub fn is_standby(&self) -> bool {
         self.ttl & STANDBY != 0
     }
@@ -241,12 +254,15 @@ pub(crate) const STANDBY: u32 = 1 << 31;
 /// The TTL bit that, together with [`STANDBY`], marks a row that fails its health check.
 pub(crate) const DOWN: u32 = 1 << 30;
 
-/// Strips the standby and down flags from a TTL.
+/// The TTL bit that, together with [`STANDBY`], marks a held row. It is never sent to other members.
+pub(crate) const HELD: u32 = 1 << 29;
+
+/// Strips the standby, down and held flags from a TTL.
 pub(crate) fn seconds(ttl: u32) -> u32 {
     if ttl & STANDBY == 0 {
         ttl
     } else {
-        ttl & (DOWN - 1)
+        ttl & (HELD - 1)
     }
 }
 

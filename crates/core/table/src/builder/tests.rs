@@ -122,6 +122,28 @@ fn a_standby_record_is_served_only_while_no_other_source_has_the_name() {
 }
 
 #[test]
+fn a_held_record_yields_only_to_an_active_one() {
+    let (table, mut builder) = table();
+    let marked = |name, address, mark: fn(RecordRow) -> RecordRow| {
+        let mut update = container(name, &[("a.example", address, 60)]);
+        update.rows = update.rows.into_iter().map(mark).collect();
+        update
+    };
+    builder.apply(marked("held", "192.0.2.1", |row| row.held(5)));
+    builder.apply(marked("stopped", "192.0.2.2", RecordRow::standby));
+    builder.apply(marked("sick", "192.0.2.3", RecordRow::down));
+    builder.apply(marked("both", "192.0.2.4", |row| row.standby().held(5)));
+    builder.publish();
+    assert_eq!(addresses(&table, "a.example"), (vec![1], 5));
+
+    builder.apply(marked("live", "192.0.2.5", |row| row));
+    builder.publish();
+    assert_eq!(addresses(&table, "a.example"), (vec![5], 60));
+    let mut reasons = explained(&builder, "a.example").into_iter();
+    assert!(reasons.any(|(_, hidden)| hidden == Some(HiddenRecordReason::Held)));
+}
+
+#[test]
 fn the_smallest_of_several_aliases_is_answered() {
     let (table, mut builder) = table();
     builder.apply(container("one", &[("a.example", "y.example.", 10)]));
