@@ -8,6 +8,7 @@ mod containers;
 mod discovery;
 mod failure;
 mod fixture;
+mod holds;
 mod hostile;
 mod joining;
 mod kills;

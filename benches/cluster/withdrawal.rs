@@ -75,6 +75,11 @@ pub(super) fn run(
     for number in [1, VICTIM] {
         cluster.node_mut(number).put("shared", &[SHARED]);
     }
+    // By default, the names of a server that ends are held while its host is up.
+    for node in cluster.nodes_mut() {
+        node.settings.property("cluster_leave_hold 400ms");
+        node.settings.property("cluster_dead_hold 0s");
+    }
     cluster.start()?;
     let all = cluster.all();
     let others = cluster.all_but(VICTIM);

@@ -81,7 +81,9 @@ fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() ->
     here.run("web", "app.example.org");
     there.run("app", "app.example.org,wiki.example.org");
     let ports = [free_port(), free_port()];
-    let server = here.serve_with(&member("nas", ports[0], ports[1]), "", &[])?;
+    // Otherwise the names of the killed member would be held.
+    let nas = member("nas", ports[0], ports[1]) + "\ncluster_dead_hold 0s";
+    let server = here.serve_with(&nas, "", &[])?;
     let attic = member("attic", ports[1], ports[0]);
     let attic = start(&there, &format!("host_ip 192.0.2.11\n{attic}"))?;
     await_explanation(

@@ -30,8 +30,12 @@ fn await_return(cluster: &TestCluster, what: &str) -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_node_that_leaves_is_withdrawn_at_once() -> anyhow::Result<()> {
+fn a_node_that_leaves_with_a_short_leave_hold_is_withdrawn_at_once() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
+    cluster
+        .node_mut(2)
+        .settings
+        .property("cluster_leave_hold 400ms");
     cluster.start()?;
     cluster.node(2).signal(Signal::SIGTERM)?;
     let time = await_withdrawal(&cluster, "left")?;
@@ -44,8 +48,8 @@ fn a_node_that_leaves_is_withdrawn_at_once() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_killed_node_is_withdrawn() -> anyhow::Result<()> {
-    let mut cluster = on_loopback(3)?;
+fn a_killed_node_is_withdrawn_if_the_dead_hold_is_zero() -> anyhow::Result<()> {
+    let mut cluster = with_dead_hold(on_loopback(3)?, "0s");
     cluster.start()?;
     cluster.node_mut(2).kill()?;
     await_withdrawal(&cluster, "killed")?;

@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::client::{LoadGenerator, LoadPlan};
 use portolan_testkit::cluster::{AnswerBounds, DurationSeries, TestCluster, TestNode};
 use portolan_testkit::wait::eventually;
+use serde_json::Value;
 
 /// A wait that is longer than the interval between two full state exchanges.
 pub(super) const FULL_EXCHANGE_WAIT: Duration = Duration::from_secs(17);
@@ -37,6 +38,17 @@ pub(super) fn with_dead_hold(mut cluster: TestCluster, hold: &str) -> TestCluste
         node.settings.set("CLUSTER_DEAD_HOLD", hold);
     }
     cluster
+}
+
+/// Waits until `node` lists a member called `name` whose names it holds.
+pub(super) fn await_held(node: &TestNode, name: &str) -> anyhow::Result<()> {
+    eventually(|| {
+        let members: Vec<Value> = serde_json::from_str(&node.get("/members")?.1)?;
+        let is_held = |member: &Value| member["name"] == name && member["held"] == true;
+        ensure!(members.iter().any(is_held), "{members:?}");
+        Ok(())
+    })
+    .with_context(|| node.output())
 }
 
 /// Queries `node` for `names` in turn until [`finish_load`] is called.

@@ -11,7 +11,7 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 use tempfile::TempDir;
 
-use super::fixture::{LONG_HOLD, binary, on_hosts, with_dead_hold};
+use super::fixture::{LONG_HOLD, await_held, binary, on_hosts, with_dead_hold};
 use crate::publish::fixture::container;
 use crate::publish::mock::MockProviders;
 use crate::releases::{Release, with_each_release};
@@ -62,6 +62,38 @@ fn members_of_a_release_do_not_notice_that_dead_members_are_forgotten() -> anyho
         let is_failure = |line: &String| line.contains("member failed") && line.contains(current);
         let old = cluster.node(1);
         ensure!(!old.lines().iter().any(is_failure), "{}", old.output());
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "needs the released versions: just old-member"]
+fn a_stopped_member_of_a_release_is_held_and_a_release_holds_nothing() -> anyhow::Result<()> {
+    with_each_release(|release| {
+        let (mut cluster, _programs) = with_old(release, 3, &[1])?;
+        cluster.start()?;
+        let (all, name) = (cluster.all(), TestCluster::own_name(1));
+        let address = [cluster.node(1).settings.host_ip];
+        cluster.node_mut(1).stop()?;
+        await_held(cluster.node(0), "node2")?;
+        cluster.await_propagation(&[0, 2], &name, &address, Duration::ZERO)?;
+
+        // The release joins during the hold of a current member.
+        cluster.node_mut(2).stop()?;
+        await_held(cluster.node(0), "node3")?;
+        cluster.node_mut(1).destroy("own");
+        cluster.node_mut(1).start()?;
+        cluster.await_propagation(&[0], "own1.cluster.test", &[], TEST_TIMEOUT)?;
+        cluster.settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+        cluster.node_mut(2).start()?;
+        cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+
+        cluster.node_mut(2).stop()?;
+        cluster.settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+        let unread = cluster
+            .node(1)
+            .metric("portolan_cluster_bad_messages_total", &[])?;
+        ensure!(unread == 0.0, "{}", cluster.node(1).output());
         Ok(())
     })
 }

@@ -46,7 +46,10 @@ fn a_name_of_two_nodes_survives_the_leave_of_one() -> anyhow::Result<()> {
     let mut cluster = cluster(LONG_HOLD)?;
     let load = query_shared(&cluster)?;
     cluster.node_mut(1).stop()?;
-    cluster.settle(&[0, 2], &cluster.expected(&[0, 2]), TEST_TIMEOUT)?;
+    // Only the name that no live node has is held.
+    let mut expected = cluster.expected(&[0, 2]);
+    expected.add(&TestCluster::own_name(1), cluster.node(1).settings.host_ip);
+    cluster.settle(&[0, 2], &expected, TEST_TIMEOUT)?;
     finish_load(load)
 }
 

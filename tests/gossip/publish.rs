@@ -4,7 +4,7 @@ use anyhow::ensure;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
-use super::fixture::{on_hosts, on_loopback};
+use super::fixture::{await_held, on_hosts, on_loopback};
 use crate::publish::fixture::{container, soak_time};
 use crate::publish::mock::MockProviders;
 
@@ -21,6 +21,10 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
     // The third node has no publisher, but its names are still published.
     cluster.node_mut(2).settings.directives.clear();
+    cluster
+        .node_mut(2)
+        .settings
+        .property("cluster_leave_hold 0s");
     // The second node creates the shared name, and the first one later updates it.
     cluster.node_mut(1).start()?;
     mock.await_values(ACCOUNT, "all", "A 10.0.0.2")?;
@@ -62,9 +66,7 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     cluster.node_mut(0).kill()?;
     mock.await_values(ACCOUNT, "all", "A 10.0.0.2 A 10.0.0.3")?;
     eprintln!("taken over after {:?}", begin.elapsed());
-    cluster
-        .node(1)
-        .await_line(&["n1.example.org", "node1 is missing"])?;
+    await_held(cluster.node(1), "node1")?;
     ensure!(mock.values(ACCOUNT, "n1")? == "A 10.0.0.1");
 
     cluster.node_mut(0).start()?;
@@ -72,6 +74,27 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     await_active(&cluster, &[true, false])?;
     cluster.node_mut(2).stop()?;
     mock.await_values(ACCOUNT, "n3", "")
+}
+
+#[test]
+fn held_names_stay_published_unless_a_live_member_has_them() -> anyhow::Result<()> {
+    let mock = MockProviders::start()?;
+    let mut cluster = on_loopback(2)?;
+    prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
+    cluster.start()?;
+    mock.await_values(ACCOUNT, "all", "A 10.0.0.1 A 10.0.0.2")?;
+    mock.await_values(ACCOUNT, "n2", "A 10.0.0.2")?;
+    cluster.node_mut(1).stop()?;
+    mock.await_values(ACCOUNT, "all", "A 10.0.0.1")?;
+    ensure!(mock.values(ACCOUNT, "n2")? == "A 10.0.0.2");
+    let engine = cluster.node(0).control();
+    engine.run(container("moved", "n2.example.org", "10.0.0.9"));
+    mock.await_values(ACCOUNT, "n2", "A 10.0.0.9")?;
+    engine.destroy("moved");
+    mock.await_values(ACCOUNT, "n2", "A 10.0.0.2")?;
+    cluster.node(1).control().destroy("app");
+    cluster.node_mut(1).start()?;
+    mock.await_values(ACCOUNT, "n2", "")
 }
 
 #[test]

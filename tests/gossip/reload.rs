@@ -12,7 +12,7 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause};
 use tempfile::TempDir;
 
-use super::fixture::{LONG_HOLD, finish_load, on_loopback, start_load, with_dead_hold};
+use super::fixture::{LONG_HOLD, await_held, finish_load, on_loopback, start_load, with_dead_hold};
 
 const OLD_KEY: &str = "0123456789abcdef";
 
@@ -98,7 +98,9 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
     finish_load(load)?;
     // A node that starts with the new key joins; one with the old key does not.
     cluster.node_mut(1).stop()?;
-    cluster.settle(&[0], &cluster.expected(&[0, 2]), TEST_TIMEOUT)?;
+    await_held(cluster.node(0), "node2")?;
+    // This name can only come from the new process.
+    cluster.node_mut(1).put("late", &["late.cluster.test"]);
     cluster.node_mut(1).start()?;
     cluster.node_mut(3).start()?;
     cluster.settle(&friends, &cluster.expected(&friends), TEST_TIMEOUT)?;

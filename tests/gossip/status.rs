@@ -14,7 +14,7 @@ use crate::support::portolan;
 const PAGE: &str = include_str!("../../docs/reference/metrics.md");
 
 /// Runs `portolan members` and returns whether it succeeded, and its output.
-fn run_members(arguments: &[&str]) -> anyhow::Result<(bool, String)> {
+pub(super) fn run_members(arguments: &[&str]) -> anyhow::Result<(bool, String)> {
     let arguments = [&["members"], arguments].concat();
     let mut process = portolan().args(arguments).start()?;
     let status = process.wait()?;

@@ -7,21 +7,21 @@ use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
 use super::fixture::on_loopback;
 
-/// Waits until all members have the same serial, greater than `above`, and returns it.
-fn agreed(cluster: &TestCluster, above: f64) -> anyhow::Result<f64> {
+/// Waits until the members in `at` have the same serial, greater than `above`, and returns it.
+pub(super) fn agreed(cluster: &TestCluster, at: &[usize], above: f64) -> anyhow::Result<f64> {
     let serial = |number| {
         let node = cluster.node(number);
         let zone = "zone=\"cluster.test.\"";
         node.metric("portolan_zone_serial", &[zone]).ok()
     };
     let agreed = || {
-        let serials = cluster.all().into_iter().map(serial);
+        let serials = at.iter().copied().map(serial);
         let serials: Vec<f64> = serials.collect::<Option<_>>()?;
         let first = *serials.first()?;
         (first > above && serials.iter().all(|it| it.total_cmp(&first).is_eq())).then_some(first)
     };
     eventually(agreed).with_context(|| {
-        let serials: Vec<_> = cluster.all().into_iter().map(serial).collect();
+        let serials: Vec<_> = at.iter().copied().map(serial).collect();
         format!("{serials:?} above {above}")
     })
 }
@@ -36,7 +36,7 @@ fn members_use_the_same_serial_for_the_same_contents() -> anyhow::Result<()> {
     }
     cluster.start()?;
     let all = cluster.all();
-    let mut serial = agreed(&cluster, 0.0)?;
+    let mut serial = agreed(&cluster, &all, 0.0)?;
     for round in 0..6 {
         // Two members change at once, and each sees its own change first.
         for number in [round % 3, (round + 1) % 3] {
@@ -44,7 +44,7 @@ fn members_use_the_same_serial_for_the_same_contents() -> anyhow::Result<()> {
             cluster.node_mut(number).run(&name, &[&name]);
         }
         cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
-        serial = agreed(&cluster, serial)?;
+        serial = agreed(&cluster, &all, serial)?;
     }
     // A restarted member adopts the others' serial.
     cluster.node_mut(1).kill()?;
@@ -52,7 +52,7 @@ fn members_use_the_same_serial_for_the_same_contents() -> anyhow::Result<()> {
     cluster.node(1).await_ready()?;
     cluster.node_mut(1).run("more", &["more.cluster.test"]);
     cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
-    agreed(&cluster, serial)?;
+    agreed(&cluster, &all, serial)?;
     for node in cluster.nodes() {
         let output = node.output();
         ensure!(

@@ -92,6 +92,35 @@ fn a_member_is_alone_until_another_joins_and_reports_its_failure() -> anyhow::Re
 }
 
 #[test]
+fn a_member_that_is_left_alone_names_the_member_that_has_stopped() -> anyhow::Result<()> {
+    require(&["ip"])?;
+    require_root()?;
+    for (properties, names) in [
+        ("", "Its names are held"),
+        ("cluster_leave_hold 0s", "are not served"),
+    ] {
+        // The first member has no seeds. Its broadcasts stay in the namespace.
+        let namespace = NetworkNamespace::new()?;
+        namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
+        namespace.enter(|| {
+            let first = TestMember::start(1, 7946, "")?;
+            let mut second = TestMember::start(2, 7946, &format!("{SEEDS}; {properties}"))?;
+            second.engine.run("a", "a.example.org");
+            first
+                .site
+                .ports
+                .await_address("a.example.org", [192, 0, 2, 2])?;
+            second.site.end()?;
+            await_raised(&first.site, "alone", "The member host2 has stopped")?;
+            let problem = await_raised(&first.site, "alone", names)?;
+            ensure!(!problem.to_string().contains("broadcast"), "{problem}");
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_different_setting_is_named_as_the_cause_instead_of_the_firewall() -> anyhow::Result<()> {
     let own = "cluster_secret_file one";
     for (other, cause) in [

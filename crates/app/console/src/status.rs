@@ -99,7 +99,8 @@ impl Console {
             has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),
             label: layout.label(),
         };
-        let is_unreachable = |member: &&MemberStatus| matches!(&*member.state, "failed" | "silent");
+        let is_unreachable =
+            |member: &&MemberStatus| member.held || matches!(&*member.state, "failed" | "silent");
         let members_away = members.iter().filter(is_unreachable).count();
         let docker = if unreachable_since.is_some() {
             "away"

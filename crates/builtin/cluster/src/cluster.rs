@@ -1,6 +1,7 @@
 //! The handle through which the rest of the server uses its cluster member.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -77,6 +78,7 @@ impl ClusterHandle {
             ballot: watch::Sender::default(),
             count: watch::Sender::default(),
             services,
+            leaves_for_good: AtomicBool::new(false),
             members: ArcSwap::default(),
         });
         let stop = CancellationToken::new();
@@ -192,8 +194,15 @@ impl ClusterHandle {
         self.settings.send_replace(settings);
     }
 
-    /// Announces the departure to the other members and stops. Records received from them stay in
-    /// the record table.
+    /// Leaves like [`leave`](Self::leave), but tells the other members not to hold our records,
+    /// because no restart will follow.
+    pub async fn leave_for_good(&self) {
+        self.shared.leaves_for_good.store(true, Ordering::Release);
+        self.leave().await;
+    }
+
+    /// Announces to the other members that this server stops, and leaves. Records received from
+    /// them stay in the record table.
     pub async fn leave(&self) {
         self.stop.cancel();
         let task = self.task.lock().take();

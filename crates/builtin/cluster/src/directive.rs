@@ -174,10 +174,10 @@ fn read_property(
             cluster.rules.allowed_zones.extend(zones);
         }
         "cluster_dead_hold" => {
-            cluster.rules.dead_hold = read_value(words, values::dead_hold)?;
+            cluster.rules.dead_hold = Some(read_value(words, values::dead_hold)?);
         }
         "cluster_leave_hold" => {
-            cluster.rules.leave_hold = read_value(words, values::leave_hold)?;
+            cluster.rules.leave_hold = Some(read_value(words, values::leave_hold)?);
         }
         "cluster_max_records" => {
             cluster.rules.max_records = read_value(words, values::max_records)?;

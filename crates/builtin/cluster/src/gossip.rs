@@ -9,6 +9,7 @@
 //! - [`delegate`] receives memberlist's callbacks. It never waits, because memberlist cancels a
 //!   waiting delegate midway and the event is lost.
 //! - [`delivery`] sends to one member, in [`fragments`] if a firewall blocks TCP.
+//! - [`probe`] finds out whether the host of a dead member is up.
 //! - [`queue`] holds the messages to gossip.
 //! - [`renewal`] forgets dead members, which memberlist cannot do safely.
 //!
@@ -45,6 +46,7 @@ mod fragments;
 mod gate;
 mod guard;
 mod options;
+mod probe;
 mod queue;
 mod renewal;
 mod sockets;

@@ -352,6 +352,7 @@ mod tests {
             version,
             records,
             served: true,
+            is_held: false,
             is_ignored: false,
             complete: true,
             in_sync: true,

@@ -38,6 +38,13 @@ impl ReplicationNoticeReporter {
                 id = member.as_str(),
                 "member leaves"
             ),
+            ReplicationNotice::Held { member, records } => tracing::info!(
+                plugin = "docker-cluster",
+                member = member.name(),
+                id = member.as_str(),
+                records,
+                "records of a member held"
+            ),
             ReplicationNotice::Withdrawn {
                 member,
                 records,

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
-use portolan_replication::{MemberId, OUTSIDE_ZONES};
+use portolan_replication::{HOLD_LIMIT, MemberId, OUTSIDE_ZONES};
 
 use crate::config::SeedAddress;
 use crate::gossip::PeerMismatch;
@@ -41,6 +41,12 @@ pub(crate) enum MemberIsolationCause<'a> {
     /// The peer at this address was refused because its cluster settings, such as the label or
     /// secret, differ from ours.
     Refused(IpAddr, PeerMismatch),
+    /// This member was the last to leave.
+    MemberLeft {
+        member: &'a str,
+        port: u16,
+        is_held: bool,
+    },
     /// This seed cannot be joined, with the error.
     SeedUnreachable(SocketAddr, String),
     /// The host name of this seed (a configured member to join) resolves to no address.
@@ -56,6 +62,14 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>) -> Problem
         MemberIsolationCause::Refused(ip, mismatch) => {
             (mismatch_cause(*ip, *mismatch), mismatch_remedy(*mismatch))
         }
+        MemberIsolationCause::MemberLeft { member, port, .. } => (
+            format!("The member {member} has stopped, or has left the cluster."),
+            format!(
+                "Start Portolan on {member}. If it is running, {}. If the host was removed, turn \
+                 off cluster_enabled here.",
+                checks(*port)
+            ),
+        ),
         // The seed is left out of the remedy, which has to stay the same while several fail.
         MemberIsolationCause::SeedUnreachable(address, error) => (
             format!("The seed {address} cannot be joined: {error}."),
@@ -81,8 +95,12 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>) -> Problem
             ),
         ),
     };
+    let names = match isolation {
+        MemberIsolationCause::MemberLeft { is_held: true, .. } => held_names(),
+        _ => "The names of other hosts are not served.".to_owned(),
+    };
     problem(ALONE, name, format!("{name} is alone in its cluster."))
-        .with_detail(format!("{cause} The names of other hosts are not served."))
+        .with_detail(format!("{cause} {names}"))
         .with_remedy(remedy)
 }
 
@@ -104,15 +122,24 @@ pub(crate) fn not_started(name: &str, port: u16, error: &ClusterStartError) -> P
         .with_remedy(remedy)
 }
 
+/// The state of the names of a member that has failed.
+#[derive(Clone, Copy)]
+pub(crate) enum AbsentMemberNames {
+    Served,
+    Held,
+    Withdrawn,
+}
+
 pub(crate) fn member_failed(
     name: &str,
     address: SocketAddr,
-    is_served: bool,
+    names: AbsentMemberNames,
     mismatch: Option<PeerMismatch>,
 ) -> Problem {
-    let records = match is_served {
-        true => "Any names that it has sent are still served.",
-        false => "Its names are withdrawn.",
+    let records = match names {
+        AbsentMemberNames::Served => "Any names that it has sent are still served.".to_owned(),
+        AbsentMemberNames::Held => held_names(),
+        AbsentMemberNames::Withdrawn => "Its names are withdrawn.".to_owned(),
     };
     let (cause, remedy) = match mismatch {
         Some(it) => (mismatch_cause(address.ip(), it), mismatch_remedy(it)),
@@ -372,6 +399,11 @@ const RAISE_LIMIT: &str = "Raise cluster_max_records on all members, or use fewe
 
 fn problem(kind: ProblemKind, subject: impl Into<String>, title: impl Into<String>) -> Problem {
     Problem::new(kind, subject, title).with_plugin(PLUGIN)
+}
+
+fn held_names() -> String {
+    let minutes = HOLD_LIMIT.as_secs() / 60;
+    format!("Its names are held while its host is up, for at most {minutes} minutes.")
 }
 
 /// Returns the advice on what to check on a host that does not respond.

@@ -1,6 +1,7 @@
 //! The state that the cluster task shares with its handle, and the report of a failed start.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
@@ -34,6 +35,8 @@ pub(crate) struct SharedClusterState {
     /// The tally of the other members' health check results for `pool` targets.
     pub(crate) count: watch::Sender<PeerHealthVotes>,
     pub(crate) services: MemberServices,
+    /// Whether the member leaves although its server keeps running, so that it will not return.
+    pub(crate) leaves_for_good: AtomicBool,
     /// The current status of all members.
     pub(crate) members: ArcSwap<Vec<MemberStatus>>,
 }

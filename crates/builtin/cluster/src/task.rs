@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -14,7 +15,8 @@ use health::ClusterHealth;
 use joining::{DiscoveryControl, JoinResult, next_discovered};
 use outgoing::AnnouncedTableLayer;
 use portolan_replication::{
-    MemberId, MemberReplicationStatus, MemberStatus, ReplicationState, wire,
+    HostResponse, MAX_MEMBERS, MemberId, MemberReplicationStatus, MemberStatus, ReplicationState,
+    wire,
 };
 use portolan_runtime::clock::now;
 use start::{QUIET_PERIOD, StartupProgress};
@@ -90,6 +92,10 @@ pub(crate) struct ClusterTask {
     join_results: mpsc::Sender<JoinResult>,
     /// The latest join error per address.
     join_errors: JoinErrors,
+    /// The results of probing the hosts of members that have left or failed.
+    probes: mpsc::Receiver<(MemberId, HostResponse)>,
+    /// The sender that probes report to. Each reserves its place first, which limits their number.
+    probe_results: mpsc::Sender<(MemberId, HostResponse)>,
     seeds: SeedResolver,
     /// The results of seed lookups.
     lookups: mpsc::Receiver<Vec<SocketAddr>>,
@@ -121,6 +127,9 @@ const MAX_QUEUED_EVENTS: usize = 4_096;
 
 /// Maximum number of concurrent TCP sends to other members.
 const MAX_CONCURRENT_SENDS: usize = 64;
+
+/// Maximum number of concurrent probes of hosts. A probe may overlap with the next one.
+const MAX_CONCURRENT_PROBES: usize = 2 * MAX_MEMBERS;
 
 /// The interval at which the member list is checked for lost events.
 const ROSTER_INTERVAL: Duration = Duration::from_secs(1);
@@ -164,6 +173,7 @@ impl ClusterTask {
         let now = Instant::now();
         let (join_results, joins) = mpsc::channel(MAX_CONCURRENT_SENDS);
         let (lookup_results, lookups) = mpsc::channel(1);
+        let (probe_results, probes) = mpsc::channel(MAX_CONCURRENT_PROBES);
         let rules = config.settings.rules.clone();
         Ok(Self {
             messaging: MemberMessaging::new(&shared.services, roster),
@@ -188,6 +198,8 @@ impl ClusterTask {
             joins,
             join_results,
             join_errors: JoinErrors::default(),
+            probes,
+            probe_results,
             seeds,
             lookups,
             lookup_results,
@@ -239,6 +251,7 @@ impl ClusterTask {
                 _ = roster.tick() => self.on_roster().await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
                 Some(joined) = self.joins.recv() => self.on_join(&joined),
+                Some((id, response)) = self.probes.recv() => self.on_probe(&id, response).await,
                 Some(addresses) = self.lookups.recv() => self.on_seeds(addresses).await,
                 Some(peer) = next_discovered(&mut self.discovered) => self.on_discovered(peer).await,
                 () = tokio::time::sleep_until(round) => {
@@ -295,6 +308,11 @@ impl ClusterTask {
                 self.replication.receive(&octets, now())
             }
         };
+        self.perform(actions).await;
+    }
+
+    async fn on_probe(&mut self, id: &MemberId, response: HostResponse) {
+        let actions = self.replication.host_probed(id, response, now());
         self.perform(actions).await;
     }
 
@@ -386,7 +404,10 @@ impl ClusterTask {
 
     /// Sends our leave notice (`Bye`) to the other members and stops the gossip layer.
     async fn leave(&mut self) {
-        let actions = self.replication.leave(now());
+        let actions = match self.shared.leaves_for_good.load(Ordering::Acquire) {
+            true => self.replication.leave_for_good(now()),
+            false => self.replication.leave(now()),
+        };
         self.perform(actions).await;
         self.gossip.leave(GOSSIP_LEAVE_TIMEOUT).await;
         self.gossip.shutdown().await;
@@ -449,5 +470,6 @@ fn member(view: MemberReplicationStatus) -> MemberStatus {
         served: view.served && !view.is_ignored,
         complete: view.complete,
         behind: view.state == "alive" && !view.in_sync,
+        held: view.is_held && !view.is_ignored,
     }
 }

@@ -35,6 +35,8 @@ pub struct ProtocolFeatures {
     pub messages: bool,
     /// Support for messages that are split into datagrams because TCP does not get through.
     pub fragments: bool,
+    /// Support for messages that pass on the held records of a member whose server is down.
+    pub held_sets: bool,
 }
 
 /// The metadata octet for [`ProtocolFeatures::standby`].
@@ -61,6 +63,9 @@ const MESSAGES: u8 = 7;
 /// The metadata octet for [`ProtocolFeatures::fragments`].
 const FRAGMENTS: u8 = 8;
 
+/// The metadata octet for [`ProtocolFeatures::held_sets`].
+const HELD_SETS: u8 = 9;
+
 /// The bit in a source key that marks a source of derived names. Members number their sources from
 /// one, so it is otherwise unused.
 pub const DERIVED_KEY_BIT: u64 = 1 << 40;
@@ -76,6 +81,7 @@ impl ProtocolFeatures {
         properties: true,
         messages: true,
         fragments: true,
+        held_sets: true,
     };
 
     /// Parses the features from a member's metadata.
@@ -89,6 +95,7 @@ impl ProtocolFeatures {
             properties: metadata.contains(&PROPERTIES),
             messages: metadata.contains(&MESSAGES),
             fragments: metadata.contains(&FRAGMENTS),
+            held_sets: metadata.contains(&HELD_SETS),
         }
     }
 
@@ -103,12 +110,14 @@ impl ProtocolFeatures {
             (self.properties, PROPERTIES),
             (self.messages, MESSAGES),
             (self.fragments, FRAGMENTS),
+            (self.held_sets, HELD_SETS),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
     }
 
-    /// Returns whether `self` contains all features of `other`, apart from the choice of transport.
+    /// Returns whether `self` contains all features of `other`, apart from those that only concern
+    /// how records travel.
     pub(crate) fn contains(self, other: Self) -> bool {
         (self.standby || !other.standby)
             && (self.derived || !other.derived)
@@ -130,6 +139,7 @@ impl ProtocolFeatures {
             properties: self.properties && other.properties,
             messages: self.messages && other.messages,
             fragments: self.fragments && other.fragments,
+            held_sets: self.held_sets && other.held_sets,
         }
     }
 

@@ -10,7 +10,8 @@
 //! - Changes travel as deltas, directly to a few members and from there by gossip. Digests list the
 //!   versions that each member has, and a member that is behind pulls the set.
 //! - Membership decides what is served: when a member leaves or is declared dead, its set is
-//!   withdrawn, regardless of what other members believe.
+//!   withdrawn, regardless of what other members believe. While its host still responds, the set
+//!   is first *held* for up to [`HOLD_LIMIT`].
 //!
 //! [`ReplicationState`] is a pure state machine, without its own clock, sockets or randomness, and
 //! [`wire`] defines its messages. The tests run whole clusters of it in a simulation.
@@ -26,11 +27,12 @@ pub mod wire;
 
 pub use features::{DERIVED_KEY_BIT, ProtocolFeatures, is_derived, is_standby};
 pub use member::{MAX_NAME, MemberId, MemberStatus};
-pub use rules::ReplicationRules;
+pub use rules::{HOLD_LIMIT, ReplicationRules};
 pub use state::{
-    LocalRecordChange, MAX_GOSSIP, MAX_MEMBERS, MISSING_GRACE, MemberReplicationStatus,
-    OutgoingMessage, RecordRejectionCounts, RecordWithdrawalReason, RemoteRecordChange,
-    ReplicationActions, ReplicationNotice, ReplicationState, TOO_MANY_RECORDS,
+    ActiveRecord, HOST_PROBE_INTERVAL, HostResponse, LocalRecordChange, MAX_GOSSIP, MAX_MEMBERS,
+    MISSING_GRACE, MemberReplicationStatus, OutgoingMessage, RecordRejectionCounts,
+    RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice,
+    ReplicationState, TOO_MANY_RECORDS,
 };
 pub use validate::OUTSIDE_ZONES;
 pub use wire::ZoneVersion;

@@ -9,11 +9,12 @@ use portolan_proto::Name;
 pub struct ReplicationRules {
     /// The zones that other members' names must be in. Empty allows any.
     pub allowed_zones: Vec<Name>,
-    /// The minimum time for which a failed member's records are kept. Default 0.
-    pub dead_hold: Duration,
-    /// The time for which other members keep our records after we leave, so that a quick restart
-    /// leaves no gap. Default 400 ms.
-    pub leave_hold: Duration,
+    /// The time for which a failed member's records are kept. With `None`, they are held while its
+    /// host is up, for at most [`HOLD_LIMIT`].
+    pub dead_hold: Option<Duration>,
+    /// The time for which other members keep our records after we leave. With `None`, they hold
+    /// them while our host is up, for at most [`HOLD_LIMIT`].
+    pub leave_hold: Option<Duration>,
     /// The limit on records per member. Default 65,536.
     pub max_records: usize,
     /// The limit on the wire size of one member's records, in octets. The default of 8 MiB is also
@@ -21,8 +22,9 @@ pub struct ReplicationRules {
     pub max_octets: usize,
 }
 
-/// The default time for which other members keep our records after we leave.
-const DEFAULT_LEAVE_HOLD: Duration = Duration::from_millis(400);
+/// The maximum time for which the records of a member are held while its server is down and its
+/// host is up.
+pub const HOLD_LIMIT: Duration = Duration::from_mins(5);
 
 const DEFAULT_MAX_RECORDS: usize = 65_536;
 
@@ -33,8 +35,8 @@ impl Default for ReplicationRules {
     fn default() -> Self {
         Self {
             allowed_zones: Vec::new(),
-            dead_hold: Duration::ZERO,
-            leave_hold: DEFAULT_LEAVE_HOLD,
+            dead_hold: None,
+            leave_hold: None,
             max_records: DEFAULT_MAX_RECORDS,
             max_octets: MAX_OCTETS,
         }

@@ -24,6 +24,9 @@
 //!                    +---------------- Bye, or replaced -------------------+
 //! ```
 //!
+//! A member that leaves or fails on a host that is up stays in that state for longer, and its
+//! records are *held*: see [`hold`].
+//!
 //! Messages about a member that is not online are ignored rather than stored, because its join
 //! event triggers a pull. A member that is gone never returns. If an online member's heartbeat,
 //! which all digests carry, does not advance for 30 s, its records are not served until it does.
@@ -51,10 +54,14 @@ use self::votes::HealthBallotExchange;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::rules::ReplicationRules;
-use crate::wire::{ClusterMessage, LeaveNotice, MAX_ORIGIN, RecordSetRequest, SourceRecords};
+use crate::wire::{
+    ClusterMessage, DEFAULT_HOLD_MS, LeaveNotice, MAX_ORIGIN, RecordSetRequest, SourceRecords,
+};
 
 mod desired_sets;
 mod faults;
+mod handover;
+mod hold;
 mod member;
 mod model;
 mod own;
@@ -68,9 +75,10 @@ mod tombstones;
 mod votes;
 
 pub use desired_sets::MISSING_GRACE;
+pub use hold::{HOST_PROBE_INTERVAL, HostResponse};
 pub use model::{
-    LocalRecordChange, MemberReplicationStatus, OutgoingMessage, RecordWithdrawalReason,
-    RemoteRecordChange, ReplicationActions, ReplicationNotice,
+    ActiveRecord, LocalRecordChange, MemberReplicationStatus, OutgoingMessage,
+    RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice,
 };
 pub use rounds::TOO_MANY_RECORDS;
 pub use serve::RecordRejectionCounts;
@@ -113,6 +121,8 @@ pub struct ReplicationState {
     members: BTreeMap<MemberId, RemoteMember>,
     /// Members that have left or were replaced.
     tombstones: MemberTombstones,
+    /// Members whose records we had when they went away, and so do not accept as a held set.
+    departed: MemberTombstones,
     /// Pairs of members with the same name that were already reported.
     clashes: BTreeSet<(MemberId, MemberId)>,
     /// Members that others have mentioned but whose join event has not arrived yet, with the time
@@ -149,6 +159,7 @@ impl ReplicationState {
             formers: BTreeMap::new(),
             members: BTreeMap::new(),
             tombstones: MemberTombstones::default(),
+            departed: MemberTombstones::default(),
             clashes: BTreeSet::new(),
             awaited: BTreeMap::new(),
             early_pulls: VecDeque::new(),
@@ -192,25 +203,40 @@ impl ReplicationState {
         self.own.set_complete(now);
         self.flush(now, &mut actions);
         self.replace_formers(now, &mut actions);
+        self.end_replaced_holds(&mut actions);
         actions
     }
 
-    /// Announces that this member is leaving. Nothing is sent afterwards.
+    /// Announces that this member is leaving because its server stops. Nothing is sent afterwards.
     pub fn leave(&mut self, now: Instant) -> ReplicationActions {
-        self.leave_for(self.rules.leave_hold, now)
+        match self.rules.leave_hold {
+            Some(hold) => self.leave_for(hold, now),
+            None => self.announce_leave(DEFAULT_HOLD_MS, now),
+        }
     }
 
-    /// Announces that this member is leaving. Others keep its records for `hold`.
+    /// Announces that this member is leaving and will not return, so that others do not hold its
+    /// records.
+    pub fn leave_for_good(&mut self, now: Instant) -> ReplicationActions {
+        let default = Duration::from_millis(DEFAULT_HOLD_MS);
+        self.leave_for(self.rules.leave_hold.unwrap_or(default), now)
+    }
+
+    /// Announces that this member is leaving. Others keep its records for `hold`, and no longer.
     pub fn leave_for(&mut self, hold: Duration, now: Instant) -> ReplicationActions {
+        let hold_ms = u64::try_from(hold.as_millis()).unwrap_or(u64::MAX);
+        self.announce_leave(hold_ms + u64::from(hold_ms == DEFAULT_HOLD_MS), now)
+    }
+
+    fn announce_leave(&mut self, hold_ms: u64, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         if self.has_left {
             return actions;
         }
-        let hold = hold.as_millis();
         let message = ClusterMessage::Bye(LeaveNotice {
             owner: self.me.clone(),
             stamp: self.own.stamp(),
-            hold_ms: u64::try_from(hold).unwrap_or(u64::MAX),
+            hold_ms,
         });
         self.send_bye(&message.encode(), &mut actions);
         self.has_left = true;
@@ -223,6 +249,7 @@ impl ReplicationState {
         let mut actions = self.begin(now);
         let former = std::mem::replace(&mut self.me, me);
         self.tombstones.insert(&former, now);
+        self.departed.insert(&former, now);
         self.address = None;
         self.beat = 0;
         self.formers.clear();
@@ -273,7 +300,10 @@ impl ReplicationState {
     pub fn tick(&mut self, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.flush(now, &mut actions);
+        self.end_replaced_holds(&mut actions);
         self.settle_all(now, &mut actions);
+        self.probe_hosts(now, &mut actions);
+        self.hand_over(now, &mut actions);
         self.pull_due(now, &mut actions);
         if self.beat_at <= now {
             self.beat_now(now, &mut actions);
@@ -292,6 +322,7 @@ impl ReplicationState {
             version: stamp.version,
             records: self.own.records(),
             served: true,
+            is_held: false,
             is_ignored: false,
             complete: self.own.is_complete(),
             in_sync: true,
@@ -309,6 +340,7 @@ impl ReplicationState {
                 version: member.set.stamp().version,
                 records: member.set.records(),
                 served: member.served,
+                is_held: member.is_held,
                 is_ignored: serve::is_ignored(member, &self.rules),
                 complete: member.set.is_complete(),
                 in_sync: member.is_in_sync(now),
@@ -335,6 +367,7 @@ impl ReplicationState {
         for (id, member) in self.members.iter().filter(|(_, member)| member.served) {
             for (key, source) in member.set.sources() {
                 let rows = serve::valid_rows(source, &self.rules.allowed_zones);
+                let rows = serve::as_served(member, rows);
                 if !rows.is_empty() {
                     all.push(RemoteRecordChange {
                         member: id.clone(),

@@ -13,6 +13,7 @@
 //! Decoding never panics on any input, and never allocates more than the remaining octets could
 //! fill.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
@@ -74,6 +75,8 @@ pub(crate) enum ClusterMessage {
     Poll(HealthBallotPoll),
     /// A member's health check results for the targets of `pool` directives.
     Votes(HealthBallotMessage),
+    /// The held records of a member whose server is down.
+    HeldSet(HeldRecordSet),
 }
 
 /// The version of a member's record set. A higher value is newer.
@@ -165,8 +168,26 @@ pub(crate) struct LeaveNotice {
     pub(crate) owner: MemberId,
     /// The last version of the member's record set.
     pub(crate) stamp: RecordSetVersion,
-    /// The time for which the member's records are still served, in milliseconds.
+    /// The time for which the member's records are still served, in milliseconds. See also
+    /// [`DEFAULT_HOLD_MS`].
     pub(crate) hold_ms: u64,
+}
+
+/// The `hold_ms` with which every release leaves unless a time is configured. It also asks others to
+/// hold the records afterwards, so a configured time is never sent as this value.
+pub(crate) const DEFAULT_HOLD_MS: u64 = 400;
+
+/// A message that passes the held records of a member on to one that has joined too late to get
+/// them from their owner.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HeldRecordSet {
+    /// The address at which the owner was a member.
+    pub(crate) address: SocketAddr,
+    /// Whether the owner has left, rather than failed.
+    pub(crate) has_left: bool,
+    /// The time until the hold reaches its limit, in milliseconds.
+    pub(crate) remaining_ms: u64,
+    pub(crate) set: RecordSetSnapshot,
 }
 
 /// A notice that a member has taken over the name and address of an earlier one, which is therefore
@@ -278,6 +299,7 @@ mod kind {
     pub(super) const DIRECT: u8 = 13;
     /// A part of a message that could not be sent over TCP.
     pub(super) const FRAGMENT: u8 = 14;
+    pub(super) const HELD_SET: u8 = 15;
 }
 
 /// The wire codes of the `RecordSetChange` variants.

@@ -29,6 +29,9 @@ pub type PublishJobOffers = BTreeMap<u64, bool>;
 pub struct PeerPublishState {
     /// The records that each other cluster member wants published.
     pub wanted: Vec<Arc<DesiredRecordsBySource>>,
+    /// The records that members whose server is down wanted published. They yield to the records
+    /// of live members.
+    pub held: Vec<Arc<DesiredRecordsBySource>>,
     /// The zones in which other members' desired records are accepted; empty means all.
     pub zones: Vec<Name>,
     /// The cluster member elected to run each publishing job that this server offers, once it is

@@ -296,7 +296,8 @@ impl<P: DnsProvider> Publisher<P> {
                 .iter()
                 .flat_map(|it| DesiredRecordsBySource::clone(it)),
         );
-        if !self.others.wanted.is_empty() {
+        add_held(&mut wanted, &self.others.held, &self.config.name);
+        if !self.others.wanted.is_empty() || !self.others.held.is_empty() {
             drop_overridden(&mut wanted, &self.config.name);
         }
         add_pointers(&mut wanted, &self.config.zones, &self.config.plan);
@@ -345,6 +346,32 @@ impl ManagedZone {
     /// deletions need a new confirmation.
     fn confirm(&mut self) {
         self.confirmed.append(&mut self.held);
+    }
+}
+
+/// Adds the records of members whose server is down, except for the names that a live source wants
+/// from `publisher` with at least the same precedence.
+fn add_held(
+    wanted: &mut DesiredRecordsBySource,
+    held: &[Arc<DesiredRecordsBySource>],
+    publisher: &str,
+) {
+    if held.is_empty() {
+        return;
+    }
+    let mut live = BTreeMap::new();
+    let records = wanted.values().flat_map(|records| records.iter());
+    for record in records.filter(|record| record.is_for(publisher)) {
+        let precedence = live.entry(record.name.clone()).or_insert(record.precedence);
+        *precedence = record.precedence.min(*precedence);
+    }
+    let applies = |record: &&DesiredRecord| {
+        live.get(&record.name)
+            .is_none_or(|precedence| record.precedence < *precedence)
+    };
+    for (source, records) in held.iter().flat_map(|sources| sources.iter()) {
+        let records = records.iter().filter(applies).cloned().collect();
+        wanted.insert(source.clone(), records);
     }
 }
 

@@ -57,7 +57,12 @@ fn row(member: &MemberStatus) -> [String; 6] {
             member.state.clone()
         },
         member.records.to_string(),
-        if member.served { "yes" } else { "no" }.to_owned(),
+        match (member.held, member.served) {
+            (true, _) => "held",
+            (false, true) => "yes",
+            (false, false) => "no",
+        }
+        .to_owned(),
         format!("{}.{}", member.epoch, member.version),
     ]
 }
@@ -78,6 +83,7 @@ mod tests {
             served: true,
             complete: true,
             behind: false,
+            held: false,
         }
     }
 
@@ -88,7 +94,7 @@ mod tests {
             concat!(
                 r#"[{"id":"a#0000000000000001","name":"a","address":"192.0.2.1:7946","#,
                 r#""state":"alive","epoch":1,"version":12,"records":3,"served":true,"#,
-                r#""complete":true,"behind":false}]"#
+                r#""complete":true,"behind":false,"held":false}]"#
             )
         );
     }

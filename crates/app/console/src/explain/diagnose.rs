@@ -4,6 +4,8 @@ mod special;
 mod split;
 mod zone;
 
+use portolan_cluster::HOLD_LIMIT;
+
 use super::facts::{
     ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence, QueryFacts,
     UnservedNameReason, UnservedNameSource,
@@ -165,12 +167,18 @@ impl QueryFacts {
             let remedy = format!("Remove the {what} if the {} should answer.", kind(owner));
             return QueryDiagnosis::new("covered", title, text).with_remedy(remedy);
         }
-        match &self.wildcard {
+        let found = match &self.wildcard {
             Some(wildcard) => {
                 let by = format!(", through the wildcard {wildcard}");
                 QueryDiagnosis::new("wildcard", title, self.attribution(&by))
             }
             None => QueryDiagnosis::new("known", title, self.attribution("")),
+        };
+        match &self.held_host {
+            Some(host) => QueryDiagnosis::new("held", found.title, found.text).with_remedy(
+                format!("Check that Portolan is running on {host}, and that it reaches Docker."),
+            ),
+            None => found,
         }
     }
 
@@ -589,7 +597,7 @@ impl QueryFacts {
     }
 
     /// Returns sentences that name the sources of the answer, with `how` appended to the first.
-    /// They also mention addresses that a source has lost but that are still served for a while.
+    /// They also mention addresses that are only served for a while longer.
     fn attribution(&self, how: &str) -> String {
         let is_live = |owner: &&RecordProvenance| self.held.iter().all(|(held, _)| held != *owner);
         let owners: Vec<String> = self
@@ -610,6 +618,13 @@ impl QueryFacts {
                 "{} has lost its addresses, and address_hold keeps the last ones for another {}.",
                 capitalize(&owner.phrase()),
                 age(*left)
+            )
+        }));
+        sentences.extend(self.held_host.iter().map(|host| {
+            let minutes = HOLD_LIMIT.as_secs() / 60;
+            format!(
+                "Portolan on {host} went down, and its last names are held for at most {minutes} \
+                 minutes."
             )
         }));
         sentences.join(" ")

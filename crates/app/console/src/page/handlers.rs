@@ -217,6 +217,10 @@ impl Console {
         for member in self.0.clusters.members() {
             let summary = match &*member.state {
                 "self" => continue,
+                _ if member.held => {
+                    let names = elsewhere.get(&*member.id).copied().unwrap_or(0);
+                    format!("down, {} held", count(names, "name"))
+                }
                 "failed" | "silent" => match self.withdrawn(&member.id) {
                     Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
                     None => "unreachable".to_owned(),

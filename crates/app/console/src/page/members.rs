@@ -120,6 +120,7 @@ fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'stat
     };
     match &*member.state {
         "self" => None,
+        _ if member.held => Some("down, names held"),
         "failed" | "silent" => Some("unreachable"),
         "leaving" => Some("leaving"),
         _ if member.behind || has("member_out_of_sync") => Some("names differ"),

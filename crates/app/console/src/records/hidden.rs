@@ -172,6 +172,7 @@ fn in_layer(row: &RecordServingStatus) -> Option<&'static str> {
     row.hidden.map(|reason| match reason {
         HiddenRecordReason::CnameBesideOtherData => "beside_other_data",
         HiddenRecordReason::SeveralCnames => "several_aliases",
+        HiddenRecordReason::Held => "held",
         HiddenRecordReason::Down => "check_fails",
         HiddenRecordReason::NoAddress => "no_address",
         HiddenRecordReason::RrsetFull => "too_many",

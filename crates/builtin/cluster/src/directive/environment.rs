@@ -44,16 +44,12 @@ pub(super) fn apply(
         &mut into.rules.allowed_zones,
         setting::zones,
     );
-    set.apply(
-        "CLUSTER_DEAD_HOLD",
-        &mut into.rules.dead_hold,
-        values::dead_hold,
-    );
-    set.apply(
-        "CLUSTER_LEAVE_HOLD",
-        &mut into.rules.leave_hold,
-        values::leave_hold,
-    );
+    set.apply("CLUSTER_DEAD_HOLD", &mut into.rules.dead_hold, |value| {
+        values::dead_hold(value).map(Some)
+    });
+    set.apply("CLUSTER_LEAVE_HOLD", &mut into.rules.leave_hold, |value| {
+        values::leave_hold(value).map(Some)
+    });
 }
 
 /// Applies the deprecated cluster environment variable of version 1 of Joyride, the DNS server that

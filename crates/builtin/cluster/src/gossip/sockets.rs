@@ -9,7 +9,7 @@ use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use memberlist_core::transport::{Packet, PacketProducer, StreamProducer};
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -96,6 +96,20 @@ impl GossipSockets {
     /// Returns the UDP socket, unless it has been closed.
     pub(super) fn datagrams(&self) -> Option<Arc<UdpSocket>> {
         self.datagrams.load_full()
+    }
+
+    /// Opens a TCP connection from the address that we listen on.
+    pub(super) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        let socket = if address.is_ipv4() {
+            TcpSocket::new_v4()
+        } else {
+            TcpSocket::new_v6()
+        }?;
+        let ip = self.bound.ip();
+        if !ip.is_unspecified() && ip.is_ipv4() == address.is_ipv4() {
+            socket.bind(SocketAddr::new(ip, 0))?;
+        }
+        socket.connect(address).await
     }
 
     /// Stops receiving and frees the port.

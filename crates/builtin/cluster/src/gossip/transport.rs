@@ -16,7 +16,6 @@ use memberlist_core::transport::{
 };
 use memberlist_proto::Payload;
 use parking_lot::Mutex;
-use tokio::net::TcpSocket;
 use tokio::time::{Instant, timeout_at};
 
 use super::gate::GossipAdmissionGate;
@@ -155,17 +154,7 @@ impl MemberlistTransport for GossipTransport {
             return Ok(connection);
         }
         self.blocked_address(address)?;
-        let socket = if address.is_ipv4() {
-            TcpSocket::new_v4()
-        } else {
-            TcpSocket::new_v6()
-        }?;
-        let ip = self.sockets.bound.ip();
-        if !ip.is_unspecified() && ip.is_ipv4() == address.is_ipv4() {
-            // Connect from the address that we listen on.
-            socket.bind(SocketAddr::new(ip, 0))?;
-        }
-        let stream = timeout_at(deadline, socket.connect(*address))
+        let stream = timeout_at(deadline, self.sockets.connect(*address))
             .await
             .map_err(|_| {
                 io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out")

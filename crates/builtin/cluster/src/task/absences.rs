@@ -35,11 +35,11 @@ impl MemberAbsences {
         self.0.iter().filter(|(_, member)| member.since.is_some())
     }
 
-    /// Records that a member which seemed to have failed has left.
-    pub(super) fn on_leave(&mut self, id: &MemberId) {
-        if let Some(member) = self.0.get_mut(id) {
-            member.has_failed = false;
-        }
+    /// Records that a member which seemed to have failed has left. Returns its address.
+    pub(super) fn on_leave(&mut self, id: &MemberId) -> Option<SocketAddr> {
+        let member = self.0.get_mut(id)?;
+        member.has_failed = false;
+        Some(member.address)
     }
 
     /// Follows the current states of all members.

@@ -16,7 +16,7 @@ use crate::advertise;
 use crate::config::SeedAddress;
 use crate::gossip::{JoinError, PeerMismatch};
 use crate::problems::{
-    MemberIsolationCause, PLUGIN, {self},
+    AbsentMemberNames, MemberIsolationCause, PLUGIN, {self},
 };
 use crate::seeds::SeedLookup;
 
@@ -25,6 +25,8 @@ use crate::seeds::SeedLookup;
 pub(super) struct ClusterHealth {
     pub(super) reporter: ProblemReporter,
     pub(super) absences: MemberAbsences,
+    /// The last member that has left, unless one has joined since.
+    last_to_leave: Option<(MemberId, SocketAddr)>,
     /// Members whose record sets exceed the limit, with the number of their records.
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
@@ -59,6 +61,7 @@ impl ClusterTask {
             match notice {
                 ReplicationNotice::Joined(id, address) => {
                     self.gossip.forget_mismatch(address.ip());
+                    health.last_to_leave = None;
                     // A member that returns does not send its records again.
                     health.invalid.entry(id.clone()).or_default();
                 }
@@ -68,7 +71,10 @@ impl ClusterTask {
                     limit,
                     source,
                 } => health.report_unshared(*unshared, *shared, *limit, source.as_deref()),
-                ReplicationNotice::Left(id) => health.absences.on_leave(id),
+                ReplicationNotice::Left(id) => {
+                    let address = health.absences.on_leave(id);
+                    health.last_to_leave = address.map(|address| (id.clone(), address));
+                }
                 ReplicationNotice::Refused {
                     member,
                     records,
@@ -91,11 +97,13 @@ impl ClusterTask {
         }
         let seeds = self.seeds.lookups();
         let is_alone = self.start.is_over
-            && views.len() == 1
+            && views
+                .iter()
+                .all(|view| view.state == "self" || view.is_held)
             && self.health.absences.failed().next().is_none();
         let mismatches = self.mismatches(&seeds, is_alone);
         let reporter = &self.health.reporter;
-        let alone = is_alone.then(|| self.isolation(&seeds, &mismatches));
+        let alone = is_alone.then(|| self.isolation(views, &seeds, &mismatches));
         let alone = alone.map(|cause| problems::alone(&self.config.name, &cause));
         // One member has to start first, so this is logged as a warning.
         reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
@@ -178,12 +186,21 @@ impl ClusterTask {
     }
 
     fn isolation<'s>(
-        &self,
+        &'s self,
+        views: &[MemberReplicationStatus],
         seeds: &'s [SeedLookup],
         mismatches: &PeerConfigMismatches,
     ) -> MemberIsolationCause<'s> {
         if let Some((ip, mismatch)) = mismatches.first_key_value() {
             MemberIsolationCause::Refused(*ip, *mismatch)
+        } else if let Some((id, address)) = &self.health.last_to_leave {
+            MemberIsolationCause::MemberLeft {
+                member: id.name(),
+                port: address.port(),
+                is_held: views
+                    .iter()
+                    .any(|view| view.is_held && view.id.name() == id.name()),
+            }
         } else if let Some((address, error)) = seeds.iter().find_map(|it| self.join_error(it)) {
             MemberIsolationCause::SeedUnreachable(address, error.to_string())
         } else if let Some(lookup) = seeds.iter().find(|it| it.failure.is_some()) {
@@ -301,9 +318,13 @@ impl ClusterHealth {
         self.reporter
             .retain(problems::MEMBER_FAILED, |name| latest.contains_key(name));
         for (member, (id, KnownMember { address, .. })) in latest {
-            let is_served = views.iter().any(|view| view.id == *id && view.served);
+            let names = match views.iter().find(|view| view.id == *id) {
+                Some(view) if view.is_held => AbsentMemberNames::Held,
+                Some(view) if view.served => AbsentMemberNames::Served,
+                _ => AbsentMemberNames::Withdrawn,
+            };
             let mismatch = mismatches.get(&address.ip()).copied();
-            let problem = problems::member_failed(member, *address, is_served, mismatch);
+            let problem = problems::member_failed(member, *address, names, mismatch);
             self.reporter.raise_with(problem, |problem| {
                 tracing::warn!(
                     plugin = PLUGIN,
@@ -432,6 +453,7 @@ mod tests {
             version: 1,
             records: 0,
             served: false,
+            is_held: false,
             is_ignored: false,
             complete: true,
             in_sync: true,

@@ -1,10 +1,11 @@
 //! Sends records to the table's layers and to other members.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_replication::{
-    LocalRecordChange, OutgoingMessage, RemoteRecordChange, ReplicationActions, ReplicationNotice,
-    is_derived,
+    LocalRecordChange, MemberId, OutgoingMessage, RemoteRecordChange, ReplicationActions,
+    ReplicationNotice, is_derived,
 };
 use portolan_table::{
     RecordChangeBatch, RecordFeedSubscription, RecordSource, RemoteSourceDescription,
@@ -87,6 +88,7 @@ impl ClusterTask {
             changes,
             sends,
             gossip,
+            probes,
             notices,
             versions,
         } = actions;
@@ -106,6 +108,9 @@ impl ClusterTask {
         }
         for octets in gossip {
             self.gossip.broadcast(octets);
+        }
+        for (id, address) in probes {
+            self.probe(id, address);
         }
         for notice in &notices {
             if let ReplicationNotice::Left(id) = notice {
@@ -133,6 +138,17 @@ impl ClusterTask {
                 return;
             }
         }
+    }
+
+    /// Probes the host of a member in the background.
+    fn probe(&self, id: MemberId, address: SocketAddr) {
+        let Ok(result) = self.probe_results.clone().try_reserve_owned() else {
+            return;
+        };
+        let gossip = Arc::clone(&self.gossip);
+        self.tasks.spawn(async move {
+            result.send((id, gossip.probe_host(address).await));
+        });
     }
 
     /// Sends a message to one member.

@@ -185,11 +185,16 @@ impl ReplicationState {
             .find(|(id, _)| received.get(id).is_none_or(|it| !it.is_complete));
         let incomplete = incomplete
             .map(|(id, _)| format!("the member {} has not sent all its names", id.name()));
-        let served = self.members.iter().filter(|(_, it)| it.should_serve(now));
-        PeerPublishState {
-            wanted: served
+        let served = |is_held: bool| {
+            self.members
+                .iter()
+                .filter(|(_, it)| it.should_serve(now) && it.should_hold(now) == is_held)
                 .filter_map(|(id, _)| Some(Arc::clone(&received.get(id)?.wanted)))
-                .collect(),
+                .collect()
+        };
+        PeerPublishState {
+            wanted: served(false),
+            held: served(true),
             leaders: own
                 .offers
                 .keys()
@@ -345,7 +350,8 @@ impl ReplicationState {
         }
     }
 
-    /// Tracks missing members until they send a `Bye` or return, as the same process or a new one.
+    /// Tracks missing members until they return, as the same process or a new one, or until they
+    /// have sent a `Bye` and their records are not held.
     fn note_missing(&mut self, now: Instant) {
         let missing = &mut self.desired_sets.missing;
         for (id, member) in &self.members {
@@ -369,7 +375,9 @@ impl ReplicationState {
             // Keep the entry of a member that stays silent, so that its grace period does not
             // restart every hour.
             let is_past = now >= *since + MISSING_GRACE && !self.members.contains_key(id);
-            !is_back && !is_past && !self.tombstones.contains(id)
+            // A publisher that starts during a hold does not know what the member wanted.
+            let is_held = self.members.get(id).is_some_and(|it| it.hold.is_some());
+            !is_back && !is_past && (is_held || !self.tombstones.contains(id))
         });
     }
 }

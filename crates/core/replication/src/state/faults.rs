@@ -3,9 +3,9 @@
 use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
-use super::ReplicationState;
 use super::member::RemoteMember;
 use super::serve::RecordRejectionCounts;
+use super::{ActiveRecord, ReplicationState};
 use crate::member::MemberId;
 use crate::validate;
 
@@ -61,6 +61,28 @@ impl ReplicationState {
             SensitiveNameKind::classify(&row.owner).is_some() && validate::check(row, &[]).is_ok()
         });
         Some(row?.owner.clone())
+    }
+
+    /// Returns the active records of this member and of all online members.
+    pub fn active_records(&self) -> impl Iterator<Item = ActiveRecord<'_>> + Clone {
+        let others = self.members.iter();
+        let others = others.filter(|(_, member)| member.is_online() && member.served);
+        let others = others.map(|(id, member)| (id, member.set.sources()));
+        let sets = others.chain([(&self.me, self.own.sources())]);
+        let records = sets.flat_map(|(member, sources)| {
+            sources.iter().flat_map(move |(key, source)| {
+                source.rows.iter().map(move |row| ActiveRecord {
+                    member,
+                    key: *key,
+                    origin: &source.origin,
+                    row,
+                })
+            })
+        });
+        records.filter(|record| {
+            let is_accepted = || validate::check(record.row, &self.rules.allowed_zones).is_ok();
+            !record.row.is_standby() && (*record.member == self.me || is_accepted())
+        })
     }
 
     fn online(&self, id: &MemberId) -> Option<&RemoteMember> {

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use super::hold::RecordHold;
 use super::set::RemoteRecordSet;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
@@ -45,6 +46,10 @@ pub(super) struct RemoteMember {
     pub(super) set: RemoteRecordSet,
     /// Whether the member's records are in the table.
     pub(super) served: bool,
+    /// Whether the member's records are in the table as held records.
+    pub(super) is_held: bool,
+    /// The hold that follows the time in `presence`, if the member's host may still be up.
+    pub(super) hold: Option<RecordHold>,
     /// The request for the member's record set that is scheduled because a newer version exists, if
     /// any.
     pub(super) pending_pull: Option<PendingRecordPull>,
@@ -124,6 +129,8 @@ impl RemoteMember {
             behind_since: None,
             set: RemoteRecordSet::default(),
             served: false,
+            is_held: false,
+            hold: None,
             pending_pull: None,
             refused_until: None,
             formers: Vec::new(),
@@ -156,32 +163,46 @@ impl RemoteMember {
             MemberPresence::Online(_) => {
                 !self.is_silent(now) && !self.is_behind_for(OUTDATED_LEASE, now)
             }
-            MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until) => now < until,
+            MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until) => {
+                now < until || self.should_hold(now)
+            }
+        }
+    }
+
+    /// Returns whether the member's records should be served as held records.
+    pub(super) fn should_hold(&self, now: Instant) -> bool {
+        match (self.presence, &self.hold) {
+            (MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until), Some(hold)) => {
+                (until..hold.until).contains(&now)
+            }
+            _ => false,
         }
     }
 
     /// Returns whether the member's state can be dropped.
     pub(super) fn is_forgettable(&self, now: Instant) -> bool {
         match self.presence {
+            _ if self.hold.is_some() => false,
             MemberPresence::Online(_) => false,
             MemberPresence::Failed { since, until } => now >= until.max(since + FAILED_RETENTION),
             MemberPresence::Leaving(until) => now >= until,
         }
     }
 
-    /// Returns the member's next deadline: the time at which its records stop being served after it
-    /// left or failed, or the next request for its record set.
+    /// Returns the member's next deadline: the time at which its records are held or withdrawn
+    /// after it left or failed, the next probe of its host, or the next request for its record set.
     pub(super) fn due(&self) -> Option<Instant> {
         let change = match self.presence {
             MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until)
-                if self.served =>
+                if self.served && !self.is_held =>
             {
                 Some(until)
             }
             _ => None,
         };
         let pull = self.pending_pull.as_ref().map(|want| want.at);
-        change.into_iter().chain(pull).min()
+        let hold = self.hold.as_ref().map(RecordHold::due);
+        change.into_iter().chain(pull).chain(hold).min()
     }
 
     /// Records a heartbeat if it is higher than the last one.

@@ -34,6 +34,19 @@ pub struct RemoteRecordChange {
     pub rows: Vec<RecordRow>,
 }
 
+/// A record that is served and is neither on standby nor held, with its source.
+#[derive(Clone, Copy, Debug)]
+pub struct ActiveRecord<'a> {
+    /// The member that owns the source, which may be this one.
+    pub member: &'a MemberId,
+    /// The source's key at that member.
+    pub key: u64,
+    /// A human-readable description of the source.
+    pub origin: &'a str,
+    /// The record.
+    pub row: &'a RecordRow,
+}
+
 /// The work that the caller must carry out after the replication state machine has handled an
 /// input.
 #[derive(Debug, Default)]
@@ -45,6 +58,9 @@ pub struct ReplicationActions {
     /// Messages to gossip to all members, each at most [`MAX_GOSSIP`](super::MAX_GOSSIP) octets
     /// long.
     pub gossip: Vec<Bytes>,
+    /// Members whose cluster port must be probed, each with its address. The result goes to
+    /// [`ReplicationState::host_probed`](super::ReplicationState::host_probed).
+    pub probes: Vec<(MemberId, SocketAddr)>,
     /// Notices to log and count.
     pub notices: Vec<ReplicationNotice>,
     /// Zone versions that other members have announced, each with the member's name.
@@ -73,6 +89,13 @@ pub enum ReplicationNotice {
     Left(MemberId),
     /// A member was declared dead.
     Failed(MemberId),
+    /// The server of a member is down on a host that is up, so its records are held.
+    Held {
+        /// The member that owns the records.
+        member: MemberId,
+        /// The number of records held.
+        records: usize,
+    },
     /// The records of a member are no longer served.
     Withdrawn {
         /// The member that owns the records.
@@ -162,6 +185,8 @@ pub struct MemberReplicationStatus {
     pub records: usize,
     /// Whether the member's records are served.
     pub served: bool,
+    /// Whether the member's server is down, and its last records are held.
+    pub is_held: bool,
     /// Whether the member has records and all of them are rejected.
     pub is_ignored: bool,
     /// Whether the member has finished the initial sync of its own record sources.

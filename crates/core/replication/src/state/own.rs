@@ -89,6 +89,11 @@ impl LocalRecordSet {
         self.records
     }
 
+    /// Returns the sources that are replicated to other members.
+    pub(super) fn sources(&self) -> &BTreeMap<u64, SourceRecords> {
+        &self.shared
+    }
+
     /// Returns the number of records that do not fit within the limits.
     pub(super) fn waiting(&self) -> usize {
         self.waiting.values().map(|source| source.rows.len()).sum()

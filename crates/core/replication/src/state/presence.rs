@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use super::hold::RecordHold;
 use super::member::{MAX_FORMERS, MemberPresence, RemoteMember};
 use super::{
     MAX_MEMBERS, RecordWithdrawalReason, ReplicationActions, ReplicationNotice, ReplicationState,
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-use crate::wire::{ClusterMessage, LeaveNotice, RestartNotice};
+use crate::wire::{ClusterMessage, DEFAULT_HOLD_MS, LeaveNotice, RestartNotice};
 
 /// A member that is missing from the gossip layer's member list for this long is treated as failed.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,6 +43,7 @@ impl ReplicationState {
         let mut actions = self.begin(now);
         self.on_joined(id, address, features, now, &mut actions);
         self.replace_formers(now, &mut actions);
+        self.hand_over(now, &mut actions);
         actions
     }
 
@@ -115,6 +117,9 @@ impl ReplicationState {
                 return;
             }
             member.presence = MemberPresence::Online(now);
+            // The features are unknown if another member has handed over the records.
+            member.features = features;
+            member.hold = None;
             member.missing_since = None;
             member.last_seen = now;
             actions
@@ -125,7 +130,7 @@ impl ReplicationState {
                 // The pull is answered only if there is a newer version.
                 self.send_pull(&id, id.clone(), address, actions);
             }
-        } else if self.make_room() {
+        } else if self.make_room(actions) {
             let mut member = RemoteMember::new(address, features, now);
             serve::reconcile(&id, &mut member, &self.rules, now, actions);
             self.members.insert(id.clone(), member);
@@ -152,18 +157,26 @@ impl ReplicationState {
         };
         let hold = if member.served {
             let grace = (member.last_seen + FALSE_FAILURE_WINDOW).saturating_duration_since(now);
-            self.rules.dead_hold.max(grace.min(REFUTATION_TIME))
+            let configured = self.rules.dead_hold.unwrap_or_default();
+            configured.max(grace.min(REFUTATION_TIME))
         } else {
             Duration::ZERO
         };
         let until = now.checked_add(hold).unwrap_or(now);
         member.presence = MemberPresence::Failed { since: now, until };
+        if self.rules.dead_hold.is_none() && member.has_records_to_hold() {
+            member.hold = Some(RecordHold::new(now));
+        }
+        if member.set.is_known() {
+            self.departed.insert(id, now);
+        }
         member.missing_since = None;
         member.behind_since = None;
         member.pending_pull = None;
         member.set.drop_held();
         actions.notices.push(ReplicationNotice::Failed(id.clone()));
-        serve::reconcile(id, member, &self.rules, now, actions);
+        self.end_replaced_holds(actions);
+        self.settle_all(now, actions);
     }
 
     /// Handles a member's announcement that it is leaving.
@@ -184,18 +197,30 @@ impl ReplicationState {
             return;
         };
         actions.notices.push(ReplicationNotice::Left(id.clone()));
+        if member.set.is_known() {
+            self.departed.insert(id, now);
+        }
         if !member.served {
             self.members.remove(id);
             return;
         }
+        let asks_for_hold = bye.hold_ms == DEFAULT_HOLD_MS;
+        if asks_for_hold && member.has_records_to_hold() {
+            let hold = member.hold.get_or_insert_with(|| RecordHold::new(now));
+            hold.note_ended();
+        }
+        let is_hold_cancelled = member.hold.take_if(|_| !asks_for_hold).is_some();
         let until = now + Duration::from_millis(bye.hold_ms).min(MAX_HOLD);
         let until = match member.presence {
+            // The failure was reported first, and the records were to stay for longer than this.
+            _ if is_hold_cancelled => until,
             MemberPresence::Failed { until: before, .. } => until.min(before),
             MemberPresence::Online(_) | MemberPresence::Leaving(_) => until,
         };
         member.presence = MemberPresence::Leaving(until);
         member.pending_pull = None;
         member.set.drop_held();
+        self.end_replaced_holds(actions);
         self.settle_all(now, actions);
     }
 
@@ -313,6 +338,7 @@ impl ReplicationState {
                 actions,
             );
             self.tombstones.insert(former, now);
+            self.departed.insert(former, now);
         }
     }
 
@@ -327,15 +353,23 @@ impl ReplicationState {
         }
     }
 
-    /// Evicts an offline member if the limit is reached. Returns `false` if there is still no room.
-    fn make_room(&mut self) -> bool {
+    /// Evicts an offline member if the limit is reached, one with held records only as a last
+    /// resort. Returns `false` if there is still no room.
+    fn make_room(&mut self, actions: &mut ReplicationActions) -> bool {
         if self.members.len() < MAX_MEMBERS {
             return true;
         }
         let is_past =
             |(_, member): &(&MemberId, &RemoteMember)| !member.is_online() && !member.served;
         let past = self.members.iter().find(is_past).map(|(id, _)| id.clone());
-        past.is_some_and(|id| self.members.remove(&id).is_some())
+        let held = self.members.iter().find(|(_, member)| member.is_held);
+        let evicted = past.or_else(|| held.map(|(id, _)| id.clone()));
+        let Some((id, mut member)) = evicted.and_then(|id| self.members.remove_entry(&id)) else {
+            return false;
+        };
+        let why = serve::withdrawal_reason(&member, self.called);
+        serve::withdraw(&id, &mut member, why, actions);
+        true
     }
 }
 

@@ -31,6 +31,7 @@ impl ReplicationState {
             }
             Ok(ClusterMessage::Poll(poll)) => self.on_poll(&poll, now, &mut actions),
             Ok(ClusterMessage::Votes(votes)) => self.on_votes(votes, now),
+            Ok(ClusterMessage::HeldSet(held)) => self.on_held_set(held, now, &mut actions),
             Ok(ClusterMessage::Zones(zones)) => self.on_zones(zones, &mut actions),
             Ok(ClusterMessage::DesiredSetRequest(request)) => {
                 self.on_desired_set_request(&request, now, &mut actions);
@@ -108,7 +109,7 @@ impl ReplicationState {
     }
 
     /// Applies a snapshot of a member's whole record set.
-    fn on_snapshot(
+    pub(super) fn on_snapshot(
         &mut self,
         snapshot: RecordSetSnapshot,
         now: Instant,
@@ -267,5 +268,6 @@ impl ReplicationState {
             });
         }
         self.replace_by(id, now, actions);
+        self.end_replaced_holds(actions);
     }
 }

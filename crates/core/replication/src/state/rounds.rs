@@ -63,6 +63,7 @@ impl ReplicationState {
     pub(super) fn beat_now(&mut self, now: Instant, actions: &mut ReplicationActions) {
         self.beat_at = (self.beat_at + HEARTBEAT_INTERVAL).max(now + HEARTBEAT_INTERVAL / 2);
         self.tombstones.expire(now);
+        self.departed.expire(now);
         self.awaited
             .retain(|_, since| now < *since + AWAIT_JOIN_TIMEOUT);
         self.members.retain(|_, member| !member.is_forgettable(now));

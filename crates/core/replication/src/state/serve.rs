@@ -7,6 +7,7 @@ use std::time::Instant;
 use portolan_proto::Name;
 use portolan_table::RecordRow;
 
+use super::hold::HELD_TTL;
 use super::member::{MemberPresence, RemoteMember};
 use super::{RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice};
 use crate::member::MemberId;
@@ -37,6 +38,14 @@ pub(super) fn retain_valid(
 pub(super) fn valid_rows(source: &SourceRecords, zones: &[Name]) -> Vec<RecordRow> {
     let fits = |row: &&RecordRow| validate::check(row, zones).is_ok();
     source.rows.iter().filter(fits).cloned().collect()
+}
+
+/// Returns a member's rows in the form in which they are in the table.
+pub(super) fn as_served(member: &RemoteMember, rows: Vec<RecordRow>) -> Vec<RecordRow> {
+    match member.is_held {
+        true => rows.into_iter().map(|row| row.held(HELD_TTL)).collect(),
+        false => rows,
+    }
 }
 
 /// Returns whether a member has records and all of them are invalid.
@@ -83,7 +92,7 @@ pub(super) fn emit_changed(
     report_refused(id, refused, actions);
 }
 
-/// Starts or stops serving a member's records if a change in its membership state requires that.
+/// Serves, holds or withdraws a member's records if a change in its membership state requires that.
 pub(super) fn reconcile(
     id: &MemberId,
     member: &mut RemoteMember,
@@ -91,26 +100,31 @@ pub(super) fn reconcile(
     now: Instant,
     actions: &mut ReplicationActions,
 ) {
-    let should_serve = member.should_serve(now);
-    if member.served == should_serve {
+    let (should_serve, should_hold) = (member.should_serve(now), member.should_hold(now));
+    if (member.served, member.is_held) == (should_serve, should_hold) {
         return;
     }
     if should_serve {
-        member.served = true;
+        (member.served, member.is_held) = (true, should_hold);
         for (key, source) in member.set.sources() {
-            let rows = valid_rows(source, &rules.allowed_zones);
+            let rows = as_served(member, valid_rows(source, &rules.allowed_zones));
             if !rows.is_empty() {
                 emit(id, *key, Arc::clone(&source.origin), rows, actions);
             }
         }
     } else {
-        let why = match member.presence {
-            MemberPresence::Online(_) if member.is_silent(now) => RecordWithdrawalReason::Silent,
-            MemberPresence::Online(_) => RecordWithdrawalReason::Outdated,
-            MemberPresence::Failed { .. } => RecordWithdrawalReason::Failed,
-            MemberPresence::Leaving(_) => RecordWithdrawalReason::Left,
-        };
+        let why = withdrawal_reason(member, now);
         withdraw(id, member, why, actions);
+    }
+}
+
+/// Returns the reason for a withdrawal that follows from a member's state.
+pub(super) fn withdrawal_reason(member: &RemoteMember, now: Instant) -> RecordWithdrawalReason {
+    match member.presence {
+        MemberPresence::Online(_) if member.is_silent(now) => RecordWithdrawalReason::Silent,
+        MemberPresence::Online(_) => RecordWithdrawalReason::Outdated,
+        MemberPresence::Failed { .. } => RecordWithdrawalReason::Failed,
+        MemberPresence::Leaving(_) => RecordWithdrawalReason::Left,
     }
 }
 
@@ -121,6 +135,7 @@ pub(super) fn withdraw(
     why: RecordWithdrawalReason,
     actions: &mut ReplicationActions,
 ) {
+    (member.hold, member.is_held) = (None, false);
     if !std::mem::take(&mut member.served) {
         return;
     }
@@ -147,6 +162,7 @@ pub(super) fn revalidate(
         let had = valid_rows(source, &before.allowed_zones);
         let rows = retain_valid(source.rows.clone(), &after.allowed_zones, &mut refused);
         if member.served && had != rows {
+            let rows = as_served(member, rows);
             emit(id, *key, Arc::clone(&source.origin), rows, actions);
         }
     }

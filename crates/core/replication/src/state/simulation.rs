@@ -20,6 +20,7 @@ use self::world::{ClusterSimulation, InjectedBug};
 
 mod check;
 mod history;
+mod holds;
 mod membership;
 mod network;
 mod process;
@@ -141,6 +142,8 @@ fn invariants_detect_injected_bugs() {
         InjectedBug::MergedRosters,
         InjectedBug::NoLeave,
         InjectedBug::EarlyWithdrawal,
+        InjectedBug::NoHold,
+        InjectedBug::BlindHold,
     ] {
         assert!(is_detected(bug), "{bug:?}");
     }

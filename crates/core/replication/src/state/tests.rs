@@ -11,6 +11,8 @@ use crate::wire::{
 
 mod desired_sets;
 mod fuzz;
+mod handover;
+mod hold;
 mod large;
 mod membership;
 mod mixed_versions;
@@ -24,12 +26,22 @@ struct ReplicationFixture {
     now: Instant,
     /// The remote records that are served.
     table: BTreeMap<(MemberId, u64), Vec<RecordRow>>,
+    /// The response of every host that is probed.
+    hosts: HostResponse,
 }
 
 impl ReplicationFixture {
     /// Creates the member `me`, alone and with default rules.
     fn new() -> Self {
         Self::with(ReplicationRules::default())
+    }
+
+    /// Creates the member `me` with `cluster_dead_hold 0s`, so that it holds no failed member.
+    fn without_dead_hold() -> Self {
+        Self::with(ReplicationRules {
+            dead_hold: Some(Duration::ZERO),
+            ..ReplicationRules::default()
+        })
     }
 
     /// Creates the member `me` with the given rules.
@@ -40,6 +52,7 @@ impl ReplicationFixture {
             replication: ReplicationState::new(id("me", 1), rules, 1, now),
             now,
             table: BTreeMap::new(),
+            hosts: HostResponse::Silent,
         };
         fixture.joined(&id("me", 1), 1);
         fixture
@@ -89,13 +102,21 @@ impl ReplicationFixture {
         self.act(|replication, now| replication.apply_local(changes, now))
     }
 
-    /// Advances the clock by `millis`, running every tick that becomes due.
+    /// Advances the clock by `millis`, running every tick that becomes due and answering its probes.
     fn advance(&mut self, millis: u64) -> ReplicationActions {
         let end = self.now + Duration::from_millis(millis);
         let mut all = ReplicationActions::default();
         while let Some(due) = self.replication.due().filter(|due| *due <= end) {
             self.now = self.now.max(due);
             let actions = self.act(ReplicationState::tick);
+            let response = self.hosts;
+            for (id, _) in &actions.probes {
+                let probed =
+                    self.act(|replication, now| replication.host_probed(id, response, now));
+                all.changes.extend(probed.changes);
+                all.notices.extend(probed.notices);
+            }
+            all.probes.extend(actions.probes);
             all.changes.extend(actions.changes);
             all.sends.extend(actions.sends);
             all.gossip.extend(actions.gossip);
@@ -111,6 +132,17 @@ impl ReplicationFixture {
         self.joined(&a, 2);
         self.receive(&snapshot(&a, 1, 1, &[7]));
         a
+    }
+
+    /// Returns the held sources as `member/key`.
+    fn held(&self) -> Vec<String> {
+        let is_held = |row: &RecordRow| *row == row.clone().unmarked().held(5);
+        let held = self
+            .table
+            .iter()
+            .filter(|(_, rows)| rows.iter().all(is_held));
+        held.map(|((member, key), _)| format!("{}/{key}", member.name()))
+            .collect()
     }
 
     /// Returns the served sources as `member/key`.
@@ -181,6 +213,19 @@ fn snapshot(owner: &MemberId, epoch: u64, version: u64, keys: &[u64]) -> Cluster
         stamp: RecordSetVersion { epoch, version },
         complete: true,
         entries: keys.iter().map(|key| (*key, source(*key))).collect(),
+    })
+}
+
+/// Returns the snapshot of a process that has not listed its containers.
+fn incomplete_snapshot(owner: &MemberId) -> ClusterMessage {
+    ClusterMessage::Snapshot(RecordSetSnapshot {
+        owner: owner.clone(),
+        stamp: RecordSetVersion {
+            epoch: 1,
+            version: 0,
+        },
+        complete: false,
+        entries: Vec::new(),
     })
 }
 

@@ -1,6 +1,6 @@
 //! Decoding of cluster messages.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,8 +14,8 @@ use portolan_target::{HealthBallot, MAX_VOTES};
 use super::write::rtype;
 use super::{
     AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, Digest,
-    HealthBallotMessage, HealthBallotPoll, LeaveNotice, MAX_ENTRIES, MAX_EPOCH, MAX_ORIGIN,
-    MAX_ROWS, MAX_VERSION, PROTOCOL, RecordSetChange, RecordSetDelta, RecordSetRequest,
+    HealthBallotMessage, HealthBallotPoll, HeldRecordSet, LeaveNotice, MAX_ENTRIES, MAX_EPOCH,
+    MAX_ORIGIN, MAX_ROWS, MAX_VERSION, PROTOCOL, RecordSetChange, RecordSetDelta, RecordSetRequest,
     RecordSetSnapshot, RecordSetVersion, RestartNotice, SourceRecords, WireError, ZoneAnnouncement,
     kind, op,
 };
@@ -77,6 +77,7 @@ impl ClusterMessage {
             kind::DESIRED_SET_WITH_PROPERTIES => Self::DesiredSet(reader.desired_set(true)?),
             kind::POLL => Self::Poll(reader.poll()?),
             kind::VOTES => Self::Votes(reader.votes()?),
+            kind::HELD_SET => Self::HeldSet(reader.held_set()?),
             _ => return Err(WireError::Kind),
         };
         if reader.rest.is_empty() {
@@ -147,7 +148,7 @@ impl<'a> WireReader<'a> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if self.octet()? <= kind::DESIRED_SET_WITH_PROPERTIES {
+        if let ..=kind::DESIRED_SET_WITH_PROPERTIES | kind::HELD_SET = self.octet()? {
             return Err(WireError::Kind);
         }
         let length = self.count(1, usize::MAX)?;
@@ -465,6 +466,20 @@ impl<'a> WireReader<'a> {
             });
         }
         Ok(ZoneAnnouncement { from, versions })
+    }
+
+    fn held_set(&mut self) -> Result<HeldRecordSet, WireError> {
+        self.length()?;
+        let ip = match self.flag()? {
+            false => IpAddr::from(self.array::<4>()?),
+            true => IpAddr::from(self.array::<16>()?),
+        };
+        Ok(HeldRecordSet {
+            address: SocketAddr::new(ip, u16::from_be_bytes(self.array()?)),
+            has_left: self.flag()?,
+            remaining_ms: self.number()?,
+            set: self.snapshot()?,
+        })
     }
 
     fn snapshot(&mut self) -> Result<RecordSetSnapshot, WireError> {

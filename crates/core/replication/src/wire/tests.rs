@@ -1,4 +1,4 @@
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portolan_proto::Rdata;
 use proptest::collection::vec;
@@ -195,15 +195,14 @@ pub(crate) fn messages() -> impl Strategy<Value = ClusterMessage> {
     let pull = pull.prop_map(|(from, owner, have)| {
         ClusterMessage::Pull(RecordSetRequest { from, owner, have })
     });
-    let sources = prop::collection::btree_map(any::<u64>(), source_records(), 0..5);
-    let snapshot = (member(), set_version(), any::<bool>(), sources);
-    let snapshot = snapshot.prop_map(|(owner, stamp, complete, sources)| {
-        let entries = sources.into_iter().collect();
-        ClusterMessage::Snapshot(RecordSetSnapshot {
-            owner,
-            stamp,
-            complete,
-            entries,
+    let snapshot = record_set().prop_map(ClusterMessage::Snapshot);
+    let held = (any::<(IpAddr, u16, bool, u64)>(), record_set());
+    let held = held.prop_map(|((ip, port, has_left, remaining_ms), set)| {
+        ClusterMessage::HeldSet(HeldRecordSet {
+            address: SocketAddr::new(ip, port),
+            has_left,
+            remaining_ms,
+            set,
         })
     });
     let version = (name(), any::<u32>(), any::<u64>());
@@ -226,7 +225,18 @@ pub(crate) fn messages() -> impl Strategy<Value = ClusterMessage> {
     let restarted = (member(), member());
     let restarted = restarted
         .prop_map(|(owner, former)| ClusterMessage::Restarted(RestartNotice { owner, former }));
-    prop_oneof![delta, digest, pull, snapshot, bye, restarted, zones]
+    prop_oneof![delta, digest, pull, snapshot, bye, restarted, zones, held]
+}
+
+fn record_set() -> impl Strategy<Value = RecordSetSnapshot> {
+    let sources = prop::collection::btree_map(any::<u64>(), source_records(), 0..5);
+    let set = (member(), set_version(), any::<bool>(), sources);
+    set.prop_map(|(owner, stamp, complete, sources)| RecordSetSnapshot {
+        owner,
+        stamp,
+        complete,
+        entries: sources.into_iter().collect(),
+    })
 }
 
 fn member() -> impl Strategy<Value = MemberId> {

@@ -1,12 +1,14 @@
 //! Encoding of cluster messages.
 
+use std::net::IpAddr;
+
 use bytes::Bytes;
 use portolan_proto::Rdata;
 use portolan_table::{DesiredRecord, ProviderProperties, PublishPrecedence, RecordRow};
 
 use super::{
-    AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, MAX_ORIGIN, PROTOCOL,
-    RecordSetChange, RecordSetVersion, SourceRecords, kind, op,
+    AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, HeldRecordSet, MAX_ORIGIN,
+    PROTOCOL, RecordSetChange, RecordSetVersion, SourceRecords, kind, op,
 };
 use crate::member::MemberId;
 
@@ -115,6 +117,7 @@ impl ClusterMessage {
                 }
                 with_length(kind::VOTES, &fields)
             }
+            Self::HeldSet(held) => write_held_set(held),
         };
         out.into()
     }
@@ -230,15 +233,40 @@ pub(crate) fn snapshot<'a>(
     entries: impl ExactSizeIterator<Item = (u64, &'a SourceRecords)>,
 ) -> Bytes {
     let mut out = start(kind::SNAPSHOT);
-    write_member(&mut out, owner);
-    write_set_version(&mut out, stamp);
-    out.push(u8::from(complete));
-    write_count(&mut out, entries.len());
-    for (key, source) in entries {
-        write_number(&mut out, key);
-        write_source_records(&mut out, source);
-    }
+    write_snapshot(&mut out, owner, stamp, complete, entries);
     out.into()
+}
+
+fn write_snapshot<'a>(
+    out: &mut Vec<u8>,
+    owner: &MemberId,
+    stamp: RecordSetVersion,
+    complete: bool,
+    entries: impl ExactSizeIterator<Item = (u64, &'a SourceRecords)>,
+) {
+    write_member(out, owner);
+    write_set_version(out, stamp);
+    out.push(u8::from(complete));
+    write_count(out, entries.len());
+    for (key, source) in entries {
+        write_number(out, key);
+        write_source_records(out, source);
+    }
+}
+
+fn write_held_set(held: &HeldRecordSet) -> Vec<u8> {
+    let mut fields = vec![u8::from(held.address.is_ipv6())];
+    match held.address.ip() {
+        IpAddr::V4(ip) => fields.extend(ip.octets()),
+        IpAddr::V6(ip) => fields.extend(ip.octets()),
+    }
+    fields.extend(held.address.port().to_be_bytes());
+    fields.push(held.has_left.into());
+    write_number(&mut fields, held.remaining_ms);
+    let set = &held.set;
+    let entries = set.entries.iter().map(|(key, source)| (*key, source));
+    write_snapshot(&mut fields, &set.owner, set.stamp, set.complete, entries);
+    with_length(kind::HELD_SET, &fields)
 }
 
 /// Starts a message with the protocol version and `kind`.

@@ -38,7 +38,7 @@ fn a_cluster_has_defaults() {
     assert_eq!(cluster, ClusterOptions::default());
     assert_eq!(
         (cluster.rules.dead_hold, cluster.rules.leave_hold),
-        (Duration::ZERO, Duration::from_millis(400))
+        (None, None)
     );
     assert_eq!(
         (cluster.rules.max_records, cluster.label.as_str()),
@@ -107,8 +107,8 @@ fn every_property_is_kept() {
             networks: vec!["10.0.0.0/8".parse().expect("a network")],
             rules: ReplicationRules {
                 allowed_zones: vec!["example.org.".parse().expect("a name")],
-                dead_hold: Duration::from_secs(86_400),
-                leave_hold: Duration::from_secs(60),
+                dead_hold: Some(Duration::from_secs(86_400)),
+                leave_hold: Some(Duration::from_secs(60)),
                 max_records: 1_000_000,
                 ..ReplicationRules::default()
             },

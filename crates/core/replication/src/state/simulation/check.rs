@@ -1,9 +1,11 @@
 //! The invariants of the simulation.
 //!
 //! At all times, at each member:
-//! - no records of an offline owner are served beyond its hold time;
+//! - no records of an offline owner are served beyond its hold time, unless they are held (see
+//!   [`holds`](super::holds));
 //! - the version of a set never decreases, except with a higher epoch;
-//! - records of an owner that has left are never added to the table again.
+//! - records of an owner that has left are never added to the table again, although a member that
+//!   has never had them may get them as held records.
 //!
 //! For two members that have been connected and have seen each other online for the propagation
 //! time: each serves what the other has had for that time, and does not serve what the other has
@@ -20,15 +22,16 @@ use std::collections::BTreeMap;
 
 use portolan_table::RecordRow;
 
+use super::holds::is_same;
 use super::process::SimulatedProcessState;
 use super::world::{ClusterSimulation, InjectedBug, QuickRestart};
 use crate::member::MemberId;
 
 /// The maximum propagation time of a change on any network, in milliseconds.
-const PROPAGATION: u64 = 12_000;
+pub(super) const PROPAGATION: u64 = 12_000;
 
 /// The time in milliseconds within which a lost membership event is detected.
-const ROSTER: u64 = 9_000;
+pub(super) const ROSTER: u64 = 9_000;
 
 /// The maximum time in milliseconds for which a departed member's records are kept.
 const LEAVE_HOLD: u64 = 500;
@@ -43,6 +46,7 @@ impl ClusterSimulation<'_> {
     /// Checks the invariants that must always hold.
     pub(super) fn check_now(&mut self) {
         self.check_quick_restarts();
+        self.check_outages();
         for viewer in self.running() {
             self.check_presence(viewer);
             self.check_versions(viewer);
@@ -109,6 +113,7 @@ impl ClusterSimulation<'_> {
     /// roster corrects it.
     pub(super) fn excuse(&mut self, viewer: usize, subject: usize) {
         let now = self.now;
+        self.excuse_from_outages(viewer, subject);
         for restart in &mut self.quick_restarts {
             let is_wrong = if subject == restart.old {
                 now < restart.killed + DETECTION
@@ -176,7 +181,7 @@ impl ClusterSimulation<'_> {
                 for (key, rows) in &restart.rows {
                     let still = new.local_rows.get(key) == Some(rows);
                     let served = [serves(&old.id, *key), serves(&new.id, *key)];
-                    if still && !served.contains(&Some(rows)) {
+                    if still && !served.into_iter().flatten().any(|it| is_same(it, rows)) {
                         let (viewer, old) = (&process.id, &old.id);
                         missed = Some(format!("{viewer} misses {key} of {old}, restarted"));
                     }
@@ -196,14 +201,15 @@ impl ClusterSimulation<'_> {
         let hold = self.history.dead_hold.max(LEAVE_HOLD) + ROSTER;
         let index = |id: &MemberId| self.processes.iter().position(|other| other.id == *id);
         let mut last = None;
-        for (id, key) in process.table.keys() {
+        for ((id, key), rows) in &process.table {
             if last == Some(id) {
                 continue;
             }
             last = Some(id);
             let owner = index(id).unwrap();
             let since = process.offline.get(&owner).copied().unwrap_or(0);
-            if !process.online.contains_key(&owner) && since + hold < self.now {
+            let is_held = rows.iter().all(RecordRow::is_standby) && self.may_hold(viewer, owner);
+            if !process.online.contains_key(&owner) && since + hold < self.now && !is_held {
                 let text = format!("{} serves {key} of {id}, which is not there", process.id);
                 self.fail(text);
                 return;
@@ -256,7 +262,7 @@ impl ClusterSimulation<'_> {
     }
 
     /// Records a violation, unless there already is one.
-    fn fail(&mut self, text: String) {
+    pub(super) fn fail(&mut self, text: String) {
         let seconds = self.now / 1_000;
         let millis = self.now % 1_000;
         self.violation

@@ -14,7 +14,8 @@ pub(super) struct SimulationHistory {
     /// Number of hosts.
     pub(super) hosts: usize,
     pub(super) impairment: NetworkImpairment,
-    /// The time in milliseconds for which a failed member's records are kept.
+    /// The time in milliseconds for which a failed member's records are kept, or 0 to hold them
+    /// while its host is up.
     pub(super) dead_hold: u64,
     /// The steps, each with the time since the one before, in milliseconds.
     pub(super) steps: Vec<(u64, HistoryStep)>,

@@ -38,6 +38,7 @@ impl ClusterSimulation<'_> {
             .collect();
         self.connected
             .retain(|(one, other), _| states[*one] && states[*other]);
+        self.excuse_cut_viewers();
         for viewer in alive {
             self.schedule_detection(viewer);
         }

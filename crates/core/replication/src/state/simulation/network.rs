@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use portolan_table::RecordRow;
 use rand::RngExt as _;
 
 use super::super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice};
@@ -45,9 +46,14 @@ impl ClusterSimulation<'_> {
     /// Carries out the actions of a process's state machine.
     pub(super) fn act(&mut self, process: usize, actions: ReplicationActions) {
         let owner = &mut self.processes[process];
+        let served = actions.changes.iter().filter(|it| !it.rows.is_empty());
+        let mut served: BTreeSet<_> = served.map(|change| change.member.clone()).collect();
         for change in actions.changes {
-            let is_old = owner.left.contains(&change.member) && !change.rows.is_empty();
+            let is_handed_over = !owner.served.contains(&change.member)
+                && change.rows.iter().all(RecordRow::is_standby);
+            let has_left = owner.left.contains(&change.member) && !is_handed_over;
             let key = (change.member, change.key);
+            let is_old = has_left && !change.rows.is_empty() && !owner.table.contains_key(&key);
             if is_old {
                 self.violation
                     .get_or_insert_with(|| format!("{} resurrects {}", owner.id, key.0));
@@ -58,6 +64,7 @@ impl ClusterSimulation<'_> {
                 owner.table.insert(key, change.rows);
             }
         }
+        owner.served.append(&mut served);
         for notice in &actions.notices {
             match notice {
                 ReplicationNotice::Left(member) => {
@@ -71,6 +78,11 @@ impl ClusterSimulation<'_> {
             }
         }
         let from = owner.host;
+        for (subject, _) in actions.probes {
+            let wait = self.rng.random_range(1..=self.history.impairment.latency);
+            let viewer = process;
+            self.schedule(wait, SimulationEvent::Probe { viewer, subject });
+        }
         for send in actions.sends {
             let to = usize::from(match send.address.ip() {
                 std::net::IpAddr::V4(v4) => v4.octets()[3] - 1,

@@ -39,6 +39,8 @@ pub(super) struct SimulatedProcess {
     pub(super) inbox: Vec<SimulationEvent>,
     /// The members that this process knows to have left.
     pub(super) left: BTreeSet<MemberId>,
+    /// The members whose records this process has ever served.
+    pub(super) served: BTreeSet<MemberId>,
     /// The last observed epoch and version of each set.
     pub(super) stamps: BTreeMap<MemberId, (u64, u64)>,
 }

@@ -12,6 +12,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::super::{LocalRecordChange, ReplicationActions, ReplicationState};
 use super::history::{HistoryStep, SimulationHistory};
+use super::holds::ServerOutage;
 use super::network::NetworkLinks;
 use super::process::{SimulatedProcess, SimulatedProcessState, address};
 use super::votes::VotingScenario;
@@ -39,6 +40,10 @@ pub(super) enum InjectedBug {
     NoLeave,
     /// A restarted member's previous instance is treated as having left immediately.
     EarlyWithdrawal,
+    /// No host ever responds to a probe.
+    NoHold,
+    /// Every host seems to respond to probes.
+    BlindHold,
 }
 
 /// A scheduled event of the cluster simulation.
@@ -69,6 +74,8 @@ pub(super) enum SimulationEvent {
     },
     /// `viewer` discovers `subject`.
     Meet { viewer: usize, subject: usize },
+    /// The probe that `viewer` has sent to the host of `subject` ends.
+    Probe { viewer: usize, subject: MemberId },
     /// A process starts.
     Boot(usize),
     /// A process finishes its first sync.
@@ -116,10 +123,14 @@ pub(super) struct ClusterSimulation<'a> {
     pub(super) meetings: BTreeSet<(usize, usize)>,
     /// The restarts that must cause no gap.
     pub(super) quick_restarts: Vec<QuickRestart>,
+    /// The servers that have ended on a host that is up.
+    pub(super) outages: Vec<ServerOutage>,
+    /// The hosts that are switched off, and since when.
+    pub(super) switched_off: BTreeMap<usize, u64>,
     /// The first invariant violation.
     pub(super) violation: Option<String>,
     /// The process on each host.
-    hosts: Vec<Option<usize>>,
+    pub(super) hosts: Vec<Option<usize>>,
     /// The containers on each host.
     containers: Vec<BTreeMap<u64, Vec<RecordRow>>>,
     /// The event queue, ordered by time and sequence number.
@@ -143,6 +154,8 @@ impl<'a> ClusterSimulation<'a> {
             suspects: BTreeMap::new(),
             meetings: BTreeSet::new(),
             quick_restarts: Vec::new(),
+            outages: Vec::new(),
+            switched_off: BTreeMap::new(),
             violation: None,
             voting: None,
             hosts: vec![None; history.hosts],
@@ -172,6 +185,8 @@ impl<'a> ClusterSimulation<'a> {
         }
         self.links_changed();
         // Processes may be about to start.
+        self.run_until(at + 12_000);
+        self.switch_off_idle_hosts();
         self.run_until(at + 12_000 + QUIET_PERIOD);
         if self.violation.is_none() {
             self.check_end();
@@ -222,6 +237,9 @@ impl<'a> ClusterSimulation<'a> {
         | SimulationEvent::Gossip(process)
         | SimulationEvent::PushPull(process)
         | SimulationEvent::Roster(process)
+        | SimulationEvent::Probe {
+            viewer: process, ..
+        }
         | SimulationEvent::Complete(process) = event
         {
             match self.processes[process].state {
@@ -251,6 +269,7 @@ impl<'a> ClusterSimulation<'a> {
                 since,
             } => self.detect(viewer, subject, since),
             SimulationEvent::Meet { viewer, subject } => self.meet(viewer, subject, false),
+            SimulationEvent::Probe { viewer, subject } => self.probe(viewer, &subject),
             SimulationEvent::Boot(host) => self.boot(host),
             SimulationEvent::Complete(process) => self.call(process, ReplicationState::complete),
             SimulationEvent::End(process) => self.end(process),
@@ -394,7 +413,8 @@ impl<'a> ClusterSimulation<'a> {
         // Clocks are never compared, so each gets a random offset.
         let epoch = an_instant() + Duration::from_secs(self.rng.random_range(0..1_000_000));
         let rules = ReplicationRules {
-            dead_hold: Duration::from_millis(self.history.dead_hold),
+            dead_hold: Some(Duration::from_millis(self.history.dead_hold))
+                .filter(|it| !it.is_zero()),
             ..ReplicationRules::default()
         };
         let boot = self.rng.random();
@@ -416,6 +436,7 @@ impl<'a> ClusterSimulation<'a> {
             gossips: false,
             inbox: Vec::new(),
             left: BTreeSet::new(),
+            served: BTreeSet::new(),
             stamps: BTreeMap::new(),
         };
         let actions = process
@@ -440,6 +461,7 @@ impl<'a> ClusterSimulation<'a> {
     fn crash(&mut self, host: usize) {
         if let Some(process) = self.hosts[host].take() {
             self.begin_quick_restart(process);
+            self.begin_outage(process);
             self.processes[process].state = SimulatedProcessState::Dead;
             self.links_changed();
         }
@@ -448,6 +470,7 @@ impl<'a> ClusterSimulation<'a> {
     /// Makes the process on `host` send its `Bye` and end shortly afterwards.
     fn leave(&mut self, host: usize) {
         if let Some(process) = self.running_at(host) {
+            self.begin_outage(process);
             self.call(process, ReplicationState::leave);
             self.processes[process].state = SimulatedProcessState::Leaving;
             self.schedule(300, SimulationEvent::End(process));
@@ -515,7 +538,7 @@ impl<'a> ClusterSimulation<'a> {
     }
 
     /// Calls a process's state machine and carries out the resulting actions.
-    fn call(
+    pub(super) fn call(
         &mut self,
         process: usize,
         what: impl FnOnce(&mut ReplicationState, Instant) -> ReplicationActions,

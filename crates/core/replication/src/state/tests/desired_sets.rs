@@ -64,8 +64,24 @@ fn failed_member_blocks_deletions_for_an_hour_but_departed_one_does_not() {
     }
     let b = id("b", 1);
     fixture.joined(&b, 3);
-    fixture.receive(&bye(&b, 400));
+    fixture.receive(&bye(&b, DEFAULT_HOLD_MS));
     assert_eq!(others(&mut fixture).incomplete_reason, None);
+}
+
+#[test]
+fn a_held_member_still_wants_its_names_and_keeps_other_publishers_from_deleting() {
+    let mut fixture = ReplicationFixture::new();
+    fixture.hosts = HostResponse::Refused;
+    let a = fixture.with_a();
+    others(&mut fixture);
+    fixture.receive(&desired_set(&a, 1, true));
+    fixture.receive(&bye(&a, DEFAULT_HOLD_MS));
+    for (millis, held) in [(10_000, 1), (hold::LIMIT_MS, 0)] {
+        fixture.advance(millis);
+        let others = others(&mut fixture);
+        assert_eq!((others.wanted.len(), others.held.len()), (0, held));
+        assert_eq!(others.incomplete_reason.is_some(), held > 0);
+    }
 }
 
 #[test]

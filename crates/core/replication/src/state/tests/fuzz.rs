@@ -23,7 +23,8 @@ proptest! {
             let actions = fixture.advance(wait);
             prop_assert!(actions.sends.len() < 500 && actions.gossip.len() < 500);
         }
-        // Messages must not create state for additional members.
+        // Messages must not create state for additional members, except for a while for a held set.
+        fixture.advance(62_000);
         prop_assert!(fixture.replication.views(fixture.now).len() <= 4);
     }
 

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn silent_failed_member_is_withdrawn_immediately_and_served_again_on_return() {
-    let mut fixture = ReplicationFixture::new();
+    let mut fixture = ReplicationFixture::without_dead_hold();
     let a = fixture.with_a();
     fixture.advance(3_000);
     assert_eq!(fixture.served(), ["a/7"]);
@@ -37,7 +37,7 @@ fn recently_seen_member_has_time_to_refute_its_death() {
 #[test]
 fn the_time_to_refute_ends_three_seconds_after_the_heartbeat_at_the_latest() {
     for (silence, wait) in [(0, 1_500), (1_000, 1_500), (2_600, 400)] {
-        let mut fixture = ReplicationFixture::new();
+        let mut fixture = ReplicationFixture::without_dead_hold();
         let a = fixture.with_a();
         fixture.advance(silence);
         fixture.act(|replication, now| replication.left(a.clone(), now));
@@ -62,11 +62,12 @@ fn the_set_of_a_member_that_failed_is_forgotten_after_a_minute() {
 
 #[test]
 fn failed_member_records_are_kept_for_dead_hold() {
-    let dead_hold = Duration::from_secs(3);
+    let dead_hold = Some(Duration::from_secs(3));
     let mut fixture = ReplicationFixture::with(ReplicationRules {
         dead_hold,
         ..ReplicationRules::default()
     });
+    fixture.hosts = HostResponse::Refused;
     let a = fixture.with_a();
     fixture.act(|replication, now| replication.left(a.clone(), now));
     fixture.advance(2_999);
@@ -85,8 +86,9 @@ fn failed_member_records_are_kept_for_dead_hold() {
 #[test]
 fn departed_member_is_served_for_its_hold_and_never_again() {
     let mut fixture = ReplicationFixture::new();
+    fixture.hosts = HostResponse::Refused;
     let a = fixture.with_a();
-    let actions = fixture.receive(&bye(&a, 400));
+    let actions = fixture.receive(&bye(&a, 500));
     assert!(
         actions
             .notices
@@ -94,12 +96,12 @@ fn departed_member_is_served_for_its_hold_and_never_again() {
     );
     assert_eq!(actions.gossip.len(), 1);
     assert_eq!(
-        fixture.receive(&bye(&a, 400)).gossip.len(),
+        fixture.receive(&bye(&a, 500)).gossip.len(),
         0,
         "passed on once"
     );
     fixture.receive(&delta(&a, 2, vec![put(8)]));
-    fixture.advance(399);
+    fixture.advance(499);
     assert_eq!(fixture.served(), ["a/7"]);
     assert_eq!(
         withdrawals(&fixture.advance(1)),
@@ -118,7 +120,7 @@ fn departed_member_is_served_for_its_hold_and_never_again() {
 
 #[test]
 fn bye_applies_before_a_join_and_after_a_failure() {
-    let mut fixture = ReplicationFixture::new();
+    let mut fixture = ReplicationFixture::without_dead_hold();
     let (a, b) = (fixture.with_a(), id("b", 1));
     fixture.receive(&bye(&b, 60_000));
     fixture.joined(&b, 3);
@@ -136,7 +138,7 @@ fn bye_applies_before_a_join_and_after_a_failure() {
 
 #[test]
 fn late_bye_does_not_extend_the_time_to_refute() {
-    let mut fixture = ReplicationFixture::new();
+    let mut fixture = ReplicationFixture::without_dead_hold();
     let a = fixture.with_a();
     fixture.act(|replication, now| replication.left(a.clone(), now));
     fixture.receive(&bye(&a, 60_000));
@@ -159,7 +161,7 @@ fn a_hold_is_no_longer_than_a_minute() {
 
 #[test]
 fn roster_corrects_for_lost_events() {
-    let mut fixture = ReplicationFixture::new();
+    let mut fixture = ReplicationFixture::without_dead_hold();
     let (a, b) = (fixture.with_a(), id("b", 1));
     for _ in 0..5 {
         fixture.act(|replication, now| {
@@ -290,7 +292,7 @@ fn name_collision_is_reported_once_it_persists() {
 
 #[test]
 fn number_of_tracked_members_is_limited() {
-    let mut fixture = ReplicationFixture::new();
+    let mut fixture = ReplicationFixture::without_dead_hold();
     for number in 0..MAX_MEMBERS {
         fixture.joined(&id(&format!("n{number}"), 1), 2);
     }

@@ -13,6 +13,7 @@ const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     properties: false,
     messages: false,
     fragments: false,
+    held_sets: false,
 };
 
 #[test]

@@ -18,6 +18,7 @@ const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     properties: false,
     messages: false,
     fragments: false,
+    held_sets: false,
 };
 
 #[test]
@@ -59,7 +60,11 @@ fn recorded_messages_of_the_first_release_are_accepted() {
     let requested = pulls(&read("announcement").1);
     assert_eq!(requested, [("old".to_owned(), "old".to_owned())]);
     read("bye");
+    // The release's default asks for a hold, which ends because the host does not respond.
     fixture.advance(1_000);
+    assert_eq!(fixture.held(), fixture.served());
+    assert!(!fixture.held().is_empty());
+    fixture.advance(2_000);
     assert!(fixture.served().is_empty());
 }
 

@@ -1,0 +1,131 @@
+//! Passes held records on to members that have joined too late to get them from their owner.
+//!
+//! Otherwise a member that starts during a hold would deny names that the others answer, and its
+//! zones would differ from theirs. That includes the owner's next process, until it has listed its
+//! containers. The recipient probes the host itself, and keeps the sender's time limit.
+
+use std::time::{Duration, Instant};
+
+use super::hold::RecordHold;
+use super::member::{MemberPresence, RemoteMember};
+use super::set::RecordSetUpdateOutcome;
+use super::{MAX_MEMBERS, OutgoingMessage, ReplicationActions, ReplicationState, serve};
+use crate::features::ProtocolFeatures;
+use crate::member::MemberId;
+use crate::rules::HOLD_LIMIT;
+use crate::wire::{ClusterMessage, HeldRecordSet, RecordSetSnapshot};
+
+/// A member that was online for this long before another's last heartbeat has that member's records.
+const SYNC_TIME: Duration = Duration::from_secs(5);
+
+impl ReplicationState {
+    /// Sends each held record set, once, to each member that may lack it.
+    pub(super) fn hand_over(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        let held = self.members.iter();
+        let held = held.filter(|(_, member)| member.is_held && !self.has_left);
+        let held: Vec<_> = held.map(|(id, _)| id.clone()).collect();
+        for id in held {
+            let recipients = self.take_recipients(&id);
+            let owner = self.members.get(&id).filter(|_| !recipients.is_empty());
+            let Some(message) = owner.and_then(|owner| held_set(&id, owner, now)) else {
+                continue;
+            };
+            let octets = ClusterMessage::HeldSet(message).encode();
+            for to in recipients {
+                if let Some(recipient) = self.members.get_mut(&to)
+                    && recipient.send_budget.try_spend(octets.len(), now)
+                {
+                    actions.sends.push(OutgoingMessage {
+                        to,
+                        address: recipient.address,
+                        reliable: true,
+                        octets: octets.clone(),
+                    });
+                }
+            }
+        }
+    }
+
+    /// Starts holding a record set that another member has handed over, unless we know better.
+    pub(super) fn on_held_set(
+        &mut self,
+        held: HeldRecordSet,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        let id = held.set.owner.clone();
+        if id == self.me || self.departed.contains(&id) {
+            return;
+        }
+        if self.members.get(&id).is_some_and(RemoteMember::is_online) {
+            // The hold starts when we too learn that the member is gone.
+            return self.on_snapshot(held.set, now, actions);
+        }
+        let remaining = Duration::from_millis(held.remaining_ms).min(HOLD_LIMIT);
+        let is_wanted = (held.has_left || self.rules.dead_hold.is_none())
+            && !remaining.is_zero()
+            && !held.address.ip().is_unspecified()
+            && (self.members.len() < MAX_MEMBERS || self.members.contains_key(&id))
+            && !self.has_successor(&id, held.address, now);
+        if !is_wanted {
+            return;
+        }
+        let mut member = RemoteMember::new(held.address, ProtocolFeatures::default(), now);
+        let outcome = member.set.apply_snapshot(held.set, &self.rules);
+        if !matches!(outcome, RecordSetUpdateOutcome::Applied(_)) || !member.set.is_known() {
+            return;
+        }
+        let mut hold = RecordHold::new(now);
+        hold.until = now + remaining;
+        hold.note_ended();
+        member.hold = Some(hold);
+        member.presence = if held.has_left {
+            self.tombstones.insert(&id, now);
+            MemberPresence::Leaving(now)
+        } else {
+            MemberPresence::Failed {
+                since: now,
+                until: now,
+            }
+        };
+        self.departed.insert(&id, now);
+        self.awaited.remove(&id);
+        serve::reconcile(&id, &mut member, &self.rules, now, actions);
+        self.members.insert(id, member);
+    }
+
+    /// Returns the members that may lack the held records of `id` and have not been sent them, and
+    /// notes that they have.
+    fn take_recipients(&mut self, id: &MemberId) -> Vec<MemberId> {
+        let Some(last_seen) = self.members.get(id).map(|owner| owner.last_seen) else {
+            return Vec::new();
+        };
+        let late = self.members.iter().filter(|(_, member)| {
+            member.features.held_sets
+                && matches!(member.presence, MemberPresence::Online(since) if since + SYNC_TIME > last_seen)
+        });
+        let mut late: Vec<_> = late.map(|(id, _)| id.clone()).collect();
+        let hold = self.members.get_mut(id).and_then(|it| it.hold.as_mut());
+        let Some(hold) = hold.filter(|hold| hold.is_confirmed()) else {
+            return Vec::new();
+        };
+        let before = std::mem::replace(&mut hold.recipients, late.iter().cloned().collect());
+        late.retain(|id| !before.contains(id));
+        late
+    }
+}
+
+fn held_set(id: &MemberId, owner: &RemoteMember, now: Instant) -> Option<HeldRecordSet> {
+    let remaining = owner.hold.as_ref()?.until.saturating_duration_since(now);
+    Some(HeldRecordSet {
+        address: owner.address,
+        has_left: matches!(owner.presence, MemberPresence::Leaving(_)),
+        remaining_ms: u64::try_from(remaining.as_millis()).ok()?,
+        set: RecordSetSnapshot {
+            owner: id.clone(),
+            stamp: owner.set.stamp(),
+            complete: owner.set.is_complete(),
+            entries: owner.set.sources().clone().into_iter().collect(),
+        },
+    })
+}
