@@ -295,6 +295,38 @@ fn services_of_two_projects_with_one_name_are_a_problem() -> anyhow::Result<()> 
 }
 
 #[test]
+fn names_that_containers_on_two_hosts_share_are_mentioned_without_an_alarm() -> anyhow::Result<()> {
+    let patterns = "names {container}.lan {service}.{project}.lan {container}.{node}.lan";
+    let (port, properties) = (free_port(), format!("{SEEDS}; {patterns}"));
+    let first = TestMember::start(1, port, &properties)?;
+    let second = TestMember::start(2, port, &properties)?;
+    for member in [&first, &second] {
+        let mut plain = FakeContainer::new("c1", "maintainer", "nobody");
+        plain.name = "portainer".to_owned();
+        let mut service = FakeContainer::new("c2", "com.docker.compose.service", "db")
+            .with("com.docker.compose.project", "shop");
+        service.name = "shop-db-1".to_owned();
+        member.engine.0.control().run(plain);
+        member.engine.0.control().run(service);
+    }
+    await_raised(&first.site, "cluster_shared_name", "share 3 names")?;
+    second.engine.0.control().destroy("c2");
+    for member in [&first, &second] {
+        let problem = await_raised(&member.site, "cluster_shared_name", "called portainer.lan")?;
+        let text = problem.to_string();
+        ensure!(text.contains("leads to host1 and host2"), "{text}");
+        ensure!(
+            text.contains("portainer.host1.lan or portainer.host2.lan"),
+            "{text}"
+        );
+        let status = api_get(&member.site, "status")?;
+        ensure!(status["state"] == "healthy", "{status:#}");
+    }
+    second.engine.0.control().destroy("c1");
+    await_cleared(&first.site, "cluster_shared_name")
+}
+
+#[test]
 fn a_member_without_a_working_network_reports_each_obstacle() -> anyhow::Result<()> {
     require(&["ip"])?;
     require_root()?;

@@ -95,6 +95,11 @@ impl NameCollisionDetector {
         }
     }
 
+    /// Returns whether a collision of `name` is reported.
+    pub(crate) fn is_reported(&self, name: &Name) -> bool {
+        self.reported.contains(name)
+    }
+
     fn report(&mut self, name: &Name) {
         let Some(clash) = self.clash(name) else {
             if self.reported.remove(name) {

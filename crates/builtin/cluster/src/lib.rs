@@ -35,6 +35,7 @@ mod problems;
 mod secret;
 mod seeds;
 mod shared;
+mod shared_names;
 mod start_error;
 mod task;
 #[cfg(test)]

@@ -29,6 +29,7 @@ pub(crate) const MEMBER_LACKS_SETTINGS: ProblemKind = ProblemKind::warning("memb
 pub(crate) const SETTINGS_NOT_SHARED: ProblemKind = ProblemKind::warning("settings_not_shared");
 pub(crate) const RECORDS_IGNORED: ProblemKind = ProblemKind::notice("member_records_ignored");
 pub(crate) const SERVICE_CLASH: ProblemKind = ProblemKind::notice("cluster_service_clash");
+pub(crate) const SHARED_NAME: ProblemKind = ProblemKind::info("cluster_shared_name");
 pub(crate) const RECORDS_HOST_LOCAL: ProblemKind = ProblemKind::info("records_host_local");
 pub(crate) const SENSITIVE_NAME: ProblemKind = ProblemKind::info("member_sensitive_name");
 pub(crate) const UNPROTECTED: ProblemKind = ProblemKind::info("cluster_unprotected");

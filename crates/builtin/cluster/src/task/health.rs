@@ -12,13 +12,13 @@ use portolan_replication::{
 
 use super::absences::{KnownMember, MemberAbsences, is_live};
 use super::{ClusterTask, now};
-use crate::advertise;
 use crate::config::SeedAddress;
 use crate::gossip::{JoinError, PeerMismatch};
 use crate::problems::{
     AbsentMemberNames, MemberIsolationCause, PLUGIN, {self},
 };
 use crate::seeds::SeedLookup;
+use crate::{advertise, shared_names};
 
 /// The problems that a cluster member reports, and the state kept only to detect them.
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ pub(super) struct ClusterHealth {
     pub(super) absences: MemberAbsences,
     /// The last member that has left, unless one has joined since.
     last_to_leave: Option<(MemberId, SocketAddr)>,
+    /// Whether records have changed since the last search for shared names.
+    pub(super) have_records_changed: bool,
     /// Members whose record sets exceed the limit, with the number of their records.
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
@@ -147,6 +149,11 @@ impl ClusterTask {
         health.report_limits(replication);
         health.report_sensitive(replication);
         health.report_invalid(&self.discovery.me);
+        if std::mem::take(&mut health.have_records_changed) {
+            let is_reported = |name: &Name| self.collisions.is_reported(name);
+            let shared = shared_names::find(replication.active_records(), is_reported);
+            health.reporter.replace(problems::SHARED_NAME, shared);
+        }
     }
 
     /// Returns the peers whose differing cluster settings indicate a configuration error.

@@ -73,6 +73,7 @@ impl ClusterTask {
             let LocalRecordChange { key, origin, rows } = change;
             self.collisions.note(None, *key, origin, rows);
         }
+        self.health.have_records_changed |= !changes.is_empty();
         let actions = self.replication.apply_local(changes, now());
         self.perform(actions).await;
         if is_complete {
@@ -99,6 +100,7 @@ impl ClusterTask {
                 .note(member, change.key, origin, &change.rows);
         }
         if !changes.is_empty() {
+            self.health.have_records_changed = true;
             for layer in &self.known {
                 send_to_table(layer, &changes).await;
             }
