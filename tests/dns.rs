@@ -4,6 +4,7 @@ mod access;
 mod allow;
 pub(crate) mod answer;
 mod bind;
+mod bogus;
 mod cache;
 mod clock;
 mod comparison;

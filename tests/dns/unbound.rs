@@ -39,16 +39,20 @@ impl Unbound {
         identity: &PemIdentity,
         behind: SocketAddr,
     ) -> anyhow::Result<Self> {
-        let UnboundPorts { tls, https, .. } = ports;
-        let launch = forwarder(behind)
-            .options(&format!("interface: 127.0.0.1@{tls}\ntls-port: {tls}"))
-            .options(&format!(
-                "interface: 127.0.0.1@{https}\nhttps-port: {https}"
-            ))
-            .options("tls-service-pem: server.pem\ntls-service-key: server.key")
-            .file("server.pem", &identity.certificate)
-            .file("server.key", &identity.key);
-        Self::run(launch, ports)
+        Self::run(with_encryption(forwarder(behind), ports, identity), ports)
+    }
+
+    /// Starts a resolver like `start` that validates with the trust anchors `keys`.
+    pub(super) fn validating_encrypted(
+        identity: &PemIdentity,
+        behind: SocketAddr,
+        keys: &[String],
+    ) -> anyhow::Result<Self> {
+        let ports = UnboundPorts::new();
+        Self::run(
+            with_encryption(validator(behind, keys), ports, identity),
+            ports,
+        )
     }
 
     /// Starts a resolver that forwards to `behind` and validates with the trust anchors `keys`. It
@@ -63,15 +67,7 @@ impl Unbound {
         keys: &[String],
         options: &str,
     ) -> anyhow::Result<Self> {
-        let mut launch = forwarder(behind)
-            .options("module-config: \"validator iterator\"\nede: yes")
-            // By default, Unbound gives up on a nearby server that stalls for two seconds.
-            .options("infra-cache-min-rtt: 5000\nunknown-server-time-limit: 5000")
-            .options("discard-timeout: 0")
-            .options(options);
-        for key in keys {
-            launch = launch.options(&format!("trust-anchor: \"{key}\""));
-        }
+        let launch = validator(behind, keys).options(options);
         Self::run(launch, UnboundPorts::new())
     }
 
@@ -148,6 +144,36 @@ fn forwarder(behind: SocketAddr) -> ServerBuilder {
         .config(&format!(
             "forward-zone:\n name: .\n forward-addr: {ip}@{port}"
         ))
+}
+
+/// Prepares a resolver that forwards to `behind` and validates with the trust anchors `keys`.
+fn validator(behind: SocketAddr, keys: &[String]) -> ServerBuilder {
+    let mut launch = forwarder(behind)
+        .options("module-config: \"validator iterator\"\nede: yes")
+        // By default, Unbound gives up on a nearby server that stalls for two seconds.
+        .options("infra-cache-min-rtt: 5000\nunknown-server-time-limit: 5000")
+        .options("discard-timeout: 0");
+    for key in keys {
+        launch = launch.options(&format!("trust-anchor: \"{key}\""));
+    }
+    launch
+}
+
+/// Adds listeners for TLS and HTTPS that present the certificate `identity`.
+fn with_encryption(
+    launch: ServerBuilder,
+    ports: UnboundPorts,
+    identity: &PemIdentity,
+) -> ServerBuilder {
+    let UnboundPorts { tls, https, .. } = ports;
+    launch
+        .options(&format!("interface: 127.0.0.1@{tls}\ntls-port: {tls}"))
+        .options(&format!(
+            "interface: 127.0.0.1@{https}\nhttps-port: {https}"
+        ))
+        .options("tls-service-pem: server.pem\ntls-service-key: server.key")
+        .file("server.pem", &identity.certificate)
+        .file("server.key", &identity.key)
 }
 
 /// Returns a Corefile that forwards to encrypted `upstreams` and trusts the CA certificate in
