@@ -84,8 +84,7 @@ fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Resul
     let engine = dockerd.engine();
     let label = format!("--label={}=app.example.org", names_label());
     let _app = engine.run(&["--restart=always", "--stop-signal=KILL", &label])?;
-    let corefile = COREFILE.replace("SOCKET", engine.host());
-    let server = start_server(&corefile.replace("linger 1s", "linger 10m"))?;
+    let server = start_server(&COREFILE.replace("SOCKET", engine.host()))?;
     server.await_host("app.example.org")?;
 
     let load = steady_load(server.addr(), "app.example.org")?;

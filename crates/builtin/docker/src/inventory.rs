@@ -93,7 +93,7 @@ pub(crate) struct ContainerInventory {
     services: ServiceInventory,
     /// The times at which containers must be re-evaluated.
     deadlines: BTreeSet<(Instant, ContainerId)>,
-    /// The time of the engine's last list.
+    /// The time of the engine's last response to a list request or an inspection.
     responded_at: Option<Instant>,
     /// The containers whose linger time is over, and whose names stay until the engine responds.
     overdue: BTreeSet<ContainerId>,

@@ -295,11 +295,12 @@ impl TrackedContainer {
         may_be_unhealthy && !config.settings.linger.is_zero()
     }
 
-    /// Requests an inspection if needed information is missing.
+    /// Requests an inspection if needed information is missing, or if the linger time `is_overdue`.
     pub(super) fn inspect_if_needed(
         &mut self,
         id: &ContainerId,
         config: &DockerConfig,
+        is_overdue: bool,
         now: Instant,
         actions: &mut ContainerInventoryActions,
     ) {
@@ -319,7 +320,7 @@ impl TrackedContainer {
             ProcessState::Ended => self.is_kept_restarting(config) && !self.is_kept_stopped(config),
             ProcessState::Restarting | ProcessState::Stopped | ProcessState::Removed => false,
         };
-        if !is_wanted && !self.lacks_kept_names(config) {
+        if !is_wanted && !is_overdue && !self.lacks_kept_names(config) {
             self.inspection = ContainerInspectState::Idle;
             return;
         }

@@ -39,6 +39,12 @@ impl ContainerInventory {
         }
         container.inspection = ContainerInspectState::Idle;
         let is_current = requested_generation == container.generation;
+        if matches!(
+            outcome,
+            ContainerInspectResult::Found(_) | ContainerInspectResult::Gone
+        ) {
+            self.responded_at = Some(now);
+        }
         match outcome {
             ContainerInspectResult::Failed => {
                 // A proxy may still allow the list, which also contains addresses.

@@ -2,7 +2,8 @@
 //!
 //! An engine that shuts down reports its containers as stopped, and keeps the event stream open
 //! until the slowest has exited. Only a request shows that it is gone. So names end when their linger
-//! time is over and the engine has responded since.
+//! time is over and the engine has responded since: to an inspection of the container, or if that
+//! fails, to a request for the list.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -48,12 +49,7 @@ impl ContainerInventory {
     }
 
     /// Starts the linger time of a stopped container if necessary. Returns whether its names stay.
-    pub(super) fn lingers(
-        &mut self,
-        id: &ContainerId,
-        now: Instant,
-        actions: &mut ContainerInventoryActions,
-    ) -> bool {
+    pub(super) fn lingers(&mut self, id: &ContainerId, now: Instant) -> bool {
         let linger = self.linger();
         let container = self.containers.get_mut(id);
         let Some(served) = container.and_then(|container| container.served.as_mut()) else {
@@ -67,7 +63,7 @@ impl ContainerInventory {
         if linger.is_zero() || self.responded_at.is_some_and(|at| at >= until) {
             return false;
         }
-        actions.relist |= self.overdue.insert(Arc::clone(id));
+        self.overdue.insert(Arc::clone(id));
         true
     }
 

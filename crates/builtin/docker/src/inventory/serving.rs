@@ -29,13 +29,14 @@ impl ContainerInventory {
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
+        self.overdue.remove(id);
         let may_clash = container.project.is_some();
         let change_count = actions.changes.len();
         let was_active = container.served.as_ref().is_some_and(|it| !it.is_standby);
         let goes_on_standby = was_active && container.process != ProcessState::Running;
         if !container.is_eligible(&self.config) {
             self.retire(id, now, actions);
-        } else if goes_on_standby && self.lingers(id, now, actions) {
+        } else if goes_on_standby && self.lingers(id, now) {
             self.put_on_standby(id, actions);
         } else {
             self.serve(id, actions);
@@ -67,7 +68,9 @@ impl ContainerInventory {
             self.unused_networks.forget(id);
             return;
         }
-        container.inspect_if_needed(id, &self.config, now, actions);
+        let is_overdue = self.overdue.contains(id);
+        actions.relist |= is_overdue && container.inspection.has_failed();
+        container.inspect_if_needed(id, &self.config, is_overdue, now, actions);
         if container.fault(id).is_some() {
             self.faulty.insert(Arc::clone(id));
         } else {
@@ -193,7 +196,7 @@ impl ContainerInventory {
     /// Keeps a stopped container's records on standby during the grace period (`linger`), and
     /// withdraws them when it is over.
     fn retire(&mut self, id: &ContainerId, now: Instant, actions: &mut ContainerInventoryActions) {
-        if self.lingers(id, now, actions) {
+        if self.lingers(id, now) {
             self.put_on_standby(id, actions);
         } else {
             self.withdraw(id, actions);

@@ -728,10 +728,10 @@ impl InventoryFixture {
     /// Lets time pass while the engine responds.
     fn advance(&mut self, millis: u64) -> ContainerInventoryActions {
         self.now += Duration::from_millis(millis);
-        let mut actions = self.inventory.handle_timeout(self.now);
+        let mut actions = ContainerInventoryActions::default();
         self.inventory.handle_response(self.now, &mut actions);
         self.apply(&actions);
-        actions
+        self.advance_without_engine(0)
     }
 
     fn advance_without_engine(&mut self, millis: u64) -> ContainerInventoryActions {

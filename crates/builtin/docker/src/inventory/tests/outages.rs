@@ -14,13 +14,26 @@ fn with_stopped_container() -> InventoryFixture {
 fn names_end_only_once_the_engine_has_responded_after_the_linger_time() {
     let mut world = with_stopped_container();
     world.advance(4_999);
-    assert!(world.advance_without_engine(1).relist);
+    let ticket = world.advance_without_engine(1).inspect.remove(0);
+    assert!(
+        world
+            .inspected(&ticket, ContainerInspectResult::Failed)
+            .relist
+    );
     world.event(event("c1", ContainerEventAction::Destroy));
     world.advance_without_engine(3_600_000);
     assert_eq!(world.served(), ["c1 web.example."]);
     world.check();
     world.advance(0);
     assert!(world.served().is_empty());
+}
+
+#[test]
+fn one_inspection_shows_that_the_engine_is_there() {
+    let mut world = with_stopped_container();
+    let expiry = world.advance_without_engine(5_000);
+    let found = world.inspected(&expiry.inspect[0], ContainerInspectResult::Gone);
+    assert!(world.served().is_empty() && !expiry.relist && !found.relist);
 }
 
 #[test]
