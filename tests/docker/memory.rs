@@ -35,7 +35,7 @@ const COREFILE: &str = "\
 /// The number of containers, each with one name.
 const NAMES: usize = 1_000;
 
-/// A Corefile that reads names from the containers' environment variables.
+/// A Corefile that reads names from the containers' environment variables, and logs all that it can.
 const VARIABLES: &str = "\
 .:@dns {
     docker-cluster {
@@ -44,6 +44,7 @@ const VARIABLES: &str = "\
         names_of nginx-proxy
         fallthrough
     }
+    debug
     prometheus :@metrics
 }
 ";

@@ -24,7 +24,7 @@ use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::model::{ContainerEvent, ContainerInspectResult, ObservedContainer};
 use crate::swarm::SwarmService;
-use crate::{events, inspection, lenient, list, relay, swarm};
+use crate::{events, inspection, lenient, list, relay, swarm, variables};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -99,7 +99,7 @@ impl EngineClient {
     /// Returns the engine's version, or `None` if the request fails.
     pub(crate) async fn version(&self) -> Option<String> {
         // A proxy may treat this path differently from the others.
-        let docker = self.docker_on(self.connection.with_own_prefix());
+        let docker = self.docker_on(self.connection.with_own_prefix(), Ok);
         let version = complete(VERSION_TIMEOUT, docker.version(), lenient::object).await;
         version.ok()?.version
     }
@@ -237,21 +237,30 @@ impl EngineClient {
         &self,
         id: &str,
     ) -> Result<(ObservedContainer, Option<String>), EngineError> {
-        let docker = self.docker();
+        let adapt = |body: Vec<u8>| variables::remove_others(&body);
+        let docker = self.docker_on(self.connection.clone(), adapt);
         let request = docker.inspect_container(id, None);
         let container = complete(INSPECT_TIMEOUT, request, lenient::object).await?;
         Ok(inspection::convert(id, container))
     }
 
     fn docker(&self) -> Docker {
-        self.docker_on(self.connection.clone())
+        self.docker_on(self.connection.clone(), Ok)
     }
 
-    /// Returns a bollard client for responses that are read in one piece.
-    fn docker_on(&self, connection: EngineConnection) -> Docker {
+    /// Returns a bollard client for responses that are read in one piece, and pass through `adapt`.
+    fn docker_on(
+        &self,
+        connection: EngineConnection,
+        adapt: fn(Vec<u8>) -> Result<Vec<u8>, serde_json::Error>,
+    ) -> Docker {
         relay::docker(&self.tasks, move |target| {
             let connection = connection.clone();
-            async move { Ok(stream::iter([connection.fetch(&target).await?.into()])) }
+            async move {
+                Ok(stream::iter([
+                    adapt(connection.fetch(&target).await?)?.into()
+                ]))
+            }
         })
     }
 }

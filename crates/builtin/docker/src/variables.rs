@@ -5,6 +5,7 @@
 use std::fmt;
 
 use saphyr_parser::{Event, Parser};
+use serde_json::Value;
 
 /// The nginx-proxy environment variables of a container.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -62,6 +63,20 @@ impl fmt::Debug for NginxProxyVariables {
     }
 }
 
+/// Removes all other variables from the response to an inspection, before it is copied any further.
+///
+/// # Errors
+///
+/// Fails if the response is not JSON.
+pub(crate) fn remove_others(inspection: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
+    let mut container: Value = serde_json::from_slice(inspection)?;
+    if let Some(Value::Array(entries)) = container.pointer_mut("/Config/Env") {
+        let none = NginxProxyVariables::default();
+        entries.retain(|entry| NginxProxyVariables::from_environment(entry.as_str()) != none);
+    }
+    serde_json::to_vec(&container)
+}
+
 /// Returns the top-level keys of a YAML or JSON map.
 fn keys(text: &str) -> Result<Vec<String>, InvalidVirtualHostMap> {
     let (mut keys, mut depth, mut is_key) = (Vec::new(), 0_usize, true);
@@ -117,6 +132,13 @@ mod tests {
         assert_eq!(format!("{variables:?}"), "Variables(...)");
         let certificate = read(&["LETSENCRYPT_HOST=a.lan", "ACME_HOST=b.lan"]);
         assert_eq!(certificate.hosts(), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn other_variables_are_removed_from_an_inspection() {
+        let inspection = br#"{"Config":{"Env":["PASSWORD=x","VIRTUAL_HOST=a.lan",7]}}"#;
+        let rest = remove_others(inspection).unwrap();
+        assert_eq!(rest, br#"{"Config":{"Env":["VIRTUAL_HOST=a.lan"]}}"#);
     }
 
     #[test]
