@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
+use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
@@ -55,6 +56,29 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
 
     two.control().destroy("c1");
     server.await_rcode("both.example.org", ResponseCode::NXDomain)
+}
+
+#[test]
+fn each_directive_gives_its_engine_its_own_address_and_label() -> anyhow::Result<()> {
+    let engines = [FakeEngine::in_temp_dir()?, FakeEngine::in_temp_dir()?];
+    let mut directives = String::new();
+    for (engine, number) in engines.iter().zip(1..) {
+        let labelled =
+            FakeContainer::new("c1", "label1", &format!("first.host{number}.example.org"));
+        engine
+            .control()
+            .put(labelled.with("label2", &format!("second.host{number}.example.org")));
+        directives.push_str(&format!(
+            "docker-cluster {{\n {}\n host_ip 192.0.2.{number}\n label label{number}\n \
+             unknown_action nxdomain\n }}\n",
+            engine.property()
+        ));
+    }
+    let server = start_server(&format!(".:@dns {{\n {directives} }}\n"))?;
+    server.await_addresses("first.host1.example.org", &["192.0.2.1"])?;
+    server.await_addresses("second.host2.example.org", &["192.0.2.2"])?;
+    server.await_rcode("second.host1.example.org", ResponseCode::NXDomain)?;
+    server.await_rcode("first.host2.example.org", ResponseCode::NXDomain)
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 mod environment;
 mod names;
+mod occurrences;
 
 use std::fmt;
 use std::time::Duration;
@@ -23,6 +24,7 @@ use portolan_proto::Name;
 use portolan_target::AddressTarget;
 use portolan_text::{LabelSelector, NamePattern};
 
+pub use self::occurrences::by_engine;
 use crate::ssh::SshEngine;
 
 /// The settings of `docker-cluster` that concern the containers of this host and their names.
@@ -134,6 +136,31 @@ impl DockerSettings {
         environment::apply(scope, position, self);
     }
 
+    /// Applies the environment to the settings of several sets of engines, in the order of
+    /// [`by_engine`]. The variables describe this host, so `DOCKER_SOCKET` replaces only the first
+    /// set, and `HOSTIP` replaces no `host_ip`.
+    pub fn apply_environment_to_sets(
+        sets: &mut [Self],
+        scope: &mut DirectiveParseContext<'_>,
+        position: &SourcePosition,
+    ) {
+        let mut watched = Vec::new();
+        for (index, set) in sets.iter_mut().enumerate() {
+            let mut written = set.clone();
+            set.apply_environment(scope, position);
+            if index == 0 {
+                watched.clone_from(&set.endpoints);
+            } else {
+                written.endpoints.retain(|it| !watched.contains(it));
+                set.is_engine_off = written.is_engine_off || written.endpoints.is_empty();
+                set.endpoints.clone_from(&written.endpoints);
+            }
+            if !written.is_host_detected() {
+                set.host = written.host;
+            }
+        }
+    }
+
     /// Returns whether `host_ip` gives no address of its own.
     pub(crate) fn is_host_detected(&self) -> bool {
         self.host.addresses.is_empty() && self.host.public.is_empty()
@@ -192,6 +219,8 @@ pub struct DockerSettingsParser {
     unsupported: Option<Token>,
     /// The `healthy_only` property, if it is written.
     healthy_only: Option<Token>,
+    /// The last `docker_socket` property, if there is one.
+    socket: Option<Token>,
 }
 
 impl Default for DockerSettingsParser {
@@ -203,6 +232,7 @@ impl Default for DockerSettingsParser {
             },
             unsupported: None,
             healthy_only: None,
+            socket: None,
         }
     }
 }
@@ -218,6 +248,10 @@ impl DockerSettingsParser {
         match words.current().text.as_str() {
             "fallthrough_unsupported" => self.unsupported = Some(words.current().clone()),
             "healthy_only" => self.healthy_only = Some(words.current().clone()),
+            "docker_socket" => {
+                self.socket = Some(words.current().clone());
+                return read_property(words, &mut self.docker, other);
+            }
             "names" | "names_of" | "only" | "target" => {
                 return names::read_property(words, scope, &mut self.docker);
             }
@@ -236,7 +270,14 @@ impl DockerSettingsParser {
             mut docker,
             unsupported,
             healthy_only,
+            socket,
         } = self;
+        if let Some(token) = socket.filter(|_| docker.is_engine_off && !docker.endpoints.is_empty())
+        {
+            let message = "no engine is watched, because of 'docker_socket off': remove that line, \
+                           or the other docker_socket";
+            scope.sink.warn(&token.position, message);
+        }
         docker.fallthrough_unsupported =
             fallthrough::unsupported(scope, unsupported.as_ref(), docker.fallthrough.as_ref());
         docker.healthy_only = healthy_only.is_some();
@@ -269,7 +310,9 @@ fn read_property(
                 let endpoint = DockerEndpoint::parse(&token.text).ok_or_else(|| {
                     words.error_at(token, bad_endpoint("docker_socket", &token.text))
                 })?;
-                docker.endpoints.push(endpoint);
+                if !docker.endpoints.contains(&endpoint) {
+                    docker.endpoints.push(endpoint);
+                }
             }
         }
         "host_ip" => docker.host = read_host(words)?,
@@ -281,7 +324,7 @@ fn read_property(
             docker.allowed_zones.extend(zones);
         }
         "ttl" => docker.ttl = read_ttl(words)?,
-        "fallthrough" => docker.fallthrough = Some(Fallthrough::read(words)?),
+        "fallthrough" => Fallthrough::read_into(words, &mut docker.fallthrough)?,
         "unknown_action" => {
             let token = words.expect()?;
             docker.unknown_action = UnknownNameAction::parse(&token.text).ok_or_else(|| {

@@ -15,7 +15,7 @@ pub struct EngineSettingError {
 }
 
 /// The engine that is watched if none is configured.
-const DEFAULT_ENDPOINT: &str = "unix:///var/run/docker.sock";
+pub(crate) const DEFAULT_ENDPOINT: &str = "unix:///var/run/docker.sock";
 
 impl DockerSettings {
     /// Returns the engines to watch, each with its display name: the configured ones, otherwise

@@ -104,7 +104,8 @@ impl<'a> DirectiveGroup<'a> {
         let counted = match form.shape {
             DirectiveTomlShape::Tables | DirectiveTomlShape::Lines => vec![self.written.clone()],
             DirectiveTomlShape::Arguments => vec![merged],
-            DirectiveTomlShape::Table | DirectiveTomlShape::Process => vec![last, merged],
+            DirectiveTomlShape::Table => vec![last, merged, self.written.clone()],
+            DirectiveTomlShape::Process => vec![last, merged],
         };
         let repeated = [
             RepeatedPropertyPolicy::Combine,

@@ -52,6 +52,7 @@ impl TomlDirective {
             values.any(is_list) || inline(table).len() > MAX_WIDTH - self.form.name().len()
         };
         match self.form.shape {
+            DirectiveTomlShape::Table if self.tables.len() > 1 => true,
             DirectiveTomlShape::Table | DirectiveTomlShape::Process => self
                 .tables
                 .iter()
@@ -98,9 +99,10 @@ impl TomlDirective {
     fn write_tables(&self, path: &str, into: &mut String) {
         let name = self.form.name();
         for table in &self.tables {
-            let heading = match self.form.shape {
-                DirectiveTomlShape::Tables => format!("[[{path}{name}]]"),
-                _ => format!("[{path}{name}]"),
+            let is_array = self.form.shape == DirectiveTomlShape::Tables || self.tables.len() > 1;
+            let heading = match is_array {
+                true => format!("[[{path}{name}]]"),
+                false => format!("[{path}{name}]"),
             };
             into.push_str(&format!("\n{heading}\n"));
             for (own, value) in table {

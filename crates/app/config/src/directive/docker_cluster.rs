@@ -8,18 +8,18 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 pub use portolan_docker::directive::DockerEndpoint;
-use portolan_docker::directive::{DockerSettings, DockerSettingsParser};
+use portolan_docker::directive::{DockerSettings, DockerSettingsParser, by_engine};
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("docker-cluster").properties(&[
     PropertySyntax::words("docker_socket URL..."),
-    PropertySyntax::words("host_ip ADDRESS..."),
+    PropertySyntax::words("host_ip ADDRESS...").single(),
     PropertySyntax::words("label LABEL...").with_key("labels"),
     PropertySyntax::flag("traefik_labels"),
     PropertySyntax::words("names PATTERN..."),
     PropertySyntax::words("names_of traefik|caddy|nginx-proxy..."),
     PropertySyntax::words("only SELECTOR..."),
     PropertySyntax::words("label_allowed_zones ZONE..."),
-    PropertySyntax::words("target host|container [NETWORK...]"),
+    PropertySyntax::words("target host|container [NETWORK...]").single(),
     PropertySyntax::flag("swarm"),
     PropertySyntax::word("ttl SECONDS"),
     PropertySyntax::word("linger DURATION|until-removed"),
@@ -27,7 +27,7 @@ pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("docker-cluster").
     PropertySyntax::word("label_checks local|any"),
     PropertySyntax::flag("no_reverse"),
     PropertySyntax::word("negative_ttl SECONDS"),
-    PropertySyntax::zones("localise_queries [NETWORK...]"),
+    PropertySyntax::zones("localise_queries [NETWORK...]").single(),
     PropertySyntax::word("max_names NUMBER"),
     PropertySyntax::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
     PropertySyntax::zones("fallthrough [ZONES...]"),
@@ -54,32 +54,49 @@ pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("docker-cluster").
 pub struct DockerClusterSettings {
     /// The settings for the containers of this host.
     pub docker: DockerSettings,
+    /// The settings for engines that have a directive of their own, other than those of `docker`.
+    pub other_engines: Vec<DockerSettings>,
     /// The settings for sharing names with other servers.
     pub cluster: ClusterOptions,
 }
 
-/// Parses the occurrences of `docker-cluster`, whose properties are combined.
+impl DockerClusterSettings {
+    /// Returns the settings of each set of engines.
+    pub fn engine_sets(&self) -> impl Iterator<Item = &DockerSettings> + Clone {
+        std::iter::once(&self.docker).chain(&self.other_engines)
+    }
+}
+
+/// Parses the occurrences of `docker-cluster`. Those that name different engines keep their own
+/// settings for them, and share the rest.
 pub(crate) fn setup(
     scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<DockerClusterSettings>> {
     let position = &written.first()?.name.position;
-    let (mut docker, mut cluster) = (
-        DockerSettingsParser::default(),
-        ClusterOptionsParser::default(),
-    );
     for directive in written {
         scope.warn_of_arguments(directive);
-        scope.properties(directive, |words, scope| {
+    }
+    let (mut sets, mut cluster) = (Vec::new(), ClusterOptionsParser::default());
+    for directives in by_engine(written) {
+        // Every set has all lines of the cluster, and repeated messages are dropped.
+        cluster = ClusterOptionsParser::default();
+        let mut docker = DockerSettingsParser::default();
+        scope.merged_properties(&Vec::from_iter(&directives), |words, scope| {
             docker.read_property(words, scope, |words| cluster.read_property(words))
         });
+        sets.push(docker.finish(scope));
     }
-    let mut docker = docker.finish(scope);
     cluster.apply_legacy_environment(scope, position);
-    docker.apply_environment(scope, position);
-    let cluster = cluster.finish(scope, position);
-    Some(Located::new(
-        DockerClusterSettings { docker, cluster },
-        position,
-    ))
+    match &mut sets[..] {
+        [only] => only.apply_environment(scope, position),
+        several => DockerSettings::apply_environment_to_sets(several, scope, position),
+    }
+    let mut sets = sets.into_iter();
+    let settings = DockerClusterSettings {
+        docker: sets.next()?,
+        other_engines: sets.collect(),
+        cluster: cluster.finish(scope, position),
+    };
+    Some(Located::new(settings, position))
 }

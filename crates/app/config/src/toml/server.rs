@@ -55,8 +55,8 @@ pub(super) fn occurrences(
                 .map(|line| directive_from_line(form, &line, source))
                 .collect()
         }
-        (DirectiveTomlShape::Tables, DeValue::Array(nodes))
-            if nodes.iter().all(|n| n.get_ref().is_table()) =>
+        (_, DeValue::Array(nodes))
+            if accepts_tables(form) && nodes.iter().all(|n| n.get_ref().is_table()) =>
         {
             nodes
                 .iter()
@@ -85,6 +85,13 @@ pub(super) fn occurrences(
             Vec::new()
         }
     }
+}
+
+/// Returns whether a directive can be an array of tables. `docker-cluster` is usually one table, but
+/// has one for each engine with settings of its own.
+fn accepts_tables(form: &DirectiveSyntax) -> bool {
+    form.shape == DirectiveTomlShape::Tables
+        || form.name() == crate::directive::docker_cluster::FORM.name()
 }
 
 /// Translates a directive whose value is a table.

@@ -47,7 +47,7 @@ pub(crate) fn warn_of_foreign_names(blocks: &[Located<ServerBlock>], sink: &mut 
             .filter_map(|b| Some((b, b.docker_cluster.as_ref()?)))
     };
     for (block, directive) in with_docker() {
-        for pattern in &directive.docker.names {
+        for pattern in directive.engine_sets().flat_map(|set| &set.names) {
             let Some(end) = fixed_suffix(pattern) else {
                 continue;
             };
@@ -55,7 +55,8 @@ pub(crate) fn warn_of_foreign_names(blocks: &[Located<ServerBlock>], sink: &mut 
                 let mut zones = block.zones();
                 zones.any(|zone| end.is_within(zone) || zone.is_within(&end))
             };
-            let mut having = with_docker().filter(|(_, it)| it.docker.names.contains(pattern));
+            let mut having = with_docker()
+                .filter(|(_, it)| it.engine_sets().any(|set| set.names.contains(pattern)));
             if having.any(|(block, _)| serves(block)) {
                 continue;
             }

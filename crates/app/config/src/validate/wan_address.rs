@@ -15,7 +15,7 @@ pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagno
     let docker = block
         .docker_cluster
         .iter()
-        .filter(|it| !it.docker.host.public.is_empty())
+        .filter(|it| it.engine_sets().any(|set| !set.host.public.is_empty()))
         .map(|it| &it.position);
     let traefik = block
         .traefik_externals

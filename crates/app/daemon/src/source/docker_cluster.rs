@@ -2,6 +2,7 @@
 
 mod engine;
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -55,7 +56,7 @@ struct DockerSourceConfig {
 #[derive(Debug, PartialEq)]
 struct DockerSourceKey {
     /// The directive without its cluster settings.
-    directive: DockerSettings,
+    engine_sets: Vec<DockerSettings>,
     /// The host names under which this host is a name server (NS target) of the server block's
     /// zones.
     servers: Vec<Name>,
@@ -110,7 +111,7 @@ impl RecordSourceConfig for DockerSourceConfig {
             publishes: self.publishes,
             all_names: self.all_names.clone(),
             member: clusters::identity(&self.directive),
-            directive: self.directive.docker.clone(),
+            engine_sets: self.directive.engine_sets().cloned().collect(),
         })
     }
 
@@ -147,12 +148,17 @@ impl RecordSourceConfig for DockerSourceConfig {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        self.directive.docker.engines()?;
+        for set in self.directive.engine_sets() {
+            set.engines()?;
+        }
         Ok(())
     }
 
     fn sockets(&self) -> Vec<PathBuf> {
-        self.directive.docker.sockets()
+        self.directive
+            .engine_sets()
+            .flat_map(DockerSettings::sockets)
+            .collect()
     }
 }
 
@@ -160,14 +166,20 @@ impl DockerSourceConfig {
     /// Returns whether container names generated from name patterns can exist, on this host or on
     /// other cluster members.
     fn has_derived(&self) -> bool {
-        !self.directive.docker.names.is_empty() || self.directive.cluster.enabled
+        self.directive
+            .engine_sets()
+            .any(|set| !set.names.is_empty())
+            || self.directive.cluster.enabled
     }
 
-    /// Returns the settings for generating container names from the directive's name patterns, or
+    /// Returns the settings for generating container names from the name patterns of `docker`, or
     /// `None` if it has none. `layer` is the source's record table layer.
-    fn derived_names(&self, layer: TableLayerId) -> Option<docker::NamePatternConfig> {
-        let config::DockerClusterSettings { docker, cluster } = &self.directive.value;
-        let node = || cluster.node_name.clone();
+    fn derived_names(
+        &self,
+        docker: &DockerSettings,
+        layer: TableLayerId,
+    ) -> Option<docker::NamePatternConfig> {
+        let node = || self.directive.cluster.node_name.clone();
         (!docker.names.is_empty()).then(|| docker::NamePatternConfig {
             layer: derived(layer),
             patterns: docker.names.clone(),
@@ -181,8 +193,11 @@ impl DockerSourceConfig {
         &self,
         context: &RecordSourceContext<'_>,
     ) -> anyhow::Result<RecordSourceHandles> {
-        let directive = &self.directive.docker;
-        let endpoints = directive.engines()?;
+        let sets = self
+            .directive
+            .engine_sets()
+            .map(|set| Ok((set, set.engines()?)));
+        let sets = sets.collect::<anyhow::Result<Vec<_>>>()?;
         let member = clusters::running_member(&self.directive, context.clusters);
         let written = add_layer(context.layer, member.is_some(), context).await;
         let attachment = if self.has_derived() {
@@ -192,27 +207,6 @@ impl DockerSourceConfig {
         } else {
             None
         };
-        // With `target container`, only the engines know whether any name points to this host.
-        let is_host_used = directive.own_networks.is_none() && !directive.is_engine_off
-            || directive.host_name.is_some()
-            || !self.servers.is_empty();
-        let host_users = watch::Sender::new(usize::from(is_host_used));
-        let report = HostAddressReporter::new(host_users.subscribe());
-        let (host, layer, table) = (
-            context.host(),
-            context.layer,
-            context.parts.builder.batches(),
-        );
-        let host_ips = REQUESTER.follow_with(&directive.host, report, &host);
-        docker::serve_host_names(
-            directive,
-            &self.servers,
-            host_ips.clone(),
-            layer,
-            table,
-            &host,
-        )
-        .await;
         // Any member may be the one that publishes.
         let shared = attachment.as_ref().map(cluster::TableAttachment::desired);
         let desired = shared.or_else(|| self.publishes.then(DesiredRecordStore::default));
@@ -222,23 +216,28 @@ impl DockerSourceConfig {
             ..PublishedRecordSource::default()
         });
         let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
-        let engines = endpoints.into_iter().map(|(name, endpoint)| {
-            let config = docker::DockerConfig {
-                settings: directive.clone(),
-                has_final_user: context.parts.has_final_user.subscribe(),
-                derived: self.derived_names(layer),
-                host_ips: host_ips.clone(),
-                other_ips: context.parts.network.other_addresses(),
-                host_users: host_users.clone(),
-                public: context.parts.wan.public(),
-                prober: Some(context.parts.prober.clone()),
-                desired: desired.clone(),
-                desires_all_names: publish_input.is_some(),
-                ..docker::DockerConfig::new(layer, name, endpoint, Vec::new())
-            };
-            engine::start(config, &self.families, context)
-        });
-        let (loads, engines): (Vec<_>, Vec<_>) = engines.unzip();
+        let (mut loads, mut engines) = (Vec::new(), Vec::new());
+        for (index, (settings, endpoints)) in sets.into_iter().enumerate() {
+            let (host_ips, host_users) = self.follow_host(settings, index == 0, context).await;
+            for (name, endpoint) in endpoints {
+                let config = docker::DockerConfig {
+                    settings: settings.clone(),
+                    has_final_user: context.parts.has_final_user.subscribe(),
+                    derived: self.derived_names(settings, context.layer),
+                    host_ips: host_ips.clone(),
+                    other_ips: context.parts.network.other_addresses(),
+                    host_users: host_users.clone(),
+                    public: context.parts.wan.public(),
+                    prober: Some(context.parts.prober.clone()),
+                    desired: desired.clone(),
+                    desires_all_names: publish_input.is_some(),
+                    ..docker::DockerConfig::new(context.layer, name, endpoint, Vec::new())
+                };
+                let (load, engine) = engine::start(config, &self.families, context);
+                loads.push(load);
+                engines.push(engine);
+            }
+        }
         Ok(RecordSourceHandles {
             is_local: false,
             awaited: member.map(|member| member.settled()).into_iter().collect(),
@@ -251,6 +250,29 @@ impl DockerSourceConfig {
             election: member.map(cluster::ClusterHandle::election),
             inspector: RecordSourceInspector::Engines(engines),
         })
+    }
+
+    /// Follows the host addresses of one set of engines, and returns them with the number of their
+    /// users. If they are those of this host, also serves the host's own names.
+    async fn follow_host(
+        &self,
+        settings: &DockerSettings,
+        is_this_host: bool,
+        context: &RecordSourceContext<'_>,
+    ) -> (watch::Receiver<Vec<IpAddr>>, watch::Sender<usize>) {
+        let has_own_names =
+            is_this_host && (settings.host_name.is_some() || !self.servers.is_empty());
+        // With `target container`, only the engines know whether any name points to this host.
+        let is_used = settings.own_networks.is_none() && !settings.is_engine_off || has_own_names;
+        let users = watch::Sender::new(usize::from(is_used));
+        let (report, host) = (HostAddressReporter::new(users.subscribe()), context.host());
+        let addresses = REQUESTER.follow_with(&settings.host, report, &host);
+        if has_own_names {
+            let (ips, table) = (addresses.clone(), context.parts.builder.batches());
+            docker::serve_host_names(settings, &self.servers, ips, context.layer, table, &host)
+                .await;
+        }
+        (addresses, users)
     }
 }
 

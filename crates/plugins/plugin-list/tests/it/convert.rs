@@ -143,6 +143,13 @@ fn every_shipped_corefile_round_trips_through_toml() {
 }
 
 #[test]
+fn engines_with_their_own_settings_round_trip_through_toml() {
+    let text = ". {\n docker-cluster {\n docker_socket /a\n fallthrough\n }\n \
+                docker-cluster {\n docker_socket ssh://b\n host_ip 192.0.2.2\n }\n}\n";
+    assert!(round_trip("Corefile", text).is_some());
+}
+
+#[test]
 fn provider_properties_round_trip_through_toml() {
     for (provider, lines) in [
         (

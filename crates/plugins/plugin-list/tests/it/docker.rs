@@ -21,7 +21,9 @@ fn in_environment(variables: &[(&str, &str)]) -> Result<DockerClusterSettings, S
 
 #[test]
 fn an_empty_block_has_every_default() {
-    let DockerClusterSettings { docker, cluster } = in_environment(&[]).expect("accepted");
+    let DockerClusterSettings {
+        docker, cluster, ..
+    } = in_environment(&[]).expect("accepted");
     assert!(docker.endpoints.is_empty() && docker.host.addresses.is_empty());
     assert!(docker.host.detect && docker.reverse);
     assert!(!docker.healthy_only && !docker.traefik_labels);
@@ -49,8 +51,9 @@ fn every_property_is_kept() {
          max_names 10000 ; cluster_enabled no ; cluster_port 7 ; cluster_seeds x:1,y ; \
          node_name n ; cluster_bind_addr 192.0.2.3 ; discovery_port 0 }",
     );
-    let DockerClusterSettings { docker, cluster } =
-        block.docker_cluster.expect("docker-cluster").value;
+    let DockerClusterSettings {
+        docker, cluster, ..
+    } = block.docker_cluster.expect("docker-cluster").value;
     let endpoints: Vec<&str> = docker.endpoints.iter().map(|e| e.as_str()).collect();
     assert_eq!(
         endpoints,
@@ -383,5 +386,77 @@ fn a_misplaced_tool_name_suggests_names_of() {
             let text = in_root(&format!("docker-cluster {{ {line} }}"));
             assert_refused(&text, &[&format!("write 'names_of {tool}'")]);
         }
+    }
+}
+
+/// Describes the engines, addresses and labels of each set of engines in `stanzas`.
+fn engine_sets(stanzas: &str, variables: &[(&str, &str)]) -> Vec<String> {
+    let loaded = load_with(&in_root(stanzas), variables).expect(stanzas);
+    assert_eq!(loaded.warnings, [], "{stanzas}");
+    let directive = loaded.config.blocks[0].docker_cluster.as_ref();
+    let sets = directive.expect("docker-cluster").engine_sets().map(|set| {
+        let endpoints = Vec::from_iter(set.endpoints.iter().map(|it| it.as_str())).join(",");
+        format!("{endpoints} {:?} {}", set.host.addresses, set.labels[0])
+    });
+    sets.collect()
+}
+
+#[test]
+fn directives_with_different_engines_keep_their_own_settings() {
+    let remote = "docker-cluster { docker_socket ssh://b ; host_ip 192.0.2.2 ; label b }";
+    let expected = |local: &str| [local.to_owned(), "ssh://b [192.0.2.2] b".to_owned()];
+    for (lines, variables, local) in [
+        (
+            "docker_socket /a ; host_ip 192.0.2.1 ; label a",
+            &[][..],
+            "unix:///a [192.0.2.1] a",
+        ),
+        ("docker_socket /a", &[], "unix:///a [] coredns.host.name"),
+        ("host_ip 192.0.2.1 ; label a", &[], " [192.0.2.1] a"),
+        (
+            "docker_socket /a ; label a",
+            &[
+                ("HOSTIP", "192.0.2.9"),
+                ("DOCKER_SOCKET", "tcp://proxy:2375"),
+            ],
+            "tcp://proxy:2375 [192.0.2.9] a",
+        ),
+    ] {
+        let stanzas = format!("{remote} ; docker-cluster {{ {lines} }}");
+        assert_eq!(engine_sets(&stanzas, variables), expected(local), "{lines}");
+    }
+}
+
+#[test]
+fn a_directive_without_an_engine_applies_to_all_and_so_do_the_properties_of_the_block() {
+    let stanzas = "docker-cluster { label x } ; docker-cluster { docker_socket /a ; fallthrough } ; \
+                   docker-cluster { docker_socket /b ; label_allowed_zones lan }";
+    assert_eq!(
+        engine_sets(stanzas, &[]),
+        ["unix:///a [] x", "unix:///b [] x"]
+    );
+    for set in stanza(stanzas)
+        .docker_cluster
+        .expect("docker-cluster")
+        .engine_sets()
+    {
+        assert!(set.fallthrough.is_some() && set.allowed_zones.len() == 1);
+    }
+}
+
+#[test]
+fn a_value_that_one_engine_cannot_keep_causes_a_warning() {
+    for (stanzas, fragment) in [
+        (
+            "docker-cluster { docker_socket /a ; host_ip 192.0.2.1 } ; \
+             docker-cluster { docker_socket unix:///a /b ; host_ip 192.0.2.2 }",
+            "'host_ip' is replaced",
+        ),
+        (
+            "docker-cluster { docker_socket /a ; docker_socket off }",
+            "no engine is watched",
+        ),
+    ] {
+        assert_warned(&in_root(stanzas), &[fragment]);
     }
 }

@@ -305,7 +305,9 @@ fn summary(variables: &[(&str, &str)]) -> Result<String, String> {
 }
 
 fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
-    let DockerClusterSettings { docker, cluster } = &block.docker_cluster.as_ref()?.value;
+    let DockerClusterSettings {
+        docker, cluster, ..
+    } = &block.docker_cluster.as_ref()?.value;
     let traefik = &block.traefik_externals.as_ref()?.value;
     let hosts = &block.hosts.as_ref()?.value;
     let texts = |values: Vec<String>| values.join(" ");

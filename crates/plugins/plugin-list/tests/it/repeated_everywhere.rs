@@ -65,6 +65,7 @@ const VALUES: &[[&str; 2]] = &[
     ["one.example.org", "two.example.org"],
     ["one", "two"],
     ["one/", "two/"],
+    ["$ROOT/one", "$ROOT/two"],
     ["::1", "::2"],
     [":8001", ":8002"],
     ["A", "AAAA"],
@@ -289,7 +290,8 @@ impl Fixture {
 
     /// Loads a stanza beside the directives that some others need.
     fn load(&self, stanza: &str) -> Option<LoadedConfig> {
-        let mut text = format!("root {} ; {stanza}", self.0.path().display());
+        let root = self.0.path().to_string_lossy();
+        let mut text = format!("root {root} ; {}", stanza.replace("$ROOT", &root));
         if stanza.starts_with("dynupdate") {
             text.push_str(" ; tsig { secret k b25l }");
         } else if stanza.starts_with("publish") {
