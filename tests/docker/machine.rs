@@ -42,6 +42,11 @@ impl SimulatedHost {
         self.dockerd.engine()
     }
 
+    /// Returns the machine's engine, for stopping and starting it.
+    pub(super) fn dockerd(&mut self) -> &mut Dockerd {
+        &mut self.dockerd
+    }
+
     /// Runs `work` in the machine's network namespace.
     pub(super) fn enter<T: Send>(
         &self,
