@@ -1,4 +1,5 @@
-//! The CPU time of 1,000 container starts, with names from labels and from patterns.
+//! The CPU time of 1,000 container starts, with names from labels and from patterns, the time until
+//! a name appears, and the memory that the containers take.
 //!
 //! Each naming scheme has its own server and fake engine. Each container starts in all engines
 //! before the next one, so that noise on the machine affects all servers equally. Only the ratio
@@ -12,7 +13,7 @@ use portolan_testkit::wait::{clock, pause};
 use crate::options::{Options, PortolanBuild};
 use crate::servers::engine::{ContainerEngine, HOST_ADDRESS};
 use crate::servers::{MeasuredServer, ServerCommand};
-use crate::statistics::{median, milliseconds};
+use crate::statistics::{median, megabytes, microseconds, milliseconds};
 use crate::table::Table;
 
 /// A `docker-cluster` configuration that gives containers their names.
@@ -59,13 +60,20 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// The target for the time until a new server has the names in the variables of all containers.
 const MAX_STARTUP_MILLISECONDS: f64 = 2_000.0;
 
+/// The target for the highest resident memory of a server with all containers.
+const MAX_MEGABYTES: f64 = 50.0;
+
+/// The number of further containers whose start is timed in each round.
+const TIMED_STARTS: u32 = 100;
+
 /// Prints the measurements, and fails if a target is missed.
 pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
     let count = options.names.unwrap_or(1_000);
-    let (mut rounds, mut startups) = (Vec::new(), Vec::new());
+    let (mut rounds, mut startups, mut arrivals) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..options.rounds.unwrap_or(15) {
         rounds.push(start_containers(build, count)?);
         startups.push(startup_milliseconds(build, count)?);
+        arrivals.push(time_arrivals(build, count)?);
     }
     let columns = "source of the names | ms | ratio | target | ";
     let mut table = Table::new(&format!("CPU time of {count} container starts"), columns);
@@ -84,7 +92,47 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
     let (mut table, time) = (Table::new(&title, "ms | target | "), median(startups));
     let cells = format!("{time:.0} | {MAX_STARTUP_MILLISECONDS}");
     table.judged_row(&cells, time <= MAX_STARTUP_MILLISECONDS);
+    let result = table.print().and(result);
+    let title = format!("a server with {count} labelled containers");
+    let mut table = Table::new(&title, "measure | value | target | ");
+    let [listed, started, peak] = [0, 1, 2].map(|at| median(arrivals.iter().map(|it| it[at])));
+    table.row(format!(
+        "ms from its start to their names | {listed:.1} | | "
+    ));
+    table.row(format!(
+        "µs from a container's start to its name | {started:.0} | | "
+    ));
+    let cells = format!("MB resident at the peak | {peak:.1} | {MAX_MEGABYTES}");
+    table.judged_row(&cells, peak <= MAX_MEGABYTES);
     table.print().and(result)
+}
+
+/// Returns the milliseconds until a new server has the names of all running containers, the median
+/// microseconds until it has the name of a further one, and its highest resident memory in MB.
+fn time_arrivals(build: &PortolanBuild, count: u32) -> anyhow::Result<[f64; 3]> {
+    let started = clock();
+    let (server, engine) = start(build, "label app.name\n unknown_action nxdomain", count)?;
+    let await_name = |number: u32| {
+        let name = format!("service-{number}.label.test");
+        server.poll(&name, Duration::ZERO, || {
+            server.resolves(&name, HOST_ADDRESS)
+        })
+    };
+    await_name(count)?;
+    let listed = milliseconds(started.elapsed());
+    let mut delays = Vec::new();
+    for number in count + 1..=count + TIMED_STARTS {
+        pause(PAUSE);
+        let (container, started) = (container(number), clock());
+        engine.control().run(container);
+        await_name(number)?;
+        delays.push(microseconds(started.elapsed()));
+    }
+    Ok([
+        listed,
+        median(delays),
+        megabytes(server.process.peak_kib()?),
+    ])
 }
 
 /// Starts all containers once, and returns the CPU time for each naming scheme in milliseconds.
