@@ -114,7 +114,7 @@ fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
     server.await_host(&name)?;
     server.await_count("started with hostnames", 2)?;
     let started = server.count("started with hostnames");
-    let of_this = server.count(&format!("[{name}]"));
+    let of_this = server.count(&format!("[{name} "));
     ensure!(of_this >= started, "{}", server.output());
     Ok(())
 }
