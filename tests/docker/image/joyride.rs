@@ -229,15 +229,11 @@ fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Res
         let version = site.fetch(&format!("http://{at}:8081/version"))?;
         ensure!(version.contains("\"git_commit\":\""), "{version}");
     }
-    // Shutting a host down withdraws only its own names.
+    // A host whose server is shut down keeps only the names that no other host has.
     site.machines[0].compose(files.path(), &[], &["down"])?;
     site.await_answer(two, "both.example.com", two)?;
     site.await_answer(two, "two.example.com", two)?;
-    let is_silent = || {
-        let output = site.dig(&unknown(two, "one.example.com", "+notcp")).ok()?;
-        ensure_silence(&output).ok()
-    };
-    eventually(is_silent).context("a name of a host that is gone")?;
+    site.await_answer(two, "one.example.com", one)?;
     site.machines[1].compose(files.path(), &[], &["down"])
 }
 
