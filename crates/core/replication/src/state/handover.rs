@@ -100,10 +100,12 @@ impl ReplicationState {
         let Some(last_seen) = self.members.get(id).map(|owner| owner.last_seen) else {
             return Vec::new();
         };
-        let late = self.members.iter().filter(|(_, member)| {
-            member.features.held_sets
-                && matches!(member.presence, MemberPresence::Online(since) if since + SYNC_TIME > last_seen)
-        });
+        let is_late = |member: &RemoteMember| match member.presence {
+            MemberPresence::Online(since) => since + SYNC_TIME > last_seen,
+            _ => false,
+        };
+        let late = self.members.iter();
+        let late = late.filter(|(_, member)| member.features.held_sets && is_late(member));
         let mut late: Vec<_> = late.map(|(id, _)| id.clone()).collect();
         let hold = self.members.get_mut(id).and_then(|it| it.hold.as_mut());
         let Some(hold) = hold.filter(|hold| hold.is_confirmed()) else {
