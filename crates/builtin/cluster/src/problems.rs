@@ -43,11 +43,7 @@ pub(crate) enum MemberIsolationCause<'a> {
     /// secret, differ from ours.
     Refused(IpAddr, PeerMismatch),
     /// This member was the last to leave.
-    MemberLeft {
-        member: &'a str,
-        port: u16,
-        is_held: bool,
-    },
+    MemberLeft { member: &'a str, port: u16 },
     /// This seed cannot be joined, with the error.
     SeedUnreachable(SocketAddr, String),
     /// The host name of this seed (a configured member to join) resolves to no address.
@@ -58,12 +54,12 @@ pub(crate) enum MemberIsolationCause<'a> {
     NothingDiscovered { port: u16, discovery_port: u16 },
 }
 
-pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>) -> Problem {
+pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: bool) -> Problem {
     let (cause, remedy) = match isolation {
         MemberIsolationCause::Refused(ip, mismatch) => {
             (mismatch_cause(*ip, *mismatch), mismatch_remedy(*mismatch))
         }
-        MemberIsolationCause::MemberLeft { member, port, .. } => (
+        MemberIsolationCause::MemberLeft { member, port } => (
             format!("The member {member} has stopped, or has left the cluster."),
             format!(
                 "Start Portolan on {member}. If it is running, {}. If the host was removed, turn \
@@ -96,8 +92,9 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>) -> Problem
             ),
         ),
     };
-    let names = match isolation {
-        MemberIsolationCause::MemberLeft { is_held: true, .. } => held_names(),
+    let names = match (isolation, is_held) {
+        (MemberIsolationCause::MemberLeft { .. }, true) => held_names(),
+        (_, true) => "Only the held names of other hosts are served.".to_owned(),
         _ => "The names of other hosts are not served.".to_owned(),
     };
     problem(ALONE, name, format!("{name} is alone in its cluster."))

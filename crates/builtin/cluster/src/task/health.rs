@@ -105,8 +105,9 @@ impl ClusterTask {
             && self.health.absences.failed().next().is_none();
         let mismatches = self.mismatches(&seeds, is_alone);
         let reporter = &self.health.reporter;
-        let alone = is_alone.then(|| self.isolation(views, &seeds, &mismatches));
-        let alone = alone.map(|cause| problems::alone(&self.config.name, &cause));
+        let alone = is_alone.then(|| self.isolation(&seeds, &mismatches));
+        let is_held = views.iter().any(|view| view.is_held);
+        let alone = alone.map(|cause| problems::alone(&self.config.name, &cause, is_held));
         // One member has to start first, so this is logged as a warning.
         reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
         self.health.report_failures(views, &mismatches);
@@ -194,7 +195,6 @@ impl ClusterTask {
 
     fn isolation<'s>(
         &'s self,
-        views: &[MemberReplicationStatus],
         seeds: &'s [SeedLookup],
         mismatches: &PeerConfigMismatches,
     ) -> MemberIsolationCause<'s> {
@@ -204,9 +204,6 @@ impl ClusterTask {
             MemberIsolationCause::MemberLeft {
                 member: id.name(),
                 port: address.port(),
-                is_held: views
-                    .iter()
-                    .any(|view| view.is_held && view.id.name() == id.name()),
             }
         } else if let Some((address, error)) = seeds.iter().find_map(|it| self.join_error(it)) {
             MemberIsolationCause::SeedUnreachable(address, error.to_string())
