@@ -16,6 +16,8 @@ pub(crate) struct Release {
     pub(crate) is_first: bool,
     /// Whether the release shares rules and pauses with other members.
     pub(crate) has_rules: bool,
+    /// Whether the release also knows groups, clients and the other settings.
+    pub(crate) has_settings: bool,
 }
 
 /// Runs `test` with each release, oldest first. Fails if the releases have not been built, so a test
@@ -32,6 +34,7 @@ pub(crate) fn with_each_release(
             binary: Path::new(&directory).join(commit),
             is_first: number == 0,
             has_rules: number >= 2,
+            has_settings: number >= 3,
         };
         ensure!(
             release.binary.is_file(),

@@ -189,13 +189,15 @@ fn a_member_of_a_release_shares_container_names_and_the_rules_if_it_has_them() -
                 site.await_rules(number, &[GAMES], &[ADS, SHOP], TEST_TIMEOUT)?;
             }
         }
-        let code = if release.has_rules {
-            "member_lacks_settings"
-        } else {
-            "settings_not_shared"
-        };
-        let problem = site.await_problem(0, code)?;
-        ensure!(problem["subject"] == "node2", "{problem}");
+        if !release.has_settings {
+            let code = if release.has_rules {
+                "member_lacks_settings"
+            } else {
+                "settings_not_shared"
+            };
+            let problem = site.await_problem(0, code)?;
+            ensure!(problem["subject"] == "node2", "{problem}");
+        }
 
         let all = site.cluster.all();
         for &number in &all {
