@@ -48,7 +48,7 @@ fn names_follow_a_container_into_another_network() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_state_that_docker_lacks_costs_no_name() -> anyhow::Result<()> {
+fn a_state_that_only_podman_has_removes_no_name() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(FakeContainer {

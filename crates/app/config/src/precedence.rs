@@ -114,7 +114,7 @@ pub(crate) fn check(block: &ServerBlock, sink: &mut Diagnostics) {
                 && (earlier.rtype.is_none() || earlier.rtype == later.rtype)
                 && (earlier.patterns.is_empty() || earlier.fallthrough.is_none())
         },
-        remedy: "merge them, put the more specific one first, or give that one 'match' and \
+        remedy: "merge them, put the more specific one first, or give the earlier one 'match' and \
                  'fallthrough'",
     }
     .check(&block.basic.template, sink);

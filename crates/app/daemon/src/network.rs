@@ -24,8 +24,8 @@ use tokio::time::MissedTickBehavior;
 pub(crate) struct NetworkMonitor {
     /// The addresses at which other hosts reach this host.
     addresses: watch::Receiver<Vec<IpAddr>>,
-    /// The further addresses of this host, at which containers may publish ports.
-    others: watch::Receiver<Vec<IpAddr>>,
+    /// The second addresses of this host, at which containers may publish ports.
+    second: watch::Receiver<Vec<IpAddr>>,
     /// The clients that share a network with this host.
     neighbors: NeighborNetworks,
     /// All networks that this host is attached to.
@@ -51,10 +51,10 @@ impl NetworkMonitor {
         let (lost_sender, lost) = watch::channel(BTreeSet::new());
         let (bound, bound_receiver) = watch::channel(BTreeSet::new());
         let (sender, addresses) = watch::channel(host_ips.addresses());
-        let (others_sender, others) = watch::channel(host_ips.others().to_vec());
+        let (second_sender, second) = watch::channel(host_ips.second().to_vec());
         let network = Self {
             addresses,
-            others,
+            second,
             neighbors: neighbors.clone(),
             networks: networks.clone(),
             lost,
@@ -68,8 +68,8 @@ impl NetworkMonitor {
                 if host_ips.refresh(now()) {
                     sender.send_replace(host_ips.addresses());
                 }
-                if host_ips.others() != *others_sender.borrow() {
-                    others_sender.send_replace(host_ips.others().to_vec());
+                if host_ips.second() != *second_sender.borrow() {
+                    second_sender.send_replace(host_ips.second().to_vec());
                 }
                 if let Some(present) = update(&neighbors, &networks) {
                     let lost = &history.update(present, now()) - &*bound_receiver.borrow();
@@ -88,9 +88,9 @@ impl NetworkMonitor {
         self.addresses.clone()
     }
 
-    /// Returns the further addresses of this host, at which containers may publish ports.
-    pub(crate) fn other_addresses(&self) -> watch::Receiver<Vec<IpAddr>> {
-        self.others.clone()
+    /// Returns the second addresses of this host, at which containers may publish ports.
+    pub(crate) fn second_addresses(&self) -> watch::Receiver<Vec<IpAddr>> {
+        self.second.clone()
     }
 
     /// Returns a receiver of the IP addresses that this host used to have but no longer has, except

@@ -36,9 +36,9 @@ pub struct DockerConfig {
     /// The current addresses of this host. Names point to them unless a container sets its own
     /// target.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
-    /// The further addresses of this host. The names of a container whose ports are published only
+    /// The second addresses of this host. The names of a container whose ports are published only
     /// there point to them.
-    pub other_ips: watch::Receiver<Vec<IpAddr>>,
+    pub second_ips: watch::Receiver<Vec<IpAddr>>,
     /// The number of Docker engines with DNS names that point to this host's addresses. Several
     /// engines may share the counter.
     pub host_users: watch::Sender<usize>,
@@ -80,7 +80,7 @@ impl DockerConfig {
             has_final_user: watch::channel(true).1,
             derived: None,
             host_ips: watch::channel(host_ips).1,
-            other_ips: watch::channel(Vec::new()).1,
+            second_ips: watch::channel(Vec::new()).1,
             host_users: watch::Sender::default(),
             public: watch::channel(PublicAddresses::default()).1,
             prober: None,

@@ -138,7 +138,7 @@ impl DockerSettings {
 
     /// Applies the environment to the settings of several sets of engines, in the order of
     /// [`by_engine`]. The variables describe this host, so `DOCKER_SOCKET` replaces only the first
-    /// set, and `HOSTIP` replaces no `host_ip`.
+    /// set, and `HOSTIP` replaces no address of `host_ip`.
     pub fn apply_environment_to_sets(
         sets: &mut [Self],
         scope: &mut DirectiveParseContext<'_>,

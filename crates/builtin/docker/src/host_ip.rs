@@ -39,8 +39,8 @@ const MISSING_ADDRESS_GRACE: Duration = Duration::from_secs(3);
 pub struct HostIps {
     v4: Option<SelectedAddress>,
     v6: Option<SelectedAddress>,
-    /// The host's further addresses, at which containers may publish ports for other hosts.
-    others: Vec<IpAddr>,
+    /// The host's second addresses, at which containers may publish ports for other hosts.
+    second: Vec<IpAddr>,
 }
 
 /// The host address that is selected for one address family.
@@ -90,9 +90,9 @@ impl HostIps {
         held.map(|held| held.address).collect()
     }
 
-    /// Returns the host's further addresses, at which containers may publish ports for other hosts.
-    pub fn others(&self) -> &[IpAddr] {
-        &self.others
+    /// Returns the host's second addresses, at which containers may publish ports for other hosts.
+    pub fn second(&self) -> &[IpAddr] {
+        &self.second
     }
 
     /// Updates the selection from a snapshot of the host's addresses.
@@ -122,14 +122,14 @@ impl HostIps {
         self.v4 = v4.filter(|held| !(has_v6 && is_over(held)));
         self.v6 = v6.filter(|held| !(has_v4 && is_over(held)));
         let selected = self.addresses();
-        let others = host.addresses.iter().filter(|it| {
+        let second = host.addresses.iter().filter(|it| {
             let is_unique_local = matches!(it.address, IpAddr::V6(v6) if v6.is_unique_local());
             (is_reachable(it.address) || is_unique_local)
                 && it.is_stable
                 && !is_container_bridge(&it.interface)
                 && !selected.contains(&it.address)
         });
-        self.others = others.map(|it| it.address).collect();
+        self.second = second.map(|it| it.address).collect();
     }
 }
 

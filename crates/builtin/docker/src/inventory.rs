@@ -275,7 +275,7 @@ impl ContainerInventory {
                 self.first_ignored.get_or_insert_with(|| Arc::from(name));
                 return None;
             }
-            let container = TrackedContainer::new(name, self.second.exist());
+            let container = TrackedContainer::new(name, !self.second.is_empty());
             self.containers.insert(Arc::clone(id), Box::new(container));
         }
         self.containers.get_mut(id).map(Box::as_mut)

@@ -261,7 +261,7 @@ impl<'r> ContainerNameCollector<'r> {
         if pattern::is_one_off(facts.labels) || pattern::is_infra(&facts) {
             return;
         }
-        let mut may_have_twins = pattern::quadlet_name(&facts).is_some();
+        let mut may_have_alternatives = pattern::quadlet_name(&facts).is_some();
         for pattern in &derived.patterns {
             let names = pattern::expand(pattern, &facts, &derived.node, self.max_names);
             let Ok(names) = names else {
@@ -270,7 +270,7 @@ impl<'r> ContainerNameCollector<'r> {
                 continue;
             };
             for text in names {
-                may_have_twins |= text.contains('_');
+                may_have_alternatives |= text.contains('_');
                 match Name::from_host(&text) {
                     Ok(name) => self.add(name),
                     Err(reason) => self.request.problems.add(PATTERNS_KEY, &text, reason),
@@ -278,9 +278,11 @@ impl<'r> ContainerNameCollector<'r> {
             }
             self.finish_label(PATTERNS_KEY);
         }
-        // Twins come last and go unreported, so that the limit costs none of the other names.
-        for pattern in derived.patterns.iter().filter(|_| may_have_twins) {
-            for text in pattern::expand_twins(pattern, &facts, &derived.node, self.max_names) {
+        // Alternative spellings are added last, so that `max_names` drops them first. That is not
+        // reported.
+        for pattern in derived.patterns.iter().filter(|_| may_have_alternatives) {
+            for text in pattern::expand_alternatives(pattern, &facts, &derived.node, self.max_names)
+            {
                 if let Ok(name) = Name::from_host(&text) {
                     self.add(name);
                 }

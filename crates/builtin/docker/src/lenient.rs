@@ -93,6 +93,15 @@ mod tests {
     }
 
     #[test]
+    fn a_container_with_too_many_invalid_fields_is_rejected() {
+        for (count, is_accepted) in [(MAX_IGNORED_FIELDS, true), (MAX_IGNORED_FIELDS + 1, false)] {
+            let networks: Value = (0..count).map(|n| (n.to_string(), Value::Null)).collect();
+            let json = json!({ "NetworkSettings": { "Networks": networks } }).to_string();
+            assert_eq!(object::<ContainerSummary>(&json).is_ok(), is_accepted);
+        }
+    }
+
+    #[test]
     fn list_with_any_invalid_entry_is_rejected() {
         for answer in [
             "",

@@ -98,9 +98,9 @@ pub(crate) fn expand(
     expand_with(pattern, facts, node, limit, |value| value)
 }
 
-/// Expands a pattern into the names that people would type: with `-` for `_`, which many programs
+/// Expands a pattern into alternative spellings: with `-` for `_`, which many programs
 /// reject in a URL, and without the prefix that Quadlet gives its containers.
-pub(crate) fn expand_twins(
+pub(crate) fn expand_alternatives(
     pattern: &NamePattern,
     facts: &ContainerNamingInputs<'_>,
     node: &str,
@@ -110,10 +110,10 @@ pub(crate) fn expand_twins(
         name: quadlet_name(facts).unwrap_or(facts.name),
         ..*facts
     };
-    let twins = expand_with(pattern, &facts, node, limit, |value| {
+    let alternatives = expand_with(pattern, &facts, node, limit, |value| {
         Cow::Owned(value.replace('_', "-").trim_matches('-').to_owned())
     });
-    twins.unwrap_or_default()
+    alternatives.unwrap_or_default()
 }
 
 /// Returns the name of a container of Quadlet without the prefix, which its author did not write.

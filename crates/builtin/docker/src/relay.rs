@@ -24,10 +24,10 @@ use crate::error::EngineError;
 /// bollard's timeout in seconds. It is never reached, because the callers set their own.
 const NO_TIMEOUT: u64 = u64::MAX;
 
-/// The most octets that wait in the connection in memory.
+/// The buffer size of the in-memory connection, in octets.
 const MAX_BUFFERED: usize = 256 << 10;
 
-/// Returns a bollard client whose requests `respond` answers. That function gets the path and query
+/// Returns a bollard client that passes each request to `respond`. That function gets the path and query
 /// without the API version, and returns the body of a successful response.
 pub(crate) fn docker<F, B>(
     tasks: &Tasks,

@@ -244,7 +244,7 @@ impl EngineWatcher {
             };
         lists.needs_another = false;
         if let Some(away_since) = self.away_since.take() {
-            self.inventory.handle_return(away_since, now());
+            self.inventory.handle_reconnect(away_since, now());
         }
         let served = self.inventory.container_count();
         let mut actions = self.inventory.handle_list(list, now());
@@ -255,7 +255,7 @@ impl EngineWatcher {
                 self.reporter.raise(problem);
             }
         }
-        self.inventory.handle_response(now(), &mut actions);
+        self.inventory.handle_list_response(now(), &mut actions);
         if actions.relist {
             return self.apply_actions(actions, lists, inspections).await;
         }

@@ -80,7 +80,7 @@ pub(crate) struct EngineWatcher {
 /// The addresses of this host on which names depend.
 pub(crate) struct HostAddressWatch {
     host_ips: watch::Receiver<Vec<IpAddr>>,
-    other_ips: watch::Receiver<Vec<IpAddr>>,
+    second_ips: watch::Receiver<Vec<IpAddr>>,
     public: watch::Receiver<PublicAddresses>,
 }
 
@@ -108,7 +108,7 @@ impl EngineWatcher {
             awaits_services: config.settings.swarm,
             addresses: HostAddressWatch {
                 host_ips: config.host_ips.clone(),
-                other_ips: config.other_ips.clone(),
+                second_ips: config.second_ips.clone(),
                 public: config.public.clone(),
             },
             checks: ContainerHealthChecks::new(&config),
@@ -311,7 +311,7 @@ impl HostAddressWatch {
     pub(crate) async fn changed(&mut self) -> Vec<IpAddr> {
         tokio::select! {
             Ok(()) = self.host_ips.changed() => {}
-            Ok(()) = self.other_ips.changed() => {}
+            Ok(()) = self.second_ips.changed() => {}
             Ok(()) = self.public.changed() => {}
             else => std::future::pending().await,
         }

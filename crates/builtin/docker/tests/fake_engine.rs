@@ -246,6 +246,11 @@ async fn an_engine_that_stops_its_containers_and_goes_away_removes_nothing() {
             fixture.docker.stop();
         }
         tokio::time::sleep(2 * linger).await;
+        let mut connected = fixture.handle.connected.clone();
+        connected
+            .wait_for(|is_connected| !is_connected)
+            .await
+            .unwrap();
         assert_eq!(fixture.names(), ["web.example. c1"], "{ends_events}");
         let back = Instant::now();
         fixture.docker.resume().unwrap();

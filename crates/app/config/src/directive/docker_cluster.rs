@@ -78,7 +78,7 @@ pub(crate) fn setup(
         scope.warn_of_arguments(directive);
     }
     let (mut sets, mut cluster) = (Vec::new(), ClusterOptionsParser::default());
-    for directives in by_engine(written) {
+    for directives in by_engine(scope, written) {
         // Every set has all lines of the cluster, and repeated messages are dropped.
         cluster = ClusterOptionsParser::default();
         let mut docker = DockerSettingsParser::default();

@@ -225,7 +225,7 @@ impl DockerSourceConfig {
                     has_final_user: context.parts.has_final_user.subscribe(),
                     derived: self.derived_names(settings, context.layer),
                     host_ips: host_ips.clone(),
-                    other_ips: context.parts.network.other_addresses(),
+                    second_ips: context.parts.network.second_addresses(),
                     host_users: host_users.clone(),
                     public: context.parts.wan.public(),
                     prober: Some(context.parts.prober.clone()),

@@ -1,7 +1,9 @@
 //! Divides the `docker-cluster` directives of a server block among the engines that they name.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, RawProperty};
 
 use super::DockerEndpoint;
@@ -27,46 +29,89 @@ const ENGINE_PROPERTIES: [&str; 15] = [
     "max_names",
 ];
 
+/// The URLs of engines that have the same settings.
+type EngineSet = BTreeSet<String>;
+
 /// Returns, for each set of engines with settings of their own, the directives with only the lines
-/// that apply to it. There is at least one set, and the first has the default engine, or else a
-/// Unix socket, if any has.
-pub fn by_engine(written: &[&RawDirective]) -> Vec<Vec<RawDirective>> {
+/// that apply to it. There is at least one set, and the first is the most likely to be on this host.
+pub fn by_engine(
+    scope: &mut DirectiveParseContext<'_>,
+    written: &[&RawDirective],
+) -> Vec<Vec<RawDirective>> {
     let engines = engines_of(written);
-    let mut sets: Vec<BTreeSet<String>> = Vec::new();
+    let directives = || written.iter().copied().zip(&engines);
+    let has_own = |set: &EngineSet, property: &str| {
+        directives().any(|(directive, own)| !own.is_disjoint(set) && has(directive, property))
+    };
+    let has_scheme = |set: &EngineSet, scheme| set.iter().any(|url| url.starts_with(scheme));
+    let mut sets = join_overlapping(&engines);
+    sets.sort_by_key(|set| {
+        let is_local = [
+            set.contains(DEFAULT_ENDPOINT),
+            has_scheme(set, "unix:"),
+            !has_own(set, "host_ip"),
+            !has_scheme(set, "ssh:"),
+        ];
+        Reverse(is_local)
+    });
+    if let [only] = &sets[..]
+        && !only.is_empty()
+        && !has_scheme(only, "unix:")
+        && let Some((shared, _)) = directives().find(|(_, own)| own.is_empty())
+    {
+        let message = format!(
+            "the engine of this host is not watched, because another docker-cluster names an \
+             engine: add 'docker_socket {DEFAULT_ENDPOINT}' here, or merge the directives"
+        );
+        scope.sink.warn(&shared.name.position, message);
+    }
+    // A shared value that every set replaces stays, so that the parser warns of it.
+    let is_overridden = |set: &EngineSet, property: &str| {
+        let mut properties = scope.plugin.form.properties.iter();
+        properties.any(|it| it.is_single && it.name() == property)
+            && has_own(set, property)
+            && !sets.iter().all(|set| has_own(set, property))
+    };
+    let applies = |set: &EngineSet, own: &EngineSet, property: &str| match own.is_empty() {
+        _ if !ENGINE_PROPERTIES.contains(&property) => true,
+        true => !is_overridden(set, property),
+        false => own.is_subset(set),
+    };
+    let directives_of = |set: &EngineSet| {
+        let copies = directives().map(|(directive, own)| {
+            let mut directive = directive.clone();
+            if let Some(lines) = &mut directive.block {
+                lines.retain(|line| applies(set, own, &line.name.text));
+            }
+            directive
+        });
+        copies.collect()
+    };
+    sets.iter().map(directives_of).collect()
+}
+
+/// Joins the sets that have an engine in common. Returns one empty set if there is no engine.
+fn join_overlapping(engines: &[EngineSet]) -> Vec<EngineSet> {
+    let mut sets: Vec<EngineSet> = Vec::new();
     for own in engines.iter().filter(|own| !own.is_empty()) {
         let overlapping = sets.extract_if(.., |set| !set.is_disjoint(own));
         let joined = overlapping.flatten().chain(own.iter().cloned()).collect();
         sets.push(joined);
     }
     if sets.is_empty() {
-        sets.push(BTreeSet::new());
+        sets.push(EngineSet::new());
     }
-    sets.sort_by_key(|set| {
-        let is_local = set.iter().any(|url| url.starts_with("unix://"));
-        (!set.contains(DEFAULT_ENDPOINT), !is_local)
-    });
-    let directives_of = |set: &BTreeSet<String>| {
-        let directives = written.iter().zip(&engines).map(|(&directive, own)| {
-            let mut directive = directive.clone();
-            if let Some(lines) = directive.block.as_mut().filter(|_| !own.is_subset(set)) {
-                lines.retain(|line| !ENGINE_PROPERTIES.contains(&line.name.text.as_str()));
-            }
-            directive
-        });
-        directives.collect()
-    };
-    sets.iter().map(directives_of).collect()
+    sets
 }
 
-/// Returns the engines of each directive. None means that the directive applies to all of them.
-fn engines_of(written: &[&RawDirective]) -> Vec<BTreeSet<String>> {
-    let has = |directive, property| lines(directive, property).next().is_some();
+/// Returns the engines of each directive. An empty set means that the directive applies to all of them.
+fn engines_of(written: &[&RawDirective]) -> Vec<EngineSet> {
     let mut with_engine = written.iter().filter(|it| has(it, "docker_socket"));
     let all_have_address =
         with_engine.clone().next().is_some() && with_engine.all(|it| has(it, "host_ip"));
     let engines = written.iter().map(|directive| {
         let tokens = lines(directive, "docker_socket").flat_map(|line| &line.arguments);
-        let mut urls: BTreeSet<String> = tokens.map(|token| normalize(&token.text)).collect();
+        let mut urls: EngineSet = tokens.map(|token| normalize(&token.text)).collect();
         // No other engine would use this address, so it must be meant for the default engine.
         if urls.is_empty() && all_have_address && has(directive, "host_ip") {
             urls.insert(DEFAULT_ENDPOINT.to_owned());
@@ -74,6 +119,10 @@ fn engines_of(written: &[&RawDirective]) -> Vec<BTreeSet<String>> {
         urls
     });
     engines.collect()
+}
+
+fn has(directive: &RawDirective, property: &str) -> bool {
+    lines(directive, property).next().is_some()
 }
 
 fn lines<'a>(

@@ -295,7 +295,8 @@ impl TrackedContainer {
         may_be_unhealthy && !config.settings.linger.is_zero()
     }
 
-    /// Requests an inspection if needed information is missing, or if the linger time `is_overdue`.
+    /// Requests an inspection if needed information is missing, or if `is_overdue` says that the
+    /// linger time has ended.
     pub(super) fn inspect_if_needed(
         &mut self,
         id: &ContainerId,

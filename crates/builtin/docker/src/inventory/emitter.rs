@@ -190,7 +190,7 @@ impl<'a> ContainerRecordEmitter<'a> {
     }
 }
 
-/// Returns the container's name that a row is about.
+/// Returns the owner of a row, or the target of a PTR row.
 fn served_name(row: &RecordRow) -> &Name {
     match &row.rdata {
         Rdata::Ptr(name) => name,

@@ -19,7 +19,7 @@ const MIN_OUTAGE: Duration = Duration::from_secs(2);
 
 impl ContainerInventory {
     /// Records that the engine has sent a list, and ends the names that only waited for that.
-    pub(crate) fn handle_response(
+    pub(crate) fn handle_list_response(
         &mut self,
         now: Instant,
         actions: &mut ContainerInventoryActions,
@@ -32,9 +32,9 @@ impl ContainerInventory {
 
     /// Gives stopped containers and services time to start, because the engine is back after it was
     /// unreachable from `away_since`.
-    pub(crate) fn handle_return(&mut self, away_since: Instant, now: Instant) {
+    pub(crate) fn handle_reconnect(&mut self, away_since: Instant, now: Instant) {
         let (gap, linger) = (now.saturating_duration_since(away_since), self.linger());
-        let postpone = |until: Instant| match gap < MIN_OUTAGE && until > now {
+        let postpone = |until: Instant| match gap < MIN_OUTAGE && until > away_since {
             true => until + gap,
             false => now + linger,
         };

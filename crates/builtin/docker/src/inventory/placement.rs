@@ -18,7 +18,7 @@ use crate::model::ContainerId;
 use crate::ports::PublishedPorts;
 use crate::records::ContainerRecords;
 
-/// The further addresses of this host, and the names that point to them.
+/// The second addresses of this host, and the names that point to them.
 #[derive(Debug)]
 pub(super) struct SecondAddresses {
     addresses: Vec<IpAddr>,
@@ -39,14 +39,13 @@ pub(super) enum Placement<'a> {
 impl SecondAddresses {
     pub(super) fn new(config: &DockerConfig) -> Self {
         Self {
-            addresses: config.other_ips.borrow().clone(),
+            addresses: config.second_ips.borrow().clone(),
             claims: BTreeMap::new(),
         }
     }
 
-    /// Returns whether the host has a second address.
-    pub(super) fn exist(&self) -> bool {
-        !self.addresses.is_empty()
+    pub(super) fn is_empty(&self) -> bool {
+        self.addresses.is_empty()
     }
 
     /// Returns whether `name` points to a second address.
@@ -79,7 +78,7 @@ impl SecondAddresses {
     fn claim_of(&self, container: &TrackedContainer, host_ips: &[IpAddr]) -> Vec<Name> {
         let placement = self.placement(container.ports.as_ref(), host_ips);
         match (&container.records, &container.served, placement) {
-            (Some(records), Some(_), Placement::At(_)) => {
+            (Some(records), Some(served), Placement::At(_)) if !served.is_standby => {
                 let names = records.names().iter();
                 names.filter(|name| !records.is_proxied(name)).collect()
             }
@@ -103,19 +102,19 @@ impl ContainerInventory {
         if is_new && container.records.as_ref().is_some_and(follows_ports) {
             container.ports = Some(ports.clone());
             if let Some(served) = &mut container.served {
-                served.is_outdated |= self.second.exist();
+                served.is_outdated |= !self.second.is_empty();
             }
         }
     }
 
-    /// Reads the further addresses of this host again. One that a container is bound to stays,
+    /// Reads the second addresses of this host again. One that a container is bound to stays,
     /// because it may only have moved to another host, and the first address would be wrong anyway.
     pub(super) fn refresh_second_addresses(&mut self, actions: &mut ContainerInventoryActions) {
         let ports = self.containers.values().filter_map(|it| it.ports.as_ref());
         let bound: Vec<&IpAddr> = ports.flat_map(PublishedPorts::addresses).collect();
         let addresses = &mut self.second.addresses;
         let had_none = addresses.is_empty();
-        let current = self.config.other_ips.borrow();
+        let current = self.config.second_ips.borrow();
         addresses.retain(|it| bound.contains(&it) && !current.contains(it));
         addresses.extend(current.iter());
         // Without a second address, new containers were not inspected.

@@ -24,6 +24,17 @@ mod ports;
 mod refusals;
 
 #[test]
+fn a_one_off_container_yields_to_the_service_whose_labels_it_has() {
+    let mut world = InventoryFixture::new(|_| {});
+    let mut start = started("c1", "a.example");
+    start
+        .labels
+        .insert("com.docker.compose.oneoff".to_owned(), "True".to_owned());
+    world.event(start);
+    assert_eq!(world.served(), ["c1 a.example. (standby)"]);
+}
+
+#[test]
 fn a_start_event_with_labels_is_served_at_once() {
     let mut world = InventoryFixture::new(|_| {});
     let actions = world.event(started("c1", "web.example"));
@@ -729,7 +740,7 @@ impl InventoryFixture {
     fn advance(&mut self, millis: u64) -> ContainerInventoryActions {
         self.now += Duration::from_millis(millis);
         let mut actions = ContainerInventoryActions::default();
-        self.inventory.handle_response(self.now, &mut actions);
+        self.inventory.handle_list_response(self.now, &mut actions);
         self.apply(&actions);
         self.advance_without_engine(0)
     }

@@ -1,6 +1,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
+
 use super::problems::{MAX_LABEL_TEXT, MAX_PROBLEMS};
 use super::target::MAX_TARGETS;
 use super::*;
@@ -416,6 +418,61 @@ fn sites_of_caddy_name_a_container() {
     assert_eq!((request.explicit_count, request.problems.count), (1, 2));
 }
 
+#[test]
+fn underscores_and_quadlet_prefixes_give_a_second_name() {
+    let unit = "PODMAN_SYSTEMD_UNIT";
+    for (name, label, max_names, expected) in [
+        ("my_app", "x", 9, "my_app my-app"),
+        ("my_app", "x", 1, "my_app"),
+        ("systemd-wiki", unit, 9, "systemd-wiki wiki"),
+        ("systemd-wiki", "x", 9, "systemd-wiki"),
+    ] {
+        assert_eq!(derive_names(name, "app", label, max_names), expected);
+    }
+}
+
+#[test]
+fn infra_containers_get_no_derived_names() {
+    for (name, image, expected) in [
+        ("0123456789ab-infra", "localhost/podman-pause:4.3.1-0", ""),
+        ("media-infra", "", ""),
+        ("media-infra", "app", "media-infra"),
+    ] {
+        assert_eq!(derive_names(name, image, "x", 9), expected);
+    }
+}
+
+/// Returns the first labels of the names that the pattern `{container}._x.lan` gives a container.
+fn derive_names(name: &str, image: &str, label: &str, max_names: usize) -> String {
+    let derived = NamePatternConfig {
+        layer: portolan_table::TableLayerId(2),
+        patterns: vec![NamePattern(vec![
+            NamePatternSegment::Value(NamePatternPlaceholder::Container),
+            NamePatternSegment::Text("._x.lan".to_owned()),
+        ])],
+        node: "nas".into(),
+    };
+    let labels = Labels::from([(label.to_owned(), String::new())]);
+    let facts = ContainerNamingInputs {
+        labels: &labels,
+        name,
+        image,
+        details: None,
+    };
+    let options = LabelParseOptions {
+        derived: Some(&derived),
+        max_names,
+        ..LabelParseOptions::default()
+    };
+    let request = super::read(facts, options);
+    assert_eq!(request.problems.count, 0, "{name}");
+    let names = request
+        .names
+        .iter()
+        .map(|it| it.to_string().replace("._x.lan.", ""));
+    Vec::from_iter(names).join(" ")
+}
+
 /// Returns patterns that put the container's name into each of `zones`.
 fn derived(zones: &[&str]) -> NamePatternConfig {
     use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
@@ -489,53 +546,4 @@ fn target_text(request: &ParsedContainerLabels) -> Option<String> {
             texts.join(" ")
         }
     })
-}
-
-#[test]
-fn derived_names_have_twins_for_urls_and_quadlet_and_pods_have_none() {
-    use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
-    let derived = NamePatternConfig {
-        layer: portolan_table::TableLayerId(2),
-        patterns: vec![NamePattern(vec![
-            NamePatternSegment::Value(NamePatternPlaceholder::Container),
-            NamePatternSegment::Text("._x.lan".to_owned()),
-        ])],
-        node: "nas".into(),
-    };
-    let unit = "PODMAN_SYSTEMD_UNIT";
-    for (name, image, label, max_names, expected) in [
-        ("my_app", "app", "x", 9, "my_app my-app"),
-        ("my_app", "app", "x", 1, "my_app"),
-        ("systemd-wiki", "app", unit, 9, "systemd-wiki wiki"),
-        ("systemd-wiki", "app", "x", 9, "systemd-wiki"),
-        (
-            "0123456789ab-infra",
-            "localhost/podman-pause:4.3.1-0",
-            "x",
-            9,
-            "",
-        ),
-        ("media-infra", "", "x", 9, ""),
-        ("media-infra", "app", "x", 9, "media-infra"),
-    ] {
-        let labels = Labels::from([(label.to_owned(), String::new())]);
-        let facts = ContainerNamingInputs {
-            labels: &labels,
-            name,
-            image,
-            details: None,
-        };
-        let options = LabelParseOptions {
-            derived: Some(&derived),
-            max_names,
-            ..LabelParseOptions::default()
-        };
-        let request = super::read(facts, options);
-        let names = request
-            .names
-            .iter()
-            .map(|it| it.to_string().replace("._x.lan.", ""));
-        assert_eq!(Vec::from_iter(names).join(" "), expected, "{name}");
-        assert_eq!(request.problems.count, 0, "{name}");
-    }
 }

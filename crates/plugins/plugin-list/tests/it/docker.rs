@@ -456,7 +456,27 @@ fn a_value_that_one_engine_cannot_keep_causes_a_warning() {
             "docker-cluster { docker_socket /a ; docker_socket off }",
             "no engine is watched",
         ),
+        (
+            "docker-cluster { fallthrough } ; docker-cluster { docker_socket ssh://b }",
+            "the engine of this host is not watched",
+        ),
     ] {
         assert_warned(&in_root(stanzas), &[fragment]);
     }
+}
+
+#[test]
+fn the_value_of_one_engine_wins_over_a_shared_one() {
+    let stanzas = "docker-cluster { docker_socket /a } ; \
+                   docker-cluster { docker_socket /b ; host_ip 192.0.2.2 ; label x } ; \
+                   docker-cluster { host_ip 192.0.2.1 ; label y }";
+    let expected = ["unix:///a [192.0.2.1] y", "unix:///b [192.0.2.2] x"];
+    assert_eq!(engine_sets(stanzas, &[]), expected);
+}
+
+#[test]
+fn a_socket_proxy_stands_for_this_host_wherever_it_is_written() {
+    let stanzas = "docker-cluster { docker_socket ssh://b ; host_ip 192.0.2.2 } ; \
+                   docker-cluster { docker_socket tcp://proxy:2375 ; host_ip 192.0.2.1 }";
+    assert!(engine_sets(stanzas, &[])[0].starts_with("tcp://proxy"));
 }

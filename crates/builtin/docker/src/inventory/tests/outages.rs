@@ -44,12 +44,13 @@ fn the_linger_time_starts_again_after_an_outage_and_only_pauses_for_a_reconnect(
         // The engine took longer than the linger time to stop its other containers.
         (10_000, 500, 5_000),
         (3_000, 100, 2_000),
+        (4_950, 100, 50),
     ] {
         let mut world = with_stopped_container();
         world.advance_without_engine(before);
         let away_since = world.now;
         world.advance_without_engine(away);
-        world.inventory.handle_return(away_since, world.now);
+        world.inventory.handle_reconnect(away_since, world.now);
         world.list(&[]);
         world.advance(left - 1);
         assert_eq!(world.served(), ["c1 web.example."], "{before} {away}");

@@ -227,7 +227,7 @@ impl PatternFixture {
     fn advance(&mut self, millis: u64) {
         self.now += Duration::from_millis(millis);
         let mut actions = self.inventory.handle_timeout(self.now);
-        self.inventory.handle_response(self.now, &mut actions);
+        self.inventory.handle_list_response(self.now, &mut actions);
         self.apply(actions);
     }
 

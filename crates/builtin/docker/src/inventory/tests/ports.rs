@@ -14,7 +14,7 @@ const SECOND: &str = "192.0.2.2";
 /// An inventory on a host with two addresses, and the address records that it has emitted.
 struct TwoAddresses {
     inventory: ContainerInventory,
-    other_ips: watch::Sender<Vec<IpAddr>>,
+    second_ips: watch::Sender<Vec<IpAddr>>,
     rows: BTreeMap<RecordSource, Vec<RecordRow>>,
     now: Instant,
 }
@@ -107,39 +107,47 @@ fn a_container_without_ports_does_not_join_a_name_at_the_second_address() {
 }
 
 #[test]
-fn a_one_off_container_yields_to_the_service_whose_labels_it_has() {
-    let mut world = InventoryFixture::new(|_| {});
-    let mut start = started("c1", "a.example");
-    start
-        .labels
-        .insert("com.docker.compose.oneoff".to_owned(), "True".to_owned());
-    world.event(start);
-    assert_eq!(world.served(), ["c1 a.example. (standby)"]);
+fn a_stopped_container_at_the_second_address_yields_to_a_running_one() {
+    let mut host = TwoAddresses::new(|config| {
+        config.settings.linger = Duration::ZERO;
+        config.settings.keeps_stopped = true;
+    });
+    host.list(&[
+        entry("c1", "a.example", &[]),
+        entry("c2", "a.example", &[SECOND]),
+    ]);
+    host.run(|it, now| it.handle_event(event("c2", ContainerEventAction::Stop), now));
+    let rows = host.rows.values().flatten();
+    let active: Vec<&Rdata> = rows
+        .filter(|it| !it.is_standby())
+        .map(|it| &it.rdata)
+        .collect();
+    assert_eq!(active, [&Rdata::from(ip(FIRST))]);
 }
 
 #[test]
 fn names_follow_an_address_that_comes_late_and_stay_when_it_moves_away() {
     let mut host = TwoAddresses::new(|_| {});
-    host.set_other_ips(&[]);
+    host.set_second_ips(&[]);
     let start = host.run(|it, now| it.handle_event(started("c1", "a.example"), now));
     assert!(start.inspect.is_empty());
-    assert!(host.set_other_ips(&[SECOND]).relist);
+    assert!(host.set_second_ips(&[SECOND]).relist);
     host.list(&[entry("c1", "a.example", &[SECOND])]);
     assert_eq!(host.addresses("a.example."), [SECOND]);
-    host.set_other_ips(&[]);
+    host.set_second_ips(&[]);
     assert_eq!(host.addresses("a.example."), [SECOND]);
 }
 
 impl TwoAddresses {
     fn new(adjust: impl FnOnce(&mut DockerConfig)) -> Self {
-        let other_ips = watch::Sender::new(vec![ip(SECOND)]);
+        let second_ips = watch::Sender::new(vec![ip(SECOND)]);
         let InventoryFixture { inventory, now, .. } = InventoryFixture::new(|config| {
-            config.other_ips = other_ips.subscribe();
+            config.second_ips = second_ips.subscribe();
             adjust(config);
         });
         Self {
             inventory,
-            other_ips,
+            second_ips,
             rows: BTreeMap::new(),
             now,
         }
@@ -162,8 +170,8 @@ impl TwoAddresses {
         self.run(|inventory, now| inventory.handle_list(list, now))
     }
 
-    fn set_other_ips(&mut self, texts: &[&str]) -> ContainerInventoryActions {
-        self.other_ips
+    fn set_second_ips(&mut self, texts: &[&str]) -> ContainerInventoryActions {
+        self.second_ips
             .send_replace(texts.iter().copied().map(ip).collect());
         self.run(|inventory, _| inventory.handle_host_ips(vec![ip(FIRST)]))
     }
