@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, RawProperty};
 
-use super::DockerEndpoint;
+use super::{DockerEndpoint, NO_ENGINE};
 use crate::engines::DEFAULT_ENDPOINT;
 
 /// The properties that apply only to the engines of their own directive. The others concern
@@ -44,11 +44,17 @@ pub fn by_engine(
         directives().any(|(directive, own)| !own.is_disjoint(set) && has(directive, property))
     };
     let has_scheme = |set: &EngineSet, scheme| set.iter().any(|url| url.starts_with(scheme));
-    let mut sets = join_overlapping(&engines);
+    let is_here = |set: &EngineSet| has_scheme(set, "unix:") || set.contains(NO_ENGINE);
+    let mut sets = group(&engines);
+    // Directives for other hosts were added to one for this host, which names no engine.
+    let is_other_host = |set: &EngineSet| !is_here(set) && has_own(set, "host_ip");
+    if engines.iter().any(EngineSet::is_empty) && sets.iter().all(is_other_host) {
+        sets.push(EngineSet::from([DEFAULT_ENDPOINT.to_owned()]));
+    }
     sets.sort_by_key(|set| {
         let is_local = [
             set.contains(DEFAULT_ENDPOINT),
-            has_scheme(set, "unix:"),
+            is_here(set),
             !has_own(set, "host_ip"),
             !has_scheme(set, "ssh:"),
         ];
@@ -56,7 +62,7 @@ pub fn by_engine(
     });
     if let [only] = &sets[..]
         && !only.is_empty()
-        && !has_scheme(only, "unix:")
+        && !is_here(only)
         && let Some((shared, _)) = directives().find(|(_, own)| own.is_empty())
     {
         let message = format!(
@@ -75,28 +81,38 @@ pub fn by_engine(
     let applies = |set: &EngineSet, own: &EngineSet, property: &str| match own.is_empty() {
         _ if !ENGINE_PROPERTIES.contains(&property) => true,
         true => !is_overridden(set, property),
-        false => own.is_subset(set),
+        false => set.is_subset(own),
     };
     let directives_of = |set: &EngineSet| {
         let copies = directives().map(|(directive, own)| {
-            let mut directive = directive.clone();
-            if let Some(lines) = &mut directive.block {
-                lines.retain(|line| applies(set, own, &line.name.text));
+            let lines = directive.block.iter().flatten();
+            let lines = lines.filter(|line| applies(set, own, &line.name.text));
+            RawDirective {
+                block: Some(lines.filter_map(|line| restrict(line, set)).collect()),
+                ..directive.clone()
             }
-            directive
         });
         copies.collect()
     };
     sets.iter().map(directives_of).collect()
 }
 
-/// Joins the sets that have an engine in common. Returns one empty set if there is no engine.
-fn join_overlapping(engines: &[EngineSet]) -> Vec<EngineSet> {
+/// Groups the engines that the same directives name. Returns one empty set if there is no engine.
+fn group(engines: &[EngineSet]) -> Vec<EngineSet> {
     let mut sets: Vec<EngineSet> = Vec::new();
-    for own in engines.iter().filter(|own| !own.is_empty()) {
-        let overlapping = sets.extract_if(.., |set| !set.is_disjoint(own));
-        let joined = overlapping.flatten().chain(own.iter().cloned()).collect();
-        sets.push(joined);
+    for url in engines.iter().flatten() {
+        let is_named_alike = |other: &String| {
+            engines
+                .iter()
+                .all(|own| own.contains(url) == own.contains(other))
+        };
+        match sets
+            .iter_mut()
+            .find(|set| set.first().is_some_and(is_named_alike))
+        {
+            Some(set) => set.extend([url.clone()]),
+            None => sets.push(EngineSet::from([url.clone()])),
+        }
     }
     if sets.is_empty() {
         sets.push(EngineSet::new());
@@ -119,6 +135,16 @@ fn engines_of(written: &[&RawDirective]) -> Vec<EngineSet> {
         urls
     });
     engines.collect()
+}
+
+/// Removes the engines outside `set` from a `docker_socket` line. Returns `None` if it had only those.
+fn restrict(line: &RawProperty, set: &EngineSet) -> Option<RawProperty> {
+    let mut own = line.clone();
+    if line.name.text == "docker_socket" {
+        own.arguments
+            .retain(|url| set.contains(&normalize(&url.text)));
+    }
+    (!own.arguments.is_empty() || line.arguments.is_empty()).then_some(own)
 }
 
 fn has(directive: &RawDirective, property: &str) -> bool {

@@ -480,3 +480,30 @@ fn a_socket_proxy_stands_for_this_host_wherever_it_is_written() {
                    docker-cluster { docker_socket tcp://proxy:2375 ; host_ip 192.0.2.1 }";
     assert!(engine_sets(stanzas, &[])[0].starts_with("tcp://proxy"));
 }
+
+#[test]
+fn a_directive_for_one_of_two_engines_leaves_the_other_alone() {
+    let stanzas = "docker-cluster { docker_socket /a /b } ; \
+                   docker-cluster { docker_socket /b ; host_ip 192.0.2.2 }";
+    let expected = [
+        "unix:///a [] coredns.host.name",
+        "unix:///b [192.0.2.2] coredns.host.name",
+    ];
+    assert_eq!(engine_sets(stanzas, &[]), expected);
+}
+
+#[test]
+fn a_directive_for_another_host_leaves_the_default_engine_watched() {
+    let stanzas = "docker-cluster { label x } ; \
+                   docker-cluster { docker_socket tcp://b:2375 ; host_ip 192.0.2.2 }";
+    for (variables, local) in [
+        (&[][..], " [] x"),
+        (&[("HOSTIP", "192.0.2.1")], " [192.0.2.1] x"),
+        (&[("DOCKER_SOCKET", "/a")], "unix:///a [] x"),
+    ] {
+        assert_eq!(
+            engine_sets(stanzas, variables),
+            [local, "tcp://b:2375 [192.0.2.2] x"]
+        );
+    }
+}
