@@ -11,7 +11,8 @@ use serde_path_to_error::Segment;
 /// The fields that are never left out, because a container would then lose its names.
 const ESSENTIAL_FIELDS: [&str; 4] = ["Id", "ID", "Names", "Labels"];
 
-/// Maximum number of fields that are left out of one object. Each costs another attempt.
+/// Maximum number of single fields that are left out of one object, since each costs another attempt.
+/// After that, as many whole maps are left out, such as all networks of a container.
 const MAX_IGNORED_FIELDS: usize = 64;
 
 /// Decodes one object.
@@ -36,9 +37,14 @@ fn decode<T: DeserializeOwned>(mut object: Value) -> Result<T, serde_json::Error
             Ok(model) => return Ok(model),
             Err(error) => error,
         };
-        let path: Vec<&Segment> = error.path().iter().collect();
         ignored += 1;
-        if ignored > MAX_IGNORED_FIELDS || !remove(&mut object, &path) {
+        let depth = if ignored > MAX_IGNORED_FIELDS {
+            2
+        } else {
+            usize::MAX
+        };
+        let path: Vec<&Segment> = error.path().iter().take(depth).collect();
+        if ignored > 2 * MAX_IGNORED_FIELDS || !remove(&mut object, &path) {
             return Err(error.into_inner());
         }
     }
@@ -93,12 +99,13 @@ mod tests {
     }
 
     #[test]
-    fn a_container_with_too_many_invalid_fields_is_rejected() {
-        for (count, is_accepted) in [(MAX_IGNORED_FIELDS, true), (MAX_IGNORED_FIELDS + 1, false)] {
-            let networks: Value = (0..count).map(|n| (n.to_string(), Value::Null)).collect();
-            let json = json!({ "NetworkSettings": { "Networks": networks } }).to_string();
-            assert_eq!(object::<ContainerSummary>(&json).is_ok(), is_accepted);
-        }
+    fn too_many_invalid_fields_cost_their_map_and_then_the_container() {
+        let networks: Value = (0..1_000).map(|n| (n.to_string(), Value::Null)).collect();
+        let json = json!({ "Id": "c1", "NetworkSettings": { "Networks": networks } });
+        let container: ContainerSummary = object(&json.to_string()).unwrap();
+        assert_eq!(container.network_settings.unwrap().networks, None);
+        let json = json!({ "Id": "c1", "Mounts": vec![7; 2 * MAX_IGNORED_FIELDS + 1] });
+        assert!(object::<ContainerSummary>(&json.to_string()).is_err());
     }
 
     #[test]
