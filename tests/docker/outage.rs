@@ -10,10 +10,10 @@ use tempfile::TempDir;
 
 use super::dockerd::{Dockerd, signal};
 use super::engine::{TestContainer, names_label, wall_clock};
-use super::fake::FakeEngine;
+use super::fake::{FakeEngine, container};
 use super::latency::NamePoller;
 use super::restart::{await_more_queries, points_to_host, steady_load};
-use super::server::start_server;
+use super::server::{HOST_IP, start_server};
 use crate::observe::explain::fetch_explanation;
 use crate::server::TestServer;
 
@@ -66,6 +66,44 @@ fn continuous_readiness_fails_while_the_engine_is_down() -> anyhow::Result<()> {
     ensure!(other.ready()?.0 == 200);
     let _engine = FakeEngine::start_at(&socket)?;
     await_status(&monitored, 200)
+}
+
+#[test]
+fn a_reload_keeps_the_names_of_an_engine_that_is_away() -> anyhow::Result<()> {
+    let mut engine = FakeEngine::in_temp_dir()?;
+    let control = engine.control();
+    for id in ["app", "gone", "private"] {
+        control.put(container(id, &format!("{id}.example.org")));
+    }
+    let corefile = |lines: &str| {
+        COREFILE
+            .replace("SOCKET", &engine.host())
+            .replace("linger 1s", lines)
+    };
+    let first = corefile("names {container}.lan");
+    let second = corefile("names {container}.lan\n ttl 30");
+    let third = corefile(
+        "names {container}.lan\n label_allowed_zones lan app.example.org gone.example.org",
+    );
+    let server = start_server(&first)?;
+    server.await_host("app.example.org")?;
+    engine.end();
+    for corefile in [second, third] {
+        server.reload(&corefile)?;
+        for name in ["app.example.org", "name-app.lan", "gone.example.org"] {
+            ensure!(
+                server.addresses(name)? == [HOST_IP],
+                "{name}: {}",
+                server.output()
+            );
+        }
+    }
+    control.forget("gone");
+    engine.restart()?;
+    server.await_rcode("private.example.org", ResponseCode::NXDomain)?;
+    server.await_rcode("gone.example.org", ResponseCode::NXDomain)?;
+    ensure!(server.addresses("app.example.org")? == [HOST_IP]);
+    Ok(())
 }
 
 #[test]

@@ -189,7 +189,7 @@ pub(crate) fn hand_over(
     }
     for running in before {
         if !running.is_among(next) {
-            tasks.spawn_to_end(async move { running.cluster.leave_for_good().await });
+            tasks.spawn_to_end(async move { running.cluster.leave_permanently().await });
         }
     }
 }
@@ -199,7 +199,7 @@ pub(crate) fn hand_over(
 pub(crate) async fn discard(next: Vec<RunningClusterMember>, before: &[RunningClusterMember]) {
     for running in next {
         if !running.is_among(before) {
-            running.cluster.leave_for_good().await;
+            running.cluster.leave_permanently().await;
         }
     }
 }

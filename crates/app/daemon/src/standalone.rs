@@ -72,8 +72,9 @@ impl StandaloneServices {
         let (services, mut sources) = (&mut self.0, Vec::new());
         for config in services.directives.sources(block) {
             let layer = services.layers.allocate(|_| true);
-            sources
-                .push(RunningRecordSource::start(&*config, layer, &[], &services.sources).await?);
+            sources.push(
+                RunningRecordSource::start(&*config, layer, None, &[], &services.sources).await?,
+            );
         }
         Ok(sources)
     }

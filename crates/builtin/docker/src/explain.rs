@@ -18,10 +18,11 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
 use crate::client::EngineClient;
 use crate::config::DockerConfig;
-use crate::inventory::ContainerInventory;
+use crate::inherited::InheritedRows;
 use crate::model::{HealthStatus, ObservedContainer, WorkloadKind};
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
+use crate::watcher::EngineWatcher;
 
 /// A handle for finding out why the containers of one Docker engine do or do not have a given DNS
 /// name. Clones share their state.
@@ -57,6 +58,8 @@ pub(crate) enum ContainerExplainRequest {
     /// Requests the containers and services whose claim to this DNS name was rejected. The engine's
     /// container list cannot show that, because it lacks environment variables.
     Rejected(Name, oneshot::Sender<Vec<ContainerNameMatch>>),
+    /// Requests all rows that are served.
+    Rows(oneshot::Sender<InheritedRows>),
 }
 
 /// The watcher task's end of the channels of a `DockerExplainer`.
@@ -137,6 +140,13 @@ impl DockerExplainer {
         Some(until.await??.saturating_duration_since(now()))
     }
 
+    /// Returns the rows that are served for the engine, for a watcher that replaces this one.
+    pub async fn rows(&self) -> InheritedRows {
+        self.call(ContainerExplainRequest::Rows)
+            .await
+            .unwrap_or_default()
+    }
+
     async fn call<T>(
         &self,
         request: impl FnOnce(oneshot::Sender<T>) -> ContainerExplainRequest,
@@ -183,12 +193,18 @@ impl DockerExplainer {
 }
 
 impl ContainerExplainRequest {
-    /// Looks up the reply in `inventory` and sends it to the requester, which may have stopped
+    /// Looks up the reply in `watcher` and sends it to the requester, which may have stopped
     /// waiting.
-    pub(crate) fn answer(self, inventory: &ContainerInventory) {
+    pub(crate) fn answer(self, watcher: &EngineWatcher) {
+        let inventory = &watcher.inventory;
         match self {
+            Self::Rows(reply_tx) => {
+                let _ = reply_tx.send(watcher.inherited.with(inventory.rows(), &watcher.config));
+            }
             Self::Lingers(id, reply_tx) => {
-                let _ = reply_tx.send(inventory.lingers_until(&id));
+                // No linger time runs while the engine is away.
+                let until = inventory.lingers_until(&id).filter(|until| *until > now());
+                let _ = reply_tx.send(until.filter(|_| watcher.absence.is_none()));
             }
             Self::Rejected(name, reply_tx) => {
                 let _ = reply_tx.send(

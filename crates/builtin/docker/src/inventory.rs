@@ -80,6 +80,7 @@ mod unused_networks;
 
 pub(crate) use actions::{ContainerInspectRequest, ContainerInventoryActions, NameChangeNotice};
 pub(crate) use faults::{ContainerAddressProblem, ContainerProblem, LabelDiagnostics};
+pub(crate) use linger::EngineAbsence;
 
 /// The state machine that tracks the containers and services of one engine.
 #[derive(Debug)]

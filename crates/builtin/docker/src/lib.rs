@@ -34,6 +34,7 @@ mod fault_report;
 mod flagged;
 mod host_ip;
 mod host_name;
+mod inherited;
 mod inspection;
 mod inventory;
 mod labels;
@@ -74,6 +75,7 @@ pub use host_ip::{
     host_addresses, is_default_route_veth, warn_of_container_address,
 };
 pub use host_name::serve_host_names;
+pub use inherited::InheritedRows;
 #[cfg(any(test, fuzzing))]
 pub use labels::fuzz::check as fuzz_labels;
 pub use labels::{MAX_TTL, NAMES_LABEL, TARGET_LABEL, TTL_LABEL};

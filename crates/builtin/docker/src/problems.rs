@@ -47,7 +47,7 @@ pub(crate) fn docker_away(
 ) -> Problem {
     let effect = match was_synced {
         true => "The last known records are served, and changes are not seen.",
-        false => "The containers of this engine have no DNS names.",
+        false => "The containers of this engine are unknown, and may have no DNS names.",
     };
     let title = format!("Cannot get the containers from Docker at {endpoint}.");
     new(DOCKER_AWAY, endpoint.to_string(), title)

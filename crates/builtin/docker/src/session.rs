@@ -98,12 +98,16 @@ impl EngineWatcher {
                     lists.overdue = None;
                     self.report_failure(&EngineError::Timeout);
                 }
+                () = sleep_until(self.inherited.due().filter(|_| self.synced_at.is_some())) => {
+                    let changes = self.inherited.expire(&self.config);
+                    self.send_checked(changes).await?;
+                }
                 changes = self.checks.changed() => self.send_checked(changes).await?,
                 host_ips = self.addresses.changed() => {
                     let actions = self.inventory.handle_host_ips(host_ips);
                     self.apply_actions(actions, &mut lists, &mut inspections).await?;
                 }
-                request = self.explain_requests.next() => request.answer(&self.inventory),
+                request = self.explain_requests.next() => request.answer(self),
                 done = inspections.next() => self.on_inspected(done, &mut lists, &mut inspections).await?,
                 list = lists.next() => {
                     self.on_list(list, &mut lists, &mut inspections).await?;
@@ -223,7 +227,7 @@ impl EngineWatcher {
         let list = match list {
             Ok(list) => list,
             Err(error) => {
-                self.away_since.get_or_insert_with(now);
+                self.note_absence(true);
                 lists.failures += 1;
                 if self.synced_at.is_none() || lists.failures >= MAX_LIST_FAILURES {
                     return Err(EngineDisconnectReason::Lost(error));
@@ -243,9 +247,10 @@ impl EngineWatcher {
                 self.config.reconcile
             };
         lists.needs_another = false;
-        if let Some(away_since) = self.away_since.take() {
-            self.inventory.handle_reconnect(away_since, now());
+        if let Some(absence) = self.absence.take() {
+            self.inventory.handle_reconnect(absence, now());
         }
+        self.inherited.handle_list(&list);
         let served = self.inventory.container_count();
         let mut actions = self.inventory.handle_list(list, now());
         if self.synced_at.is_some() && self.inventory.container_count() != served {

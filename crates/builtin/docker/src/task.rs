@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::config::DockerConfig;
 use crate::explain::DockerExplainer;
+use crate::inherited::InheritedRows;
 use crate::metrics::DockerMetrics;
 use crate::sink::{DockerRecordSink, InitialSyncState};
 use crate::watcher::EngineWatcher;
@@ -29,12 +30,13 @@ pub struct DockerHandle {
 
 impl DockerTask {
     /// Follows the engine of `config` until `tasks` are cancelled or the receiver of `changes` is
-    /// dropped. The rows then stay in the table.
+    /// dropped. The rows then stay in the table. The `inherited` rows are served until the first sync.
     ///
     /// [`InitialSyncState::Synced`] is reached once the `published` callback of the first list's
     /// batch has run.
     pub fn spawn(
         config: DockerConfig,
+        inherited: InheritedRows,
         changes: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
         tasks: &Tasks,
@@ -44,7 +46,7 @@ impl DockerTask {
         let config = Arc::new(config);
         let sink = DockerRecordSink::new(&config, changes, metrics, state, is_connected);
         let (explainer, requests) = DockerExplainer::new(&config, tasks);
-        let watcher = EngineWatcher::new(config, sink, requests, tasks.clone());
+        let watcher = EngineWatcher::new(config, inherited, sink, requests, tasks.clone());
         tasks.spawn_to_end(watcher.run());
         DockerHandle {
             ready,

@@ -21,7 +21,8 @@ use crate::checks::ContainerHealthChecks;
 use crate::config::DockerConfig;
 use crate::error::EngineError;
 use crate::explain::ExplainRequestReceiver;
-use crate::inventory::{ContainerInventory, ContainerInventoryActions};
+use crate::inherited::InheritedRows;
+use crate::inventory::{ContainerInventory, ContainerInventoryActions, EngineAbsence};
 use crate::outage::EngineOutageReporter;
 use crate::problems::{INSPECTION_FAILS, SWARM_FAILS, remote_engine};
 use crate::sink::{DockerRecordSink, RecordTableClosed};
@@ -48,6 +49,7 @@ pub(crate) struct EngineWatcher {
     /// The health checks of containers.
     pub(crate) checks: ContainerHealthChecks,
     pub(crate) inventory: ContainerInventory,
+    pub(crate) inherited: InheritedRows,
     pub(crate) sink: DockerRecordSink,
     /// Reports that the engine is unreachable.
     pub(crate) outage: EngineOutageReporter,
@@ -61,8 +63,8 @@ pub(crate) struct EngineWatcher {
     pub(crate) tasks: Tasks,
     /// The time at which the current connection first synced.
     pub(crate) synced_at: Option<Instant>,
-    /// The time at which the engine stopped responding, until it sends a list again.
-    pub(crate) away_since: Option<Instant>,
+    /// The gap since the engine stopped responding, until it sends a list again.
+    pub(crate) absence: Option<EngineAbsence>,
     /// Whether the containers have been synchronized with the engine at least once, on any
     /// connection.
     pub(crate) was_synced: bool,
@@ -96,6 +98,7 @@ pub(crate) enum EngineDisconnectReason {
 impl EngineWatcher {
     pub(crate) fn new(
         config: Arc<DockerConfig>,
+        inherited: InheritedRows,
         sink: DockerRecordSink,
         explain_requests: ExplainRequestReceiver,
         tasks: Tasks,
@@ -114,12 +117,13 @@ impl EngineWatcher {
             checks: ContainerHealthChecks::new(&config),
             inventory: ContainerInventory::new(Arc::clone(&config)),
             config,
+            inherited,
             sink,
             outage: EngineOutageReporter::default(),
             reporter: ProblemReporter::new(),
             tasks,
             synced_at: None,
-            away_since: None,
+            absence: None,
             was_synced: false,
             awaits_inspections: false,
             version: None,
@@ -131,7 +135,12 @@ impl EngineWatcher {
     /// Runs until shutdown.
     pub(crate) async fn run(mut self) {
         let config = Arc::clone(&self.config);
-        if self.drive(config.wait_until_may_connect()).await.is_err() {
+        if self
+            .send_checked(self.inherited.serve(&config))
+            .await
+            .is_err()
+            || self.drive(config.wait_until_may_connect()).await.is_err()
+        {
             return;
         }
         let mut watch = None;
@@ -161,7 +170,7 @@ impl EngineWatcher {
 
     /// Handles a lost connection or a failed attempt to connect.
     fn on_connection_lost(&mut self, error: &EngineError) {
-        self.away_since.get_or_insert_with(now);
+        self.note_absence(self.synced_at.is_none());
         let mut was_stable = false;
         if let Some(since) = self.synced_at.take() {
             self.backoff.reset();
@@ -186,12 +195,22 @@ impl EngineWatcher {
         }
     }
 
+    /// Records that the engine is not responding. `has_failed` is set if a request has failed.
+    pub(crate) fn note_absence(&mut self, has_failed: bool) {
+        let absence = self.absence.get_or_insert_with(|| EngineAbsence {
+            since: now(),
+            has_failed,
+        });
+        absence.has_failed |= has_failed;
+    }
+
     /// Counts a failure, and reports it unless it is already reported.
     pub(crate) fn report_failure(&mut self, error: &EngineError) {
-        self.away_since.get_or_insert_with(now);
+        self.note_absence(false);
         self.sink.count_error();
+        let has_records = self.was_synced || !self.inherited.is_empty();
         self.outage
-            .failed(error, &self.config.endpoint, self.was_synced, now());
+            .failed(error, &self.config.endpoint, has_records, now());
         self.sink.first_attempt_failed();
     }
 
@@ -251,7 +270,7 @@ impl EngineWatcher {
                     self.sink.send_desired(&mut actions.desired);
                     self.send(actions.changes).await?;
                 }
-                request = self.explain_requests.next() => request.answer(&self.inventory),
+                request = self.explain_requests.next() => request.answer(self),
                 output = &mut future => return Ok(output),
             }
         }
@@ -261,6 +280,7 @@ impl EngineWatcher {
         &mut self,
         mut changes: Vec<SourceRecordsUpdate>,
     ) -> Result<(), EngineDisconnectReason> {
+        self.inherited.forget(&changes, &self.config);
         self.checks.apply(&mut changes, &self.inventory);
         self.send_checked(changes).await
     }
@@ -272,7 +292,13 @@ impl EngineWatcher {
     ) -> Result<(), EngineDisconnectReason> {
         self.sink.send_desired(&mut actions.desired);
         let mut changes = std::mem::take(&mut actions.changes);
+        self.inherited.forget(&changes, &self.config);
         self.checks.apply(&mut changes, &self.inventory);
+        let linger = Some(self.inventory.linger()).filter(|linger| !linger.is_zero());
+        changes.extend(
+            self.inherited
+                .settle(linger.map(|it| now() + it), &self.config),
+        );
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),

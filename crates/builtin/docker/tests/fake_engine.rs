@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_docker::{
-    DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint, InitialSyncState,
-    NamePatternConfig,
+    DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint, InheritedRows,
+    InitialSyncState, NamePatternConfig,
 };
 use portolan_runtime::Tasks;
 use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, TableLayerId};
@@ -818,7 +818,7 @@ impl DockerFixture {
         let families = DockerMetrics::register(&registry).unwrap();
         let tasks = Tasks::default();
         let (changes, batches) = mpsc::channel(16);
-        let handle = DockerTask::spawn(config, changes, families, &tasks);
+        let handle = DockerTask::spawn(config, InheritedRows::default(), changes, families, &tasks);
         let (sender, table) = watch::channel((0, RowsBySource::new()));
         tasks.spawn_to_end(collect(batches, sender));
         tokio::task::yield_now().await;

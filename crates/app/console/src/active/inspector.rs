@@ -82,6 +82,14 @@ impl RecordSourceInspector {
         }
     }
 
+    /// Returns the explainer of the source's engine with the URL `name`, if it has that engine.
+    pub fn engine(&self, name: &str) -> Option<&docker::DockerExplainer> {
+        let Self::Engines(engines) = self else {
+            return None;
+        };
+        Some(&engines.iter().find(|it| *it.name == *name)?.explainer)
+    }
+
     /// Returns the readers of container addresses for the source's engines on this host.
     pub fn container_addresses(&self) -> Vec<docker::ContainerAddressReader> {
         match self {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use portolan_config::ServerBlock;
 use portolan_corefile::location::ConfigLocation;
-use portolan_server::{LocalRecordLayer, LookupLog, SourceStartupProgress};
+use portolan_server::{LocalRecordLayer, LookupLog, ServerBlockId, SourceStartupProgress};
 use portolan_table::TableLayerId;
 
 use super::next::{PendingConfigGeneration, StateKeptAcrossReloads};
@@ -36,14 +36,22 @@ impl ServerBlockSources {
         services: &mut SharedServices,
     ) -> anyhow::Result<Self> {
         let sources = services.directives.sources(block);
+        let id = ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref());
         let mut awaited = AwaitedRecordSources::default();
         let (mut layers, mut derived, mut all) = (Vec::new(), Vec::new(), Vec::new());
         for config in &sources {
-            let layer = source_layer(&**config, &mut awaited, before, next, services).await;
+            let key = (id.clone(), config.plugin());
+            let predecessor = before
+                .layers
+                .get(&key)
+                .and_then(|layer| before.sources.with_layer(*layer));
+            let layer =
+                source_layer(&**config, predecessor, &mut awaited, before, next, services).await;
             let location = || ConfigLocation::at(config.plugin(), config.position()).to_string();
             let layer = layer.with_context(location)?;
             let network = &services.sources.network;
             all.push(layer);
+            next.retained.layers.insert(key, layer);
             if config.answers() {
                 layers.push(config.local_layer(layer, network));
             }
@@ -78,6 +86,7 @@ impl ServerBlockSources {
 /// running. Adds the source to `awaited`, which tracks its loading.
 async fn source_layer(
     config: &dyn RecordSourceConfig,
+    predecessor: Option<&RunningRecordSource>,
     awaited: &mut AwaitedRecordSources,
     before: &StateKeptAcrossReloads,
     next: &mut PendingConfigGeneration,
@@ -95,7 +104,8 @@ async fn source_layer(
             let layer = services.layers.allocate(is_free);
             let clusters = &next.retained.clusters;
             let source =
-                RunningRecordSource::start(config, layer, clusters, &services.sources).await?;
+                RunningRecordSource::start(config, layer, predecessor, clusters, &services.sources)
+                    .await?;
             awaited.source(&source);
             next.retained.sources.push(source);
             layer

@@ -8,7 +8,8 @@ use portolan_certificates::ServerTls;
 use portolan_console::ActiveServerBlock;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
-use portolan_server::{ListenAddr, ListenerRouting};
+use portolan_server::{ListenAddr, ListenerRouting, ServerBlockId};
+use portolan_table::TableLayerId;
 use portolan_target::WanDiscoverySettings;
 use portolan_telemetry::admin::AdminEndpoint;
 use portolan_telemetry::errors::QueryErrorLogger;
@@ -29,6 +30,8 @@ use crate::startup::BlockStartup;
 #[derive(Default)]
 pub(super) struct StateKeptAcrossReloads {
     pub(super) sources: RecordSourceSet,
+    /// The layer of the source that each server block has for a directive.
+    pub(super) layers: BTreeMap<(ServerBlockId, &'static str), TableLayerId>,
     pub(super) clusters: Vec<RunningClusterMember>,
     pub(super) caches: RetainedCaches,
 }

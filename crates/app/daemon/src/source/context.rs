@@ -1,5 +1,6 @@
 //! The services and context with which sources are started.
 
+use portolan_console::RecordSourceInspector;
 use portolan_docker::HostAddressContext;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
@@ -42,6 +43,8 @@ pub(crate) struct RecordSourceContext<'a> {
     pub(crate) layer: TableLayerId,
     /// The running cluster members, one of which may share this source's names with other servers.
     pub(crate) clusters: &'a [RunningClusterMember],
+    /// The source of the same directive and server block that a reload replaces with this one.
+    pub(crate) predecessor: Option<&'a RecordSourceInspector>,
     pub(crate) parts: &'a RecordSourceServices,
     /// The tasks of this source.
     pub(crate) tasks: Tasks,

@@ -233,7 +233,7 @@ impl DockerSourceConfig {
                     desires_all_names: publish_input.is_some(),
                     ..docker::DockerConfig::new(context.layer, name, endpoint, Vec::new())
                 };
-                let (load, engine) = engine::start(config, &self.families, context);
+                let (load, engine) = engine::start(config, &self.families, context).await;
                 loads.push(load);
                 engines.push(engine);
             }

@@ -40,6 +40,7 @@ impl RunningRecordSource {
     pub(crate) async fn start(
         config: &dyn RecordSourceConfig,
         layer: TableLayerId,
+        predecessor: Option<&Self>,
         clusters: &[RunningClusterMember],
         parts: &RecordSourceServices,
     ) -> anyhow::Result<Self> {
@@ -47,6 +48,7 @@ impl RunningRecordSource {
         let context = RecordSourceContext {
             layer,
             clusters,
+            predecessor: predecessor.map(|source| &source.handles.inspector),
             parts,
             tasks: tasks.clone(),
         };

@@ -4,6 +4,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use portolan_table::SourceRecordsUpdate;
+
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::container::TrackedContainer;
@@ -25,21 +27,35 @@ impl ContainerInventory {
         self.refresh_second_addresses(&mut actions);
         self.services.emit_all(&self.host_ips, &mut actions);
         for (id, container) in &self.containers {
-            self.emit_again(id, container, &mut actions);
+            if container
+                .records
+                .as_ref()
+                .is_some_and(ContainerRecords::follows_host)
+            {
+                self.emit_again(id, container, &mut actions);
+            }
         }
         actions
     }
 
-    /// Emits the rows of a served container again, if they may point to this host.
+    /// Returns the rows of all served containers and services.
+    pub(crate) fn rows(&self) -> Vec<SourceRecordsUpdate> {
+        let mut actions = ContainerInventoryActions::default();
+        self.services.emit_all(&self.host_ips, &mut actions);
+        for (id, container) in &self.containers {
+            self.emit_again(id, container, &mut actions);
+        }
+        actions.changes
+    }
+
+    /// Emits the rows of a served container again.
     pub(super) fn emit_again(
         &self,
         id: &ContainerId,
         container: &TrackedContainer,
         actions: &mut ContainerInventoryActions,
     ) {
-        if let (Some(served), Some(records)) = (&container.served, &container.records)
-            && records.follows_host()
-        {
+        if let (Some(served), Some(records)) = (&container.served, &container.records) {
             let own = container.addresses.as_deref();
             let addresses = default_addresses(records, own, &self.config, &self.host_ips);
             let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses)

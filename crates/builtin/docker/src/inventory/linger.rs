@@ -13,9 +13,13 @@ use super::actions::ContainerInventoryActions;
 use super::limits::MAX_LINGER;
 use crate::model::ContainerId;
 
-/// The time without an engine after which linger times start again. A shorter gap only pauses them,
-/// or they would never end behind a proxy that closes idle connections.
-const MIN_OUTAGE: Duration = Duration::from_secs(2);
+/// A time during which the engine did not respond.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EngineAbsence {
+    pub(crate) since: Instant,
+    /// Whether a request has failed. If not, a proxy may only have closed an idle connection.
+    pub(crate) has_failed: bool,
+}
 
 impl ContainerInventory {
     /// Records that the engine has sent a list, and ends the names that only waited for that.
@@ -30,13 +34,13 @@ impl ContainerInventory {
         }
     }
 
-    /// Gives stopped containers and services time to start, because the engine is back after it was
-    /// unreachable from `away_since`.
-    pub(crate) fn handle_reconnect(&mut self, away_since: Instant, now: Instant) {
-        let (gap, linger) = (now.saturating_duration_since(away_since), self.linger());
-        let postpone = |until: Instant| match gap < MIN_OUTAGE && until > away_since {
-            true => until + gap,
-            false => now + linger,
+    /// Gives stopped containers and services time to start, because the engine is back. After a mere
+    /// reconnect their linger times only resume, or frequent reconnects would keep them from ending.
+    pub(crate) fn handle_reconnect(&mut self, absence: EngineAbsence, now: Instant) {
+        let (gap, linger) = (now.saturating_duration_since(absence.since), self.linger());
+        let postpone = |until: Instant| match absence.has_failed || until <= absence.since {
+            true => now + linger,
+            false => until + gap,
         };
         for (id, container) in &mut self.containers {
             if let Some(until) = container.served.as_mut().and_then(|it| it.until.as_mut()) {
@@ -67,7 +71,7 @@ impl ContainerInventory {
         true
     }
 
-    fn linger(&self) -> Duration {
+    pub(crate) fn linger(&self) -> Duration {
         self.config.settings.linger.min(MAX_LINGER)
     }
 }

@@ -12,7 +12,7 @@ use super::super::directive::SourceLoadProgress;
 
 /// Watches a Docker engine for the lifetime of the source. If the host's addresses are
 /// auto-detected, also checks whether they are really those of a container.
-pub(super) fn start(
+pub(super) async fn start(
     config: docker::DockerConfig,
     families: &docker::DockerMetrics,
     context: &RecordSourceContext<'_>,
@@ -23,8 +23,13 @@ pub(super) fn start(
     let report = docker::HostAddressReporter::new(config.host_users.subscribe());
     let failing = config.failing.subscribe();
     let addresses = docker::ContainerAddressReader::new(&config, tasks);
+    let inherited = match context.predecessor.and_then(|source| source.engine(&name)) {
+        Some(previous) => previous.rows().await,
+        None => docker::InheritedRows::default(),
+    };
     let engine = docker::DockerTask::spawn(
         config,
+        inherited,
         context.parts.builder.batches(),
         families.clone(),
         tasks,

@@ -38,19 +38,22 @@ fn one_inspection_shows_that_the_engine_is_there() {
 
 #[test]
 fn the_linger_time_starts_again_after_an_outage_and_only_pauses_for_a_reconnect() {
-    for (before, away, left) in [
-        (0, 60_000, 5_000),
-        (1_000, 2_000, 5_000),
+    for (before, away, has_failed, left) in [
+        (0, 60_000, true, 5_000),
+        (3_000, 100, true, 5_000),
         // The engine took longer than the linger time to stop its other containers.
-        (10_000, 500, 5_000),
-        (3_000, 100, 2_000),
-        (4_950, 100, 50),
+        (10_000, 500, false, 5_000),
+        (3_000, 2_500, false, 2_000),
+        (4_950, 100, false, 50),
     ] {
         let mut world = with_stopped_container();
         world.advance_without_engine(before);
-        let away_since = world.now;
+        let absence = EngineAbsence {
+            since: world.now,
+            has_failed,
+        };
         world.advance_without_engine(away);
-        world.inventory.handle_reconnect(away_since, world.now);
+        world.inventory.handle_reconnect(absence, world.now);
         world.list(&[]);
         world.advance(left - 1);
         assert_eq!(world.served(), ["c1 web.example."], "{before} {away}");

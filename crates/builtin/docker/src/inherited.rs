@@ -1,0 +1,146 @@
+//! Keeps an engine's names across a reload that replaces its watcher.
+//!
+//! The new watcher knows no container until the engine sends a list, which an engine that is away
+//! does not. Meanwhile it serves the rows of the previous watcher.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use portolan_table::{RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
+
+use crate::config::DockerConfig;
+use crate::model::{ContainerId, ObservedContainer};
+
+/// The rows that a watcher has served, for the watcher that replaces it.
+#[derive(Clone, Debug, Default)]
+pub struct InheritedRows {
+    rows: BTreeMap<(RowKind, RecordSource), Vec<RecordRow>>,
+    /// The containers that the engine no longer lists, whose rows linger.
+    stopped: BTreeSet<ContainerId>,
+    /// The time at which the remaining rows end, once the engine has sent its list.
+    until: Option<Instant>,
+}
+
+/// The layer of a row, in terms that stay the same across a reload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum RowKind {
+    Explicit,
+    Derived,
+}
+
+impl InheritedRows {
+    /// Returns these rows together with the `current` ones of a watcher with `config`.
+    pub(crate) fn with(&self, current: Vec<SourceRecordsUpdate>, config: &DockerConfig) -> Self {
+        let mut rows = self.rows.clone();
+        for change in current.into_iter().filter(|it| !it.rows.is_empty()) {
+            rows.insert(
+                (RowKind::of(change.layer, config), change.source),
+                change.rows,
+            );
+        }
+        Self {
+            rows,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
+    /// Returns the time at which [`InheritedRows::expire`] must be called, if any.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.until
+    }
+
+    /// Returns the changes that put the rows into the table.
+    pub(crate) fn serve(&self, config: &DockerConfig) -> Vec<SourceRecordsUpdate> {
+        let changes = self.rows.iter();
+        changes
+            .filter_map(|(key, rows)| change(key, rows.clone(), config))
+            .collect()
+    }
+
+    /// Forgets the rows that the watcher's own `changes` replace.
+    pub(crate) fn forget(&mut self, changes: &[SourceRecordsUpdate], config: &DockerConfig) {
+        if self.rows.is_empty() {
+            return;
+        }
+        for change in changes {
+            self.rows
+                .remove(&(RowKind::of(change.layer, config), change.source.clone()));
+        }
+    }
+
+    /// Notes which of the containers are missing from the engine's list.
+    pub(crate) fn handle_list(&mut self, list: &[ObservedContainer]) {
+        self.stopped = self
+            .rows
+            .keys()
+            .filter_map(|(_, source)| container_id(source))
+            .cloned()
+            .collect();
+        for observed in list {
+            self.stopped.remove(&observed.id);
+        }
+    }
+
+    /// Returns the changes that end the first sync. The rows of stopped containers stay on standby
+    /// until `until`, and the new configuration has no use for the others.
+    pub(crate) fn settle(
+        &mut self,
+        until: Option<Instant>,
+        config: &DockerConfig,
+    ) -> Vec<SourceRecordsUpdate> {
+        let stopped = std::mem::take(&mut self.stopped);
+        for ((_, source), rows) in &mut self.rows {
+            let lingers =
+                until.is_some() && container_id(source).is_some_and(|id| stopped.contains(id));
+            let kept = std::mem::take(rows).into_iter().filter(|_| lingers);
+            *rows = kept.map(RecordRow::standby).collect();
+        }
+        let changes = self.serve(config);
+        self.rows.retain(|_, rows| !rows.is_empty());
+        self.until = until.filter(|_| !self.rows.is_empty());
+        changes
+    }
+
+    /// Returns the changes that withdraw the remaining rows.
+    pub(crate) fn expire(&mut self, config: &DockerConfig) -> Vec<SourceRecordsUpdate> {
+        self.settle(None, config)
+    }
+}
+
+impl RowKind {
+    fn of(layer: TableLayerId, config: &DockerConfig) -> Self {
+        match layer == config.layer {
+            true => Self::Explicit,
+            false => Self::Derived,
+        }
+    }
+}
+
+/// Returns the change that sets the rows of a source, or `None` if `config` lacks their layer.
+fn change(
+    (kind, source): &(RowKind, RecordSource),
+    rows: Vec<RecordRow>,
+    config: &DockerConfig,
+) -> Option<SourceRecordsUpdate> {
+    let layer = match kind {
+        RowKind::Explicit => config.layer,
+        RowKind::Derived => config.derived.as_ref()?.layer,
+    };
+    let source = source.clone();
+    Some(SourceRecordsUpdate {
+        layer,
+        source,
+        rows,
+    })
+}
+
+fn container_id(source: &RecordSource) -> Option<&ContainerId> {
+    match source {
+        RecordSource::Container { id, .. } => Some(id),
+        _ => None,
+    }
+}
