@@ -90,8 +90,9 @@ fn held_names_have_a_short_ttl_yield_to_live_ones_and_are_shown_as_held() -> any
     ensure!(row.is_some_and(|row| row.contains(" held ")), "{table}");
     let (_, explanation) = node.get(&format!("/api/v1/explain?name={name}"))?;
     let explanation: Value = serde_json::from_str(&explanation)?;
-    let text = "The answer comes from container name-self on node2. Portolan on node2 went down, \
-                and its last names are held for at most 5 minutes.";
+    let text = "The answer comes from container name-self on node2. Portolan on node2 cannot be \
+                reached, or has not listed its containers since it restarted. Its last names \
+                are held for at most 5 minutes.";
     ensure!(
         explanation["cause"] == "held" && explanation["text"] == text,
         "{explanation:#}"

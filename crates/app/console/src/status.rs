@@ -13,6 +13,8 @@ pub(crate) mod traffic;
 pub(crate) mod upstreams;
 pub(crate) mod wan;
 
+use std::collections::BTreeSet;
+
 use portolan_cluster::MemberStatus;
 use portolan_forward::UpstreamStatus;
 use portolan_table::{NameCounts, RecordSourceGroup};
@@ -75,13 +77,14 @@ impl Console {
                 })
                 .count(),
             hosts: origins()
-                .filter(|it| {
-                    matches!(
-                        it,
-                        RecordSourceGroup::Engine(_) | RecordSourceGroup::Member(_)
-                    )
+                .filter_map(|it| match it {
+                    RecordSourceGroup::Engine(url) => Some(&**url),
+                    // A restarted member has a new ID, while the names of its former one are held.
+                    RecordSourceGroup::Member(id) => id.split('#').next(),
+                    _ => None,
                 })
-                .count(),
+                .collect::<BTreeSet<_>>()
+                .len(),
             clusters: origins()
                 .filter(|it| matches!(it, RecordSourceGroup::Kubernetes(_)))
                 .count(),

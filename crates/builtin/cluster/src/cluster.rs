@@ -196,7 +196,7 @@ impl ClusterHandle {
 
     /// Leaves like [`leave`](Self::leave), but tells the other members not to hold our records,
     /// because no restart will follow.
-    pub async fn leave_for_good(&self) {
+    pub async fn leave_permanently(&self) {
         self.shared.leaves_for_good.store(true, Ordering::Release);
         self.leave().await;
     }

@@ -50,7 +50,7 @@ pub(crate) fn find<'a>(
         .map(|(name, records)| format!("{} leads to {}", text(name), hosts(records)))
         .collect();
     if shared.len() > MAX_LISTED {
-        examples.push(format!("and so on for {} more", shared.len() - MAX_LISTED));
+        examples.push(format!("and {} more", shared.len() - MAX_LISTED));
     }
     let examples = examples.join("; ");
     let problem = Problem::new(problems::SHARED_NAME, "", title)
@@ -106,9 +106,10 @@ fn remedy(shared: &Name, records: &[ActiveRecord<'_>], names: &RecordsByName<'_>
 fn hosts(records: &[ActiveRecord<'_>]) -> String {
     let all: BTreeSet<&str> = records.iter().map(|it| it.member.name()).collect();
     let listed: Vec<&str> = all.iter().copied().take(MAX_LISTED).collect();
-    match all.len() - listed.len() {
-        0 => listed.join(" and "),
-        more => format!("{} and {more} more", listed.join(", ")),
+    match (all.len() - listed.len(), &listed[..]) {
+        (0, [first @ .., last]) if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        (0, _) => listed.concat(),
+        (more, _) => format!("{} and {more} more", listed.join(", ")),
     }
 }
 

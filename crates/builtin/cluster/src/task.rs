@@ -405,7 +405,7 @@ impl ClusterTask {
     /// Sends our leave notice (`Bye`) to the other members and stops the gossip layer.
     async fn leave(&mut self) {
         let actions = match self.shared.leaves_for_good.load(Ordering::Acquire) {
-            true => self.replication.leave_for_good(now()),
+            true => self.replication.leave_permanently(now()),
             false => self.replication.leave(now()),
         };
         self.perform(actions).await;

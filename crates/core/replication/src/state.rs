@@ -217,7 +217,7 @@ impl ReplicationState {
 
     /// Announces that this member is leaving and will not return, so that others do not hold its
     /// records.
-    pub fn leave_for_good(&mut self, now: Instant) -> ReplicationActions {
+    pub fn leave_permanently(&mut self, now: Instant) -> ReplicationActions {
         let default = Duration::from_millis(DEFAULT_HOLD_MS);
         self.leave_for(self.rules.leave_hold.unwrap_or(default), now)
     }
@@ -225,6 +225,7 @@ impl ReplicationState {
     /// Announces that this member is leaving. Others keep its records for `hold`, and no longer.
     pub fn leave_for(&mut self, hold: Duration, now: Instant) -> ReplicationActions {
         let hold_ms = u64::try_from(hold.as_millis()).unwrap_or(u64::MAX);
+        // Exactly `DEFAULT_HOLD_MS` would ask for a hold, so one more millisecond is sent.
         self.announce_leave(hold_ms + u64::from(hold_ms == DEFAULT_HOLD_MS), now)
     }
 

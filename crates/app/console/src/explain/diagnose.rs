@@ -308,7 +308,9 @@ impl QueryFacts {
         };
         if is_failure {
             let title = format!("The lookup of {} fails.", self.name);
-            let text = format!("No upstream answered. The failure {until}");
+            let text = format!(
+                "No upstream had an answer, or a validator rejected it as bogus. The failure {until}"
+            );
             return QueryDiagnosis::new("failed", title, text);
         }
         let text = format!("The answer came from an upstream and {until}");
@@ -623,8 +625,8 @@ impl QueryFacts {
         sentences.extend(self.held_host.iter().map(|host| {
             let minutes = HOLD_LIMIT.as_secs() / 60;
             format!(
-                "Portolan on {host} went down, and its last names are held for at most {minutes} \
-                 minutes."
+                "Portolan on {host} cannot be reached, or has not listed its containers since it \
+                 restarted. Its last names are held for at most {minutes} minutes."
             )
         }));
         sentences.join(" ")

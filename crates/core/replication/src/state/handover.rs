@@ -41,12 +41,17 @@ impl ReplicationState {
                         reliable: true,
                         octets: octets.clone(),
                     });
+                } else if let Some(hold) = self.members.get_mut(&id).and_then(|it| it.hold.as_mut())
+                {
+                    // The set is sent once the budget allows it.
+                    hold.recipients.remove(&to);
                 }
             }
         }
     }
 
-    /// Starts holding a record set that another member has handed over, unless we know better.
+    /// Starts holding a record set that another member has handed over, unless we had it before or
+    /// its owner has a successor.
     pub(super) fn on_held_set(
         &mut self,
         held: HeldRecordSet,

@@ -82,7 +82,7 @@ impl ReplicationState {
             }
         }
         for (id, address) in due {
-            // A member at the same address shows as much as a refused connection.
+            // Another member at this address proves that the host is up and the old process has ended.
             let mut online = self.members.values().filter(|member| member.is_online());
             if self.address == Some(address) || online.any(|member| member.address == address) {
                 self.on_host_response(&id, HostResponse::Refused, now, actions);

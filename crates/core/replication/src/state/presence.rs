@@ -173,7 +173,7 @@ impl ReplicationState {
         member.missing_since = None;
         member.behind_since = None;
         member.pending_pull = None;
-        member.set.drop_held();
+        member.set.drop_buffered_deltas();
         actions.notices.push(ReplicationNotice::Failed(id.clone()));
         self.end_replaced_holds(actions);
         self.settle_all(now, actions);
@@ -219,7 +219,7 @@ impl ReplicationState {
         };
         member.presence = MemberPresence::Leaving(until);
         member.pending_pull = None;
-        member.set.drop_held();
+        member.set.drop_buffered_deltas();
         self.end_replaced_holds(actions);
         self.settle_all(now, actions);
     }

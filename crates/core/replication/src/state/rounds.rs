@@ -211,7 +211,7 @@ impl ReplicationState {
         if let Some(member) = self.members.get_mut(&id) {
             member.pending_pull = None;
             member.behind_since = None;
-            member.set.drop_held();
+            member.set.drop_buffered_deltas();
             member.refused_until = Some(now + OVERSIZED_BACKOFF);
         }
         actions.notices.push(ReplicationNotice::Refused {

@@ -135,7 +135,7 @@ impl RemoteRecordSet {
     }
 
     /// Discards the buffered deltas.
-    pub(super) fn drop_held(&mut self) {
+    pub(super) fn drop_buffered_deltas(&mut self) {
         self.held.clear();
     }
 

@@ -13,17 +13,20 @@ proptest! {
         for node in 0..3u8 {
             fixture.joined(&id(&format!("n{node}"), 1), 2 + node);
         }
+        let mut held_sets = 0;
         for (message, at, octet, wait) in messages {
             let mut octets = message.encode().to_vec();
             if let Some(octet) = octet {
                 let at = at.index(octets.len());
                 octets[at] = octet;
             }
+            held_sets += usize::from(matches!(ClusterMessage::decode(&octets), Ok(ClusterMessage::HeldSet(_))));
             fixture.act(|replication, now| replication.receive(&octets, now));
             let actions = fixture.advance(wait);
             prop_assert!(actions.sends.len() < 500 && actions.gossip.len() < 500);
         }
         // Messages must not create state for additional members, except for a while for a held set.
+        prop_assert!(fixture.replication.views(fixture.now).len() <= 4 + held_sets);
         fixture.advance(62_000);
         prop_assert!(fixture.replication.views(fixture.now).len() <= 4);
     }

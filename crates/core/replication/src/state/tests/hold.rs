@@ -141,7 +141,7 @@ fn a_bye_that_arrives_after_the_failure_decides_about_the_hold() {
 fn only_a_stop_without_a_configured_time_asks_for_a_hold() {
     type Leave = fn(&mut ReplicationState, Instant) -> ReplicationActions;
     let (stop, for_good): (Leave, Leave) =
-        (ReplicationState::leave, ReplicationState::leave_for_good);
+        (ReplicationState::leave, ReplicationState::leave_permanently);
     for (configured, leave, expected) in [
         (None, stop, DEFAULT_HOLD_MS),
         (None, for_good, DEFAULT_HOLD_MS + 1),
