@@ -89,7 +89,7 @@ fn a_reload_keeps_the_names_of_an_engine_that_is_away() -> anyhow::Result<()> {
     server.await_host("app.example.org")?;
     engine.end();
     for corefile in [second, third] {
-        server.reload(&corefile)?;
+        server.reload(&corefile.replace("NAMES_LABEL", &names_label()))?;
         for name in ["app.example.org", "name-app.lan", "gone.example.org"] {
             ensure!(
                 server.addresses(name)? == [HOST_IP],

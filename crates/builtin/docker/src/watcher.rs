@@ -221,6 +221,7 @@ impl EngineWatcher {
     ) -> Result<(), EngineDisconnectReason> {
         // Quick retries are pointless without a socket file.
         let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
+        let is_socket_missing = watch.is_some() && !socket_exists;
         let is_quick = socket_exists && self.quick_until.is_some_and(|until| now() < until);
         let delay = if is_quick {
             QUICK_RETRY_DELAY
@@ -237,6 +238,8 @@ impl EngineWatcher {
             .drive(tokio::time::timeout(delay, appeared))
             .await?
             .is_ok();
+        // A missing or new socket shows an outage, even if no attempt falls into it.
+        self.note_absence(is_socket_missing || appeared);
         if appeared {
             self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
             self.backoff.reset();

@@ -17,7 +17,8 @@ use crate::model::ContainerId;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EngineAbsence {
     pub(crate) since: Instant,
-    /// Whether a request has failed. If not, a proxy may only have closed an idle connection.
+    /// Whether a request has failed or the socket was gone. If not, a proxy may only have closed an
+    /// idle connection.
     pub(crate) has_failed: bool,
 }
 
