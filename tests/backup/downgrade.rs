@@ -76,6 +76,10 @@ fn going_back_works_or_is_refused_and_loses_nothing() -> anyhow::Result<()> {
         restore(&home.server, file_with(rules(20_001, "example.net")))?;
         let before = backup(&home.server)?;
         go_back(home, release, |old| {
+            if release.has_settings {
+                ensure!(is_blocked(old, "n7.example.net")?);
+                return Ok(());
+            }
             await_raised(
                 old,
                 "settings_not_stored",
