@@ -7,7 +7,7 @@ use portolan_proto::Name;
 use portolan_table::{
     DesiredRecord, DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
@@ -121,6 +121,28 @@ impl DockerRecordSink {
             })
             .await
             .map_err(|_| RecordTableClosed)
+    }
+
+    /// Sends changes to the record table, and waits until they are visible to queries.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the table's channel is closed.
+    pub(crate) async fn send_and_wait(
+        &self,
+        changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), RecordTableClosed> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let (published, is_visible) = oneshot::channel();
+        let batch = RecordChangeBatch {
+            changes,
+            published: Some(Box::new(move || published.send(()).unwrap_or_default())),
+        };
+        let sent = self.changes.send(batch).await;
+        sent.map_err(|_| RecordTableClosed)?;
+        is_visible.await.map_err(|_| RecordTableClosed)
     }
 
     /// Sends the last changes of the first sync, and marks the sync as complete once they and all

@@ -135,12 +135,9 @@ impl EngineWatcher {
     /// Runs until shutdown.
     pub(crate) async fn run(mut self) {
         let config = Arc::clone(&self.config);
-        if self
-            .send_checked(self.inherited.serve(&config))
-            .await
-            .is_err()
-            || self.drive(config.wait_until_may_connect()).await.is_err()
-        {
+        // A reload switches to this watcher after its first attempt, so the rows must be there by then.
+        let served = self.sink.send_and_wait(self.inherited.serve(&config)).await;
+        if served.is_err() || self.drive(config.wait_until_may_connect()).await.is_err() {
             return;
         }
         let mut watch = None;
