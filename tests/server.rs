@@ -257,15 +257,7 @@ impl TestServer {
 
     /// Sums the metric series that start with `series`. Returns zero if there are none.
     pub(crate) fn metric(&self, series: &str) -> anyhow::Result<f64> {
-        let mut sum = 0.0;
-        for line in self.metrics()?.lines() {
-            if let Some((name, value)) = line.rsplit_once(' ')
-                && name.starts_with(series)
-            {
-                sum += value.parse::<f64>()?;
-            }
-        }
-        Ok(sum)
+        sum_series(&self.metrics()?, series)
     }
 
     /// Sums the series of the metric `name` that have all of `labels`.
@@ -280,4 +272,17 @@ impl TestServer {
         ensure!(status.code() == Some(0), "{status}\n{}", self.output());
         Ok(())
     }
+}
+
+/// Sums the series in the scraped `metrics` that start with `series`.
+pub(crate) fn sum_series(metrics: &str, series: &str) -> anyhow::Result<f64> {
+    let mut sum = 0.0;
+    for line in metrics.lines() {
+        if let Some((name, value)) = line.rsplit_once(' ')
+            && name.starts_with(series)
+        {
+            sum += value.parse::<f64>()?;
+        }
+    }
+    Ok(sum)
 }

@@ -15,7 +15,7 @@ use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_describ
 use super::service::FakeHttpService;
 use crate::cli::fixture::BINARY;
 use crate::docker::fake::FakeEngine;
-use crate::server::{ServerPorts, TestServer};
+use crate::server::{ServerPorts, TestServer, sum_series};
 
 /// A pool that targets the public addresses. It has no check, so nothing is sent to them.
 const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";
@@ -247,9 +247,11 @@ fn raw_prefers_a_pool_of_the_public_address_to_a_name_that_has_it_written_out() 
 pub(super) fn await_metric(site: &TestServer, series: &str, value: f64) -> anyhow::Result<()> {
     eventually(|| {
         let series = format!("esddns_{series}");
-        let found = site.metric(&series)?;
+        // One scrape decides, because a reload removes the series for a moment.
+        let metrics = site.metrics()?;
+        let found = sum_series(&metrics, &series)?;
         ensure!(
-            site.metrics()?.contains(&series) && found == value,
+            metrics.contains(&series) && found == value,
             "{series}: {found}\n{}",
             site.output()
         );
