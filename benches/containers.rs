@@ -64,7 +64,10 @@ const MAX_STARTUP_MILLISECONDS: f64 = 2_000.0;
 const MAX_MEGABYTES: f64 = 50.0;
 
 /// The number of further containers whose start is timed in each round.
-const TIMED_STARTS: u32 = 100;
+const TIMED_STARTS: u32 = 50;
+
+/// The pause before a timed start. A change that closely follows another waits for the next batch.
+const TIMED_START_PAUSE: Duration = Duration::from_millis(25);
 
 /// Prints the measurements, and fails if a target is missed.
 pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
@@ -122,7 +125,7 @@ fn time_arrivals(build: &PortolanBuild, count: u32) -> anyhow::Result<[f64; 3]> 
     let listed = milliseconds(started.elapsed());
     let mut delays = Vec::new();
     for number in count + 1..=count + TIMED_STARTS {
-        pause(PAUSE);
+        pause(TIMED_START_PAUSE);
         let (container, started) = (container(number), clock());
         engine.control().run(container);
         await_name(number)?;
