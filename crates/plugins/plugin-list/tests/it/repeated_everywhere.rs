@@ -198,7 +198,7 @@ fn properties() -> impl Iterator<Item = (&'static DirectiveSyntax, &'static Prop
     })
 }
 
-/// What becomes of two values in one server block.
+/// The result of writing two values in one server block.
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
     Refused,
