@@ -10,6 +10,8 @@ services:
     build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
+    # By default, Docker keeps the whole log, which can fill a small disk.
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     # Only in the host network does Portolan see the addresses and MAC addresses of clients.
     network_mode: host
     # Portolan starts as root, opens its ports, joins the group of the Docker socket, corrects
@@ -48,6 +50,7 @@ services:
     profiles: [unbound]
     build: unbound
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     network_mode: host
     cap_drop: [ALL]
     read_only: true
