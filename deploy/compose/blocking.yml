@@ -22,6 +22,7 @@ services:
     build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     # Only in the host network does Portolan see the addresses and MAC addresses of clients.
     network_mode: host
     # Portolan starts as root, opens its ports, joins the group of the Docker socket and

@@ -18,6 +18,7 @@ services:
     image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}
     container_name: etcd
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     network_mode: host
     cap_drop: [ALL]
     read_only: true
@@ -52,6 +53,7 @@ services:
     build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     network_mode: host
     # Portolan starts as root, opens its ports and switches to user 1000.
     cap_drop: [ALL]

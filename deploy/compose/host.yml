@@ -16,6 +16,7 @@ services:
     build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     network_mode: host
     # Port 54 is privileged in the host network, so Portolan starts as root, opens its
     # ports, joins the group of the Docker socket and switches to user 1000.

@@ -11,6 +11,7 @@ services:
     image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
     build: ../..                  # The default image is in no registry, so Compose builds it.
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     user: "1000:1000"
     group_add: ["${DOCKER_GID:?set it to the group ID of the Docker socket, from stat -c %g /var/run/docker.sock}"]
     cap_drop: [ALL]

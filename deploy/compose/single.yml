@@ -11,6 +11,7 @@ services:
     build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     # Portolan never runs as root. The group of the socket gives it access to Docker.
     user: "1000:1000"
     group_add: ["${DOCKER_GID:?set it to the group ID of the Docker socket, from stat -c %g /var/run/docker.sock}"]

@@ -12,6 +12,7 @@ services:
   socket-proxy:
     image: tecnativa/docker-socket-proxy:latest
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     environment:
       # The proxy allows EVENTS, PING and VERSION by default. POST is denied.
       CONTAINERS: 1
@@ -27,6 +28,7 @@ services:
     build: ../..                  # The default image is in no registry, so Compose builds it.
     container_name: portolan
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     depends_on: [socket-proxy]
     user: "1000:1000"
     cap_drop: [ALL]

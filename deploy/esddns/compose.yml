@@ -5,6 +5,7 @@ services:
     image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
     build: ../..                  # The default image is in no registry, so Compose builds it.
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     user: "1000:1000"
     cap_drop: [ALL]
     read_only: true

@@ -4,6 +4,7 @@
 x-web: &web
   image: ${WEB_IMAGE:-busybox}
   command: [/bin/busybox, httpd, -f, -h, /etc]
+  logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
   network_mode: bridge
   read_only: true
 
@@ -20,6 +21,7 @@ services:
   portolan:
     image: ${PORTOLAN_IMAGE:-portolan.invalid/portolan:latest}
     build: ../..                  # The default image is in no registry, so Compose builds it.
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     network_mode: host
     user: "1000:1000"
     cap_drop: [ALL]

@@ -6,6 +6,7 @@ services:
     container_name: portolan
     command: [-conf, /etc/portolan/Corefile]
     restart: unless-stopped
+    logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
     network_mode: host
     cap_drop: [ALL]
     cap_add: [NET_BIND_SERVICE, SETUID, SETGID]

@@ -10,7 +10,7 @@
   <Overview>A DNS server that gives every container a name, such as jellyfin.home.arpa, and forwards all other queries. Configure your router or Pi-hole to forward the domain to the DNS port of this host.</Overview>
   <Category>Network:DNS</Category>
   <WebUI>http://[IP]:[PORT:5454]/</WebUI>
-  <ExtraParams>--read-only --cap-drop=ALL --cap-add=CHOWN --cap-add=NET_BIND_SERVICE --cap-add=SETUID --cap-add=SETGID --security-opt=no-new-privileges:true</ExtraParams>
+  <ExtraParams>--read-only --cap-drop=ALL --cap-add=CHOWN --cap-add=NET_BIND_SERVICE --cap-add=SETUID --cap-add=SETGID --security-opt=no-new-privileges:true --log-driver=json-file --log-opt=max-size=10m --log-opt=max-file=3</ExtraParams>
   <PostArgs>-conf /etc/portolan/Corefile</PostArgs>
   <Config Name="Domain" Target="DOMAIN" Default="home.arpa" Mode="" Description="Each container is named CONTAINER.DOMAIN." Type="Variable" Display="always" Required="false" Mask="false">home.arpa</Config>
   <Config Name="DNS port" Target="DNS_PORT" Default="54" Mode="" Description="The UDP and TCP port on which Portolan answers DNS queries." Type="Variable" Display="always" Required="false" Mask="false">54</Config>

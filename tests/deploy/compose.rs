@@ -1,12 +1,15 @@
 //! Tests of the Compose files with docker-compose.
 
+use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::program::{self, require};
+use serde_json::json;
 
-use super::files::{deploy, succeed, with_extension};
+use super::files::{deploy, files_below, succeed, with_extension};
+use super::python;
 
 /// The variables that users must set, for all Compose files together.
 const VARIABLES: [(&str, &str); 9] = [
@@ -100,5 +103,38 @@ fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
         let names_one = VARIABLES.iter().any(|(name, _)| stderr.contains(name));
         ensure!(!needs_variables || names_one, "{stderr}");
     }
+    Ok(())
+}
+
+#[test]
+fn each_service_of_each_compose_file_limits_its_log() -> anyhow::Result<()> {
+    // The driver is named because a host's default driver may reject these options. Podman
+    // accepts json-file, but not local.
+    let limited = json!({"driver": "json-file", "options": {"max-size": "10m", "max-file": "3"}});
+    let mut paths = files_below(&deploy(""))?;
+    paths.retain(|path| {
+        path.extension()
+            .is_some_and(|it| it == "yml" || it == "yaml")
+    });
+    // An override is the user's own file, and inherits the limit.
+    paths.retain(|path| !path.ends_with("compose.override.yml"));
+    let mut checked = 0;
+    for path in paths {
+        let text = fs::read_to_string(&path)?;
+        if !text.lines().any(|line| line.starts_with("services:")) {
+            continue;
+        }
+        // `docker-compose config` would leave out the services that have a profile.
+        let file = python::run(&["manifests.py"], &text)?;
+        for (name, service) in file[0]["services"].as_object().context("no services")? {
+            ensure!(
+                service["logging"] == limited,
+                "add `logging: {limited}` to {name} in {}",
+                path.display()
+            );
+        }
+        checked += 1;
+    }
+    ensure!(checked >= 13, "found only {checked} Compose files");
     Ok(())
 }

@@ -106,6 +106,8 @@ def compose(services, console, volumes=None):
     options = [f"--network={app['network_mode']}", f"--read-only={app['read_only']}"]
     for key in "cap_drop", "cap_add", "security_opt":
         options += [f"--{key.replace('_', '-')}={value}" for value in app[key]]
+    options.append(f"--log-driver={app['logging']['driver']}")
+    options += [f"--log-opt={name}={value}" for name, value in app["logging"]["options"].items()]
     return {
         "image": app["image"], "command": app["command"], "options": options, "environment": app["environment"],
         "mounts": [mount(volume["source"], volume["target"], volume["read_only"]) for volume in app["volumes"]],
