@@ -1,7 +1,9 @@
 //! Tests of the manifests that the Helm chart renders.
 
 mod chart;
+mod parent;
 mod running;
+mod state;
 mod values;
 
 use anyhow::{Context as _, ensure};
@@ -43,7 +45,12 @@ fn each_example_of_the_manual_is_valid_and_restricted() -> anyhow::Result<()> {
         let objects = render(&values)?;
         ensure_valid_corefiles(&objects)?;
         for deployment in of_kind(&objects, "Deployment") {
-            ensure_restricted(&deployment["spec"]["template"]["spec"])?;
+            // The standard also allows affinities and claims, which only the chart uses.
+            let mut pod = deployment["spec"]["template"]["spec"].clone();
+            pod.as_object_mut().context("no pod")?.remove("affinity");
+            let volumes = pod["volumes"].as_array_mut().context("no volumes")?;
+            volumes.retain(|volume| volume["persistentVolumeClaim"].is_null());
+            ensure_restricted(&pod)?;
         }
     }
     Ok(())
@@ -89,30 +96,6 @@ fn a_changed_corefile_replaces_only_the_pods_that_use_it() -> anyhow::Result<()>
             let is_replaced = old?["spec"]["template"] != new?["spec"]["template"];
             ensure!(is_replaced == (name == changed), "{component}: {name}");
         }
-    }
-    Ok(())
-}
-
-#[test]
-fn only_a_corefile_that_stores_something_gets_a_state_volume() -> anyhow::Result<()> {
-    let own = json!({
-        "volumes": [{"name": "own", "emptyDir": {}}],
-        "volumeMounts": [{"name": "own", "mountPath": "/var/lib/portolan"}],
-    });
-    for (directive, pod, expected) in [
-        ("# querylog", json!({}), &[][..]),
-        ("querylog", json!({}), &["state-directory"]),
-        ("blocklist ads.txt", own, &["own"]),
-    ] {
-        let corefile = format!(".:1053 {{\n    {directive}\n    whoami\n}}\n");
-        let objects = render(&json!({"gateway": {"corefile": corefile, "pod": pod}}))?;
-        let pod = &named(&objects, "Deployment", GATEWAY)?["spec"]["template"]["spec"];
-        let mounts = items(&pod["containers"][0]["volumeMounts"]);
-        let mounts = mounts.filter(|mount| mount["mountPath"] == "/var/lib/portolan");
-        let mounted = Vec::from_iter(mounts.filter_map(|mount| mount["name"].as_str()));
-        let volumes = items(&pod["volumes"]).filter(|volume| volume["emptyDir"].is_object());
-        let volumes = Vec::from_iter(volumes.filter_map(|volume| volume["name"].as_str()));
-        ensure!(mounted == expected && volumes == expected, "{pod}");
     }
     Ok(())
 }

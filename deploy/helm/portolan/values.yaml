@@ -40,6 +40,20 @@ gateway:
     annotations: {}
     loadBalancerClass: ""
     loadBalancerSourceRanges: []
+  # Keeps the state directory on a PersistentVolumeClaim: custom and dynamic records,
+  # settings, block lists and the query log. It allows only one replica, and DNS is
+  # unavailable while that pod is replaced.
+  persistence:
+    enabled: false
+    # A claim to use instead of creating one. The values below then have no effect.
+    existingClaim: ""
+    # The default is the cluster's default class. "-" selects a volume without a class.
+    storageClass: ""
+    accessModes: [ReadWriteOnce]
+    size: 1Gi
+    annotations: {}
+    # Keeps the claim when the release is uninstalled or persistence is disabled.
+    retain: true
   # Additions to the pods: annotations, labels, nodeSelector, tolerations, affinity,
   # priorityClassName, env, volumes, volumeMounts and sidecars.
   pod: {}

@@ -58,6 +58,17 @@ pub(super) fn render(values: &Value) -> anyhow::Result<Value> {
     python::run(&["manifests.py"], &helm(&TEMPLATE, values, succeed)?)
 }
 
+/// Fails unless Helm rejects `values` with an error that contains `message`.
+pub(super) fn ensure_rejected(values: &Value, message: &str) -> anyhow::Result<()> {
+    let output = helm(&TEMPLATE, values, |command| Ok(command.output()?))?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        !output.status.success() && error.contains(message),
+        "{values}: no {message:?} in {error:?}"
+    );
+    Ok(())
+}
+
 /// Returns the values in the YAML blocks of the chart's page in the manual.
 pub(super) fn examples() -> anyhow::Result<Vec<Value>> {
     let page = fs::read_to_string(deploy("../docs/install/helm.md"))?;

@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
 use serde_json::{Value, json};
 
-use super::chart::{GATEWAY, PUBLISHER, TEMPLATE, corefile, ensure_valid_corefiles, helm, render};
+use super::chart::{GATEWAY, PUBLISHER, corefile, ensure_rejected, ensure_valid_corefiles, render};
 use crate::deploy::files::deploy;
 
 #[test]
@@ -24,6 +24,7 @@ fn a_misspelled_or_missing_value_is_an_error_that_names_it() -> anyhow::Result<(
         ("gateway.properties.tll", json!(5), "tll"),
         ("gateway.properties.gateways", json!(["a b"]), "gateways"),
         ("gateway.pod.nodeselector", json!({}), "nodeselector"),
+        ("gateway.persistence.enable", json!(true), "enable"),
         ("publisher.replicaCount", json!(2), "replicaCount"),
         ("publisher.providers.a", provider("gandi"), "existingSecret"),
         ("publisher.providers.a", provider("rfc2136"), "addresses"),
@@ -120,16 +121,5 @@ fn each_property_is_in_the_schema_or_documented_as_unavailable() -> anyhow::Resu
             Vec::from_iter(known.symmetric_difference(&properties))
         );
     }
-    Ok(())
-}
-
-/// Fails unless Helm rejects `values` with an error that contains `message`.
-fn ensure_rejected(values: &Value, message: &str) -> anyhow::Result<()> {
-    let output = helm(&TEMPLATE, values, |command| Ok(command.output()?))?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    ensure!(
-        !output.status.success() && error.contains(message),
-        "{values}: no {message:?} in {error:?}"
-    );
     Ok(())
 }

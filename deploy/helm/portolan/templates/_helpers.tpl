@@ -41,3 +41,23 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- end }}
 {{- join " " $components | required "nothing would run: set gateway.enabled to true, or add an entry to publisher.providers" }}
 {{- end }}
+
+{{/* The chart's volume for the state directory, given a component's values: "claim", "emptyDir" or nothing. */}}
+{{- define "portolan.stateVolume" -}}
+{{- $isMounted := false }}
+{{- range (.pod).volumeMounts }}
+{{- if eq (clean .mountPath) "/var/lib/portolan" }}{{ $isMounted = true }}{{ end }}
+{{- end }}
+{{- if (.persistence).enabled }}
+{{- if $isMounted }}
+{{- fail "gateway.persistence and gateway.pod.volumeMounts both mount /var/lib/portolan: remove one of them" }}
+{{- end }}
+{{- if gt (int .replicaCount) 1 }}
+{{- fail "pods cannot share a state directory: set gateway.replicaCount to 1, or gateway.persistence.enabled to false" }}
+{{- end -}}
+claim
+{{- else if and (not $isMounted) (regexMatch `(?m)^\s*(blocklist|custom-records|dynupdate|querylog)\b` (.corefile | default "")) }}
+{{- /* An emptyDir makes `kubectl drain` ask for a flag, so only pods that store something get one. */ -}}
+emptyDir
+{{- end }}
+{{- end }}

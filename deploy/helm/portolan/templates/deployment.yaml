@@ -6,6 +6,15 @@
 {{- $own := dict "app.kubernetes.io/component" $component }}
 {{- $selector := merge (include "portolan.selectorLabels" $ | fromYaml) $own }}
 {{- $labels := merge (include "portolan.labels" $ | fromYaml) $own }}
+{{- $state := include "portolan.stateVolume" $values }}
+{{- $scheduling := pick $pod "nodeSelector" "tolerations" "affinity" "priorityClassName" | deepCopy }}
+{{- if eq $state "claim" }}
+{{- /* Recreate does not delay the successor of a deleted pod, and ReadWriteOnce admits both on one node. */}}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
+{{- $terms := append (get (($pod.affinity).podAntiAffinity | default dict) $required | default list) $term }}
+{{- $scheduling = mergeOverwrite $scheduling (dict "affinity" (dict "podAntiAffinity" (dict $required $terms))) }}
+{{- end }}
 {{- $checksum := include (print "portolan.corefile." $component) $ | sha256sum }}
 {{- $repository := required "set image.repository to the name of your Portolan image, without a tag" $.Values.image.repository }}
 ---
@@ -19,9 +28,15 @@ metadata:
 spec:
   {{- if $isGateway }}
   replicas: {{ $values.replicaCount }}
+  {{- if eq $state "claim" }}
+  # The old pod must release the volume and its databases before the new one can open them.
+  strategy:
+    type: Recreate
+  {{- else }}
   # Start a new pod before stopping an old one, so that DNS stays available.
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  {{- end }}
   {{- else }}
   # Publishers do not elect a leader. Published records remain during a restart.
   replicas: 1
@@ -47,7 +62,7 @@ spec:
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with pick $pod "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+      {{- with $scheduling }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
       {{- if $isGateway }}
@@ -88,14 +103,9 @@ spec:
             periodSeconds: 5
           resources:
             {{- toYaml $.Values.resources | nindent 12 }}
-          {{- /* An emptyDir makes `kubectl drain` ask for a flag, so only pods that store something get one. */}}
-          {{- $needsState := regexMatch "(?m)^\\s*(blocklist|querylog)\\b" ($values.corefile | default "") }}
-          {{- range $pod.volumeMounts }}
-          {{- if eq (clean .mountPath) "/var/lib/portolan" }}{{ $needsState = false }}{{ end }}
-          {{- end }}
           volumeMounts:
             - {name: corefile, mountPath: /etc/coredns, readOnly: true}
-            {{- if $needsState }}
+            {{- if $state }}
             - {name: state-directory, mountPath: /var/lib/portolan}
             {{- end }}
             {{- range $key, $provider := $values.providers }}
@@ -112,7 +122,10 @@ spec:
       volumes:
         - name: corefile
           configMap: {name: {{ $name }}}
-        {{- if $needsState }}
+        {{- if eq $state "claim" }}
+        - name: state-directory
+          persistentVolumeClaim: {claimName: {{ $values.persistence.existingClaim | default $name | quote }}}
+        {{- else if $state }}
         - name: state-directory
           emptyDir: {}
         {{- end }}
