@@ -68,7 +68,9 @@ fn names_behind_a_firewall_that_rejects_are_held_until_it_opens() -> anyhow::Res
     cluster.start()?;
     let load = query_second_node(&cluster)?;
     let namespace = cluster.network()?.namespace(1);
-    let rules = "*filter\n-A INPUT -i eth0 -j REJECT\nCOMMIT\n";
+    // Linux sends about one "port unreachable" a second, so most probes would get none.
+    let rules = "*filter\n-A INPUT -i eth0 -p tcp -j REJECT --reject-with tcp-reset\n\
+                 -A INPUT -i eth0 -j REJECT\nCOMMIT\n";
     namespace.run(&["iptables-restore"], rules)?;
     await_held(cluster.node(0), "node2")?;
     cluster.network()?.heal()?;
