@@ -185,6 +185,15 @@ fn the_log_names_the_only_address_of_the_inherited_sockets() -> anyhow::Result<(
 }
 
 #[test]
+fn the_log_says_that_inherited_sockets_serve_only_ipv4() -> anyhow::Result<()> {
+    let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, free_port()));
+    let (udp, tcp) = (UdpSocket::bind(address)?, TcpListener::bind(address)?);
+    let corefile = corefile(address.port(), "").replace("bind 127.0.0.1", "");
+    let server = ActivatedServer::start(&corefile, &udp, &tcp)?;
+    server.await_log(&format!("port {} of all IPv4 addresses", address.port()))
+}
+
+#[test]
 fn bind_beside_a_socket_for_all_addresses_names_that_socket() -> anyhow::Result<()> {
     let port = free_port();
     let (udp, tcp) = (

@@ -32,6 +32,21 @@ fn a_listener_is_logged_once_when_it_opens() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_log_names_the_address_families_of_wildcard_listeners_once() -> anyhow::Result<()> {
+    for (bind, place) in [
+        ("0.0.0.0 ::", "all addresses"),
+        ("0.0.0.0", "all IPv4 addresses"),
+        ("::", "all IPv6 addresses"),
+    ] {
+        let site = TestServer::start(&format!(".:@dns {{\n bind {bind}\n whoami\n}}"))?;
+        site.await_count(&format!("port {} of {place} (", site.ports.dns), 1)?;
+        site.await_count("Portolan-", 1)?;
+        ensure!(site.count("DNS is listening") == 1, "{}", site.output());
+    }
+    Ok(())
+}
+
+#[test]
 fn a_disabled_console_is_not_logged() -> anyhow::Result<()> {
     let site =
         TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n health :@health\n console off\n}")?;

@@ -1,7 +1,7 @@
 //! The log lines that say where DNS and the console are listening.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use portolan_corefile::key::ServerBlockScheme;
 use portolan_server::{ListenAddr, Server};
@@ -10,36 +10,22 @@ use portolan_telemetry::admin::{AdminServer, EndpointKind};
 /// The listeners that have been logged, so that a reload logs only those that it opens.
 #[derive(Debug, Default)]
 pub(super) struct LoggedListeners {
-    dns: BTreeSet<ListenAddr>,
+    dns: BTreeSet<(String, &'static str)>,
     console: BTreeSet<SocketAddr>,
 }
 
 impl LoggedListeners {
     /// Logs each listener that has been opened since the last call.
     pub(super) fn update(&mut self, server: &Server, admin: &AdminServer) {
-        let dns: BTreeSet<_> = server.listeners().into_iter().collect();
-        for listener in dns.difference(&self.dns) {
-            let protocol = match listener.scheme {
-                ServerBlockScheme::Dns => "UDP and TCP",
-                ServerBlockScheme::Https => "HTTPS",
-                ServerBlockScheme::Tls => "TLS",
-                ServerBlockScheme::Quic => "QUIC",
-            };
-            let port = listener.port;
-            let inherited = server.inherited_addresses(port);
-            let is_specific = |bound: &SocketAddr| !bound.ip().is_unspecified();
-            match listener.ip.filter(|ip| !ip.is_unspecified()) {
-                Some(_) => tracing::info!("DNS is listening on {listener} ({protocol})"),
-                // A listener that has inherited sockets opens none for the other addresses.
-                None if !inherited.is_empty() && inherited.iter().all(is_specific) => {
-                    for bound in inherited {
-                        tracing::info!("DNS is listening on {bound} ({protocol})");
-                    }
-                }
-                None => {
-                    tracing::info!("DNS is listening on port {port} of all addresses ({protocol})");
-                }
-            }
+        let listeners = server.listeners();
+        let mut dns = BTreeSet::new();
+        for listener in &listeners {
+            let inherited = server.inherited_addresses(listener.port);
+            let places = places(*listener, &listeners, &inherited).into_iter();
+            dns.extend(places.map(|place| (place, protocol(listener.scheme))));
+        }
+        for (place, protocol) in dns.difference(&self.dns) {
+            tracing::info!("DNS is listening on {place} ({protocol})");
         }
         let console: BTreeSet<_> = admin.addresses(EndpointKind::Console).into_iter().collect();
         for address in console.difference(&self.console) {
@@ -53,5 +39,45 @@ impl LoggedListeners {
             }
         }
         *self = Self { dns, console };
+    }
+}
+
+/// Describes where one of `listeners` receives queries. `inherited` are the inherited sockets on its
+/// port.
+fn places(
+    listener: ListenAddr,
+    listeners: &[ListenAddr],
+    inherited: &BTreeSet<SocketAddr>,
+) -> Vec<String> {
+    let port = listener.port;
+    let all = |kind| format!("port {port} of all {kind}");
+    let has_listener = |ip: IpAddr| {
+        let ip = Some(ip);
+        listeners.contains(&ListenAddr { ip, ..listener })
+    };
+    match listener.ip {
+        Some(ip) if !ip.is_unspecified() => vec![listener.to_string()],
+        Some(_) if !has_listener(Ipv6Addr::UNSPECIFIED.into()) => vec![all("IPv4 addresses")],
+        Some(_) if !has_listener(Ipv4Addr::UNSPECIFIED.into()) => vec![all("IPv6 addresses")],
+        // A listener that has inherited sockets opens none for the other addresses.
+        None if !inherited.is_empty()
+            && !inherited.contains(&(Ipv6Addr::UNSPECIFIED, port).into()) =>
+        {
+            let place = |bound: &SocketAddr| match bound.ip().is_unspecified() {
+                true => all("IPv4 addresses"),
+                false => bound.to_string(),
+            };
+            inherited.iter().map(place).collect()
+        }
+        _ => vec![all("addresses")],
+    }
+}
+
+fn protocol(scheme: ServerBlockScheme) -> &'static str {
+    match scheme {
+        ServerBlockScheme::Dns => "UDP and TCP",
+        ServerBlockScheme::Https => "HTTPS",
+        ServerBlockScheme::Tls => "TLS",
+        ServerBlockScheme::Quic => "QUIC",
     }
 }
