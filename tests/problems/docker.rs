@@ -13,12 +13,13 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::{FakeContainer, FakeService};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::program::require_root;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use tempfile::TempDir;
 
 use super::{await_cleared, await_raised};
+use crate::cli::fixture::BINARY;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::outgoing::fixture::relay;
@@ -28,12 +29,32 @@ pub(super) const LABEL: &str = "coredns.host.name";
 pub(super) const APP: &str = "app.example.org";
 
 #[test]
+fn the_remedy_for_a_missing_socket_names_that_of_podman_if_the_host_has_it() -> anyhow::Result<()> {
+    require_root()?;
+    for (directory, remedy) in [
+        ("podman", "DOCKER_SOCKET to /run/podman/podman.sock"),
+        ("other", "mount the socket"),
+    ] {
+        let script = format!("mount -t tmpfs none /run && mkdir /run/{directory} && exec \"$0\"");
+        let unshare = ProcessBuilder::program("unshare")?;
+        let command = unshare.args(["--mount", "sh", "-c", &script, BINARY]);
+        let corefile = corefile("unix:///run/docker.sock", "host_ip 192.0.2.10");
+        await_raised(
+            &TestServer::launch(command, &corefile)?,
+            "docker_away",
+            remedy,
+        )?;
+    }
+    Ok(())
+}
+
+#[test]
 fn each_state_of_an_engine_has_its_own_remedy() -> anyhow::Result<()> {
     let mut engine = EngineFixture::start()?;
     engine.0.end();
     fs::remove_file(socket(&engine))?;
     let site = engine.serve("", &[])?;
-    let problem = await_raised(&site, "docker_away", "mount the socket")?;
+    let problem = await_raised(&site, "docker_away", "There is no socket")?;
     ensure!(problem["severity"] == "critical", "{problem}");
     fs::create_dir(socket(&engine))?;
     await_raised(&site, "docker_away", "The path is not a socket")?;

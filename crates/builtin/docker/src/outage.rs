@@ -17,7 +17,7 @@ use tokio_rustls::rustls;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::problems::{
-    DOCKER_AWAY, EngineOutageCause, PLUGIN, {self},
+    DOCKER_AWAY, EngineOutageCause, PLUGIN, PODMAN_SOCKET, {self},
 };
 
 /// The time after which a socket that refuses connections is considered stale. An engine restart
@@ -109,7 +109,14 @@ fn diagnose(error: &EngineError, endpoint: &EngineEndpoint) -> EngineOutageCause
 
 fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> EngineOutageCause {
     match (kind, fs::metadata(path)) {
-        (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => EngineOutageCause::NoSocket,
+        (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => {
+            // Only root may look into Podman's directory.
+            let podman = Path::new(PODMAN_SOCKET);
+            match path != podman && podman.parent().is_some_and(Path::exists) {
+                true => EngineOutageCause::OnlyPodman,
+                false => EngineOutageCause::NoSocket,
+            }
+        }
         (_, Ok(file)) if !file.file_type().is_socket() => EngineOutageCause::NotASocket,
         (io::ErrorKind::ConnectionRefused, _) => EngineOutageCause::NotListening,
         (io::ErrorKind::PermissionDenied, Err(_)) => EngineOutageCause::DirectoryDenied,

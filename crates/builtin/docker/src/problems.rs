@@ -9,7 +9,7 @@ use portolan_namespace::SensitiveNameKind;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
 
-pub(crate) use self::cause::EngineOutageCause;
+pub(crate) use self::cause::{EngineOutageCause, PODMAN_SOCKET};
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::escape::escape_for_log;

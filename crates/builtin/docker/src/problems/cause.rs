@@ -1,9 +1,14 @@
 //! The reasons why an engine cannot be used, and their remedies.
 
+/// The socket of a Podman that runs as root.
+pub(crate) const PODMAN_SOCKET: &str = "/run/podman/podman.sock";
+
 /// The diagnosed reason why an engine cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EngineOutageCause {
     NoSocket,
+    /// There is no socket at the path, but Podman has its directory on this host.
+    OnlyPodman,
     /// The path is not a socket. Docker creates a directory for a mount whose source does not
     /// exist.
     NotASocket,
@@ -44,6 +49,7 @@ impl EngineOutageCause {
         matches!(
             self,
             Self::NoSocket
+                | Self::OnlyPodman
                 | Self::NotListening
                 | Self::PortClosed
                 | Self::Unreachable
@@ -62,6 +68,13 @@ impl EngineOutageCause {
             Self::NoSocket => {
                 "There is no socket at this path. Start the engine, or correct docker_socket. If \
                  this server runs in a container, mount the socket into it."
+            }
+            Self::OnlyPodman => {
+                return format!(
+                    "There is no socket at this path. To use Podman on this host, run `systemctl \
+                     enable --now podman.socket`, and set docker_socket or the variable \
+                     DOCKER_SOCKET to {PODMAN_SOCKET}. Otherwise start the engine."
+                );
             }
             Self::NotASocket => {
                 "The path is not a socket. Docker creates a directory if the source of a mount \
