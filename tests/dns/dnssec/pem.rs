@@ -1,6 +1,7 @@
-//! Keys in PEM files, as `portolan import a-healthy-dns` keeps them.
+//! Keys without a public file, as `portolan import a-healthy-dns` keeps them.
 
 use std::fs;
+use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
@@ -50,6 +51,41 @@ fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow:
         let validators = Validators::new(fixture.ports.server(), &key)?;
         eventually(|| validators.secure("www A", "192.0.2.1")).context(generate)?;
         validators.secure("missing A", "NXDOMAIN")?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_private_file_of_dnssec_keygen_signs_without_its_public_file() -> anyhow::Result<()> {
+    for (algorithm, file) in [
+        ("RSASHA256", "zone.key"),
+        ("RSASHA512", "zone.private"),
+        ("ED25519", "zone.key"),
+    ] {
+        let key = DnssecKeyFiles::new(&format!("-a {algorithm} example.org"))?;
+        let alone = key.directory.path().join(file);
+        fs::copy(format!("{}.private", key.stem), &alone)?;
+        let (text, warnings) = import_file(&alone, algorithm)?;
+        ensure!(warnings.is_empty(), "{warnings}");
+        let fixture = TestServer::start(&text.replace(":53053", ":@dns"))?;
+        let validators = Validators::new(fixture.ports.server(), &key)?;
+        eventually(|| validators.secure("www A", "192.0.2.1")).context(algorithm)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_private_file_that_cannot_sign_alone_gets_a_remedy() -> anyhow::Result<()> {
+    for (generated, given, remedy) in [
+        ("ECDSAP256SHA256", "ECDSAP256SHA256", "its .key file too"),
+        ("RSASHA512", "RSASHA256", "zone.key:2:12: this is not a key"),
+        ("RSASHA256 -b 1024", "RSASHA256", "2048, 3072 or 4096 bits"),
+    ] {
+        let key = DnssecKeyFiles::new(&format!("-a {generated} example.org"))?;
+        let alone = key.directory.path().join("zone.key");
+        fs::copy(format!("{}.private", key.stem), &alone)?;
+        let (_, warnings) = import_file(&alone, given)?;
+        ensure!(warnings.contains(remedy), "{warnings}");
     }
     Ok(())
 }
@@ -152,11 +188,15 @@ fn public_key(directory: TempDir, algorithm: u8) -> anyhow::Result<DnssecKeyFile
 
 /// Returns the Corefile and the warnings of an import with the `key.pem` of a directory.
 fn import(directory: &TempDir, algorithm: &str) -> anyhow::Result<(String, String)> {
+    import_file(&directory.path().join("key.pem"), algorithm)
+}
+
+fn import_file(key: &Path, algorithm: &str) -> anyhow::Result<(String, String)> {
     let line = format!(
         r#"import a-healthy-dns --hosted-zone example.org --ns ["ns.example.com"] --alias-zones ["example.net"]
         --zone-resolutions {{"www":["192.0.2.1"]}} --priv-key-alg {algorithm} --priv-key-path"#
     );
-    let path = format!("{}/key.pem", directory.path().display());
+    let path = key.display().to_string();
     let arguments: Vec<&str> = line.split_whitespace().chain([&*path]).collect();
     let imported = run(&arguments, &[])?;
     imported.ensure_code(0)?;

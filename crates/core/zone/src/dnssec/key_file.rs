@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portolan_proto::{Name, Rtype};
 use portolan_text::base64;
 use ring::rand::SystemRandom;
-use ring::signature::{EcdsaKeyPair, Ed25519KeyPair};
+use ring::signature::{EcdsaKeyPair, Ed25519KeyPair, KeyPair as _};
 use ring::{rsa, signature};
 
 use super::key::{SigningKeyPair, ZoneKey};
@@ -15,7 +15,7 @@ use crate::master;
 use crate::master::{InputFile, ParseError, ParseErrorKind};
 
 /// A `.private` file: lines of the form `Name: value`.
-struct PrivateKeyFile {
+pub(super) struct PrivateKeyFile {
     name: Arc<str>,
     text: String,
 }
@@ -45,10 +45,7 @@ impl ZoneKey {
         else {
             return Err(wrong(EXPECTED_ONE_DNSKEY));
         };
-        let private = PrivateKeyFile {
-            name: private.name,
-            text: String::from_utf8_lossy(&portolan_text::decode(private.octets)).into_owned(),
-        };
+        let private = PrivateKeyFile::new(private);
         let pair = match algorithm {
             8 | 10 => {
                 let public = rsa_parts(public).ok_or_else(|| wrong(UNSUPPORTED_RSA_SIZE))?;
@@ -89,6 +86,58 @@ impl ZoneKey {
 }
 
 impl PrivateKeyFile {
+    pub(super) fn new(file: InputFile) -> Self {
+        Self {
+            name: file.name,
+            text: String::from_utf8_lossy(&portolan_text::decode(file.octets)).into_owned(),
+        }
+    }
+
+    /// Returns the text of the file if it has another format.
+    pub(super) fn foreign_text(&self) -> Option<&str> {
+        let is_foreign = self.field("Private-key-format").is_none();
+        is_foreign.then_some(&self.text)
+    }
+
+    /// Builds a key pair without the `.key` file, and returns it with the public key of its DNSKEY
+    /// record. Returns `Ok(None)` if the key is not usable with `algorithm`.
+    pub(super) fn derive(
+        &self,
+        algorithm: u8,
+    ) -> Result<Option<(SigningKeyPair, Vec<u8>)>, ParseError> {
+        let (stated, position) = self.field("Algorithm").unzip();
+        let stated = stated.and_then(|value| value.split_whitespace().next()?.parse().ok());
+        let wrong = |message: &str| Err(key_error(&self.name, position, message));
+        match algorithm {
+            _ if stated != Some(algorithm) => wrong(&format!(
+                "this is not a key of algorithm {algorithm}: write the algorithm of this line \
+                 after the file name"
+            )),
+            8 | 10 => {
+                // RFC 3110 §2
+                let (exponent, modulus) = (self.octets("PublicExponent")?, self.octets("Modulus")?);
+                let length = u8::try_from(exponent.len()).unwrap_or_default();
+                let public = [vec![length], exponent, modulus].concat();
+                let Some(parts) = rsa_parts(&public) else {
+                    return Ok(None);
+                };
+                Ok(self.rsa(algorithm, parts)?.map(|pair| (pair, public)))
+            }
+            15 => {
+                let pair = Ed25519KeyPair::from_seed_unchecked(&self.octets("PrivateKey")?);
+                Ok(pair.ok().map(|pair| {
+                    let public = pair.public_key().as_ref().to_vec();
+                    (SigningKeyPair::Ed25519(pair), public)
+                }))
+            }
+            // ring does not compute the public point of an ECDSA key.
+            _ => wrong(
+                "an ECDSA key from dnssec-keygen needs its .key file too: put both files into one \
+                 directory, and name them with 'key file'",
+            ),
+        }
+    }
+
     /// Builds an ECDSA or Ed25519 key pair. Returns `Ok(None)` if the private and public parts do
     /// not match.
     fn elliptic(&self, algorithm: u8, public: &[u8]) -> Result<Option<SigningKeyPair>, ParseError> {

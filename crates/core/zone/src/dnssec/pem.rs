@@ -1,4 +1,4 @@
-//! Reads private keys from PEM files, as written by OpenSSL and used by a-healthy-dns. Error
+//! Reads a private key that comes without a public file, as those of a-healthy-dns do. Error
 //! messages never quote any part of the file.
 
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject as _;
 
 use super::key::{SigningKeyPair, ZoneKey};
-use super::key_file::DEFAULT_KEY_TTL;
+use super::key_file::{DEFAULT_KEY_TTL, PrivateKeyFile};
 use super::timing::{KeyTiming, TimeSpan};
 use crate::master::{InputFile, ParseError, ParseErrorKind};
 
@@ -33,43 +33,46 @@ const P256: &[u8] = &[0x06, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
 const P384: &[u8] = &[0x06, 5, 0x2b, 0x81, 0x04, 0x00, 0x22];
 
 impl ZoneKey {
-    /// Reads a key in PKCS #8, PKCS #1 or SEC 1 form. The key has flags 256 and always signs.
-    /// `owner` is only used to name the key in messages.
+    /// Reads a PEM file in PKCS #8, PKCS #1 or SEC 1 form, or a `.private` file of `dnssec-keygen`.
+    /// The key has flags 256 and always signs. `owner` is only used to name the key in messages.
     ///
     /// # Errors
     ///
     /// Fails if the file contains no unencrypted private key that can sign with `algorithm`.
     pub fn read_pem(owner: Name, algorithm: u8, file: InputFile) -> Result<Self, ParseError> {
+        let name = Arc::clone(&file.name);
         let key_error = |message: &str| ParseError {
-            file: Arc::clone(&file.name),
+            file: Arc::clone(&name),
             position: None,
             kind: ParseErrorKind::BadKey(message.to_owned()),
         };
-        let der =
-            PrivateKeyDer::from_pem_slice(&portolan_text::decode(file.octets)).map_err(|_| {
-                key_error(
-                    "expected an unencrypted private key in PEM format: 'openssl pkey -in FILE' \
-                 prints one; name a key from dnssec-keygen with 'key file' instead",
-                )
-            })?;
-        let (parts, expected) = match algorithm {
-            8 | 10 => (
-                rsa(&der, algorithm),
-                "an RSA key with 2048, 3072 or 4096 bits and an exponent of 65537 or more",
-            ),
-            13 => (
-                ecdsa(&der, &signature::ECDSA_P256_SHA256_FIXED_SIGNING, P256),
-                "a P-256 key",
-            ),
-            14 => (
-                ecdsa(&der, &signature::ECDSA_P384_SHA384_FIXED_SIGNING, P384),
-                "a P-384 key",
-            ),
-            15 => (ed25519(&der), "an Ed25519 key"),
+        let expected = match algorithm {
+            8 | 10 => "an RSA key with 2048, 3072 or 4096 bits and an exponent of 65537 or more",
+            13 => "a P-256 key",
+            14 => "a P-384 key",
+            15 => "an Ed25519 key",
             _ => {
                 return Err(key_error(&format!(
                     "algorithm {algorithm} is not supported"
                 )));
+            }
+        };
+        let private = PrivateKeyFile::new(file);
+        let parts = match private.foreign_text() {
+            None => private.derive(algorithm)?,
+            Some(text) => {
+                let der = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| {
+                    key_error(
+                        "expected an unencrypted private key in PEM format, as 'openssl pkey -in \
+                         FILE' prints it, or the .private file of dnssec-keygen",
+                    )
+                })?;
+                match algorithm {
+                    8 | 10 => rsa(&der, algorithm),
+                    13 => ecdsa(&der, &signature::ECDSA_P256_SHA256_FIXED_SIGNING, P256),
+                    14 => ecdsa(&der, &signature::ECDSA_P384_SHA384_FIXED_SIGNING, P384),
+                    _ => ed25519(&der),
+                }
             }
         };
         let always = TimeSpan {

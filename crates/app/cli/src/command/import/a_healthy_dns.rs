@@ -1,6 +1,7 @@
 //! `portolan import a-healthy-dns`: generates a Corefile from that server's command line.
 
 use std::net::IpAddr;
+use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use portolan_authority::dnssec::{DnssecKey, LoadedDnssecKey};
@@ -38,7 +39,7 @@ pub(crate) struct ImportAHealthyDnsArgs {
     /// Log level; only `debug` has an effect
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
-    /// The PEM file of the key that signs the zone
+    /// The file of the private key that signs the zone
     #[arg(long, value_name = "FILE")]
     priv_key_path: Option<String>,
     /// The algorithm of that key [default: RSASHA256]
@@ -126,10 +127,14 @@ impl ImportAHealthyDnsArgs {
             !path.contains(|it: char| it.is_control() || "\"\\{}".contains(it)),
             "the path contains a quote, a backslash, a brace or a control character: rename the file"
         );
-        // `dnssec-keygen` writes a pair of files in BIND's format, which end in .key and .private.
+        // `dnssec-keygen` writes a pair of files, which end in .key and .private. A file that is not
+        // here yet is taken for one of such a pair.
+        let is_pair =
+            |stem: &&str| !Path::new(path).exists() || Path::new(&format!("{stem}.key")).exists();
         let is_pem = portolan_text::file::read(path, MAX_KEY_FILE_BYTES)
             .is_ok_and(|key| key.trim_ascii_start().starts_with(b"-----"));
-        let key = match path.strip_suffix(".private").filter(|_| !is_pem) {
+        let stem = path.strip_suffix(".private").filter(is_pair);
+        let key = match stem.filter(|_| !is_pem) {
             Some(stem) => format!("key file \"{stem}\""),
             None => format!("pem_key \"{path}\" {algorithm}"),
         };
