@@ -22,5 +22,6 @@ mod reload_failed;
 mod reload_retained;
 mod scale;
 mod signals;
+mod starting;
 mod top;
 mod warnings;

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use portolan_testkit::http;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
@@ -211,13 +212,30 @@ fn a_server_is_found_without_its_address() -> anyhow::Result<()> {
 }
 
 #[test]
-fn members_and_flush_fall_back_to_the_socket_and_health_does_not() -> anyhow::Result<()> {
+fn members_and_flush_fall_back_to_the_socket() -> anyhow::Result<()> {
     let server = TestServer::start(&COREFILE.replace("health 127.0.0.1:@health", ""))?;
     let corefile = server.ports.fill(COREFILE);
     let files = [("Corefile", &*corefile)];
     run(&["members", "--json"], &files)?.ensure_code(0)?;
-    run(&["flush", "example.org"], &files)?.ensure_code(0)?;
-    run(&["health"], &files)?.ensure_code(1)
+    run(&["flush", "example.org"], &files)?.ensure_code(0)
+}
+
+#[test]
+fn health_asks_the_running_server_whichever_corefile_is_at_hand() -> anyhow::Result<()> {
+    NetworkNamespace::new()?.enter(|| {
+        let mut server = TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n}\n")?;
+        let other = ".:55 {\n whoami\n health :5454\n}\n";
+        let directories: [&[_]; 3] = [&[], &[("Corefile", other)], &[("Corefile", "{")]];
+        for files in directories {
+            run(&["health"], files)?.ensure_code(0)?;
+        }
+        run(&["health", "-conf", "other"], &[("other", other)])?.ensure_code(1)?;
+        server.end()?;
+        for files in directories {
+            run(&["health"], files)?.ensure_code(1)?;
+        }
+        Ok(())
+    })
 }
 
 #[test]

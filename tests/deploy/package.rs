@@ -205,7 +205,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     let corefile = "/etc/portolan/Corefile";
     debian.run(&format!(
         "echo '{HOST_IP} mine.example.org' >>/etc/hosts.d/hosts; sed -i s/^.:54/.:53/ {corefile}; \
-         systemctl restart portolan"
+         ! systemctl restart portolan"
     ))?;
     let is_logged = || {
         debian
@@ -215,7 +215,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     };
     eventually(is_logged).with_context(|| debian.log())?;
     debian.run(&format!(
-        "sed -i '/^.:53/a bind {}' {corefile}; systemctl restart portolan",
+        "sed -i '/^.:53/a bind {}' {corefile}; systemctl reset-failed; systemctl restart portolan",
         debian.address
     ))?;
     debian.await_name(&debian.address, "53", "mine.example.org")?;
@@ -233,6 +233,28 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     let socket = debian.run("systemctl is-active portolan.socket || true")?;
     ensure!(socket.trim() == "inactive", "{socket}");
     Ok(())
+}
+
+#[test]
+fn the_service_takes_commands_right_after_a_restart_and_reloads() -> anyhow::Result<()> {
+    let directory = packages()?;
+    let debian = DebianContainer::start(directory.path())?;
+    let output = debian.run(
+        "set -e; dpkg --install /packages/portolan_*-1_*.deb
+         echo BIND=127.0.0.1 >/etc/portolan/env
+         cp /usr/share/portolan/home/Corefile /etc/portolan/Corefile
+         systemctl restart portolan
+         grep -q @portolan/53 /proc/net/unix
+         portolan block deny ads.example.net
+         test ! -e /bin/kill
+         systemctl reload portolan",
+    );
+    output.with_context(|| debian.log())?;
+    eventually(|| {
+        let log = debian.log();
+        ensure!(log.contains("Reloading complete"), "{log}");
+        Ok(())
+    })
 }
 
 fn only_a_purge_removes_the_configuration_and_the_state(

@@ -2,6 +2,7 @@
 //! container health checks work in images without a shell.
 
 mod socket;
+mod starting;
 
 use std::error::Error as _;
 use std::io;
@@ -14,6 +15,8 @@ use hyper::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST};
 use portolan_client::{ByteStream, HttpError, exchange, look_up_blocking};
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
+
+use self::starting::{START_TIMEOUT, retry_while_starting};
 
 /// The timeout for connecting, and for each read of a health check.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,8 +51,7 @@ pub enum AdminApiAddress {
 /// `flush`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct HealthAddressArgs {
-    /// `HOST:PORT` of the server's health endpoint [default: the `health` address in ./Corefile or
-    /// in the file given with `-conf`]
+    /// `HOST:PORT` of the server's health endpoint [default: the server that runs on this host]
     address: Option<String>,
     /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
     /// among several on this host
@@ -84,16 +86,13 @@ impl AdminApiAddress {
         if let Some(named) = Self::named(at) {
             return Ok(named);
         }
-        let socket = socket::find(|| first_port(options))?;
-        Ok(
-            match socket.filter(|name| !belongs_to_another_configuration(name, options)) {
-                Some(name) => Self::Socket(name),
-                None => {
-                    let (address, hint) = configured_endpoint(options);
-                    Self::Port { address, hint }
-                }
-            },
-        )
+        Ok(match running_socket(options)? {
+            Some(name) => Self::Socket(name),
+            None => {
+                let (address, hint) = configured_endpoint(options);
+                Self::Port { address, hint }
+            }
+        })
     }
 
     /// Returns the server given by `at` or by `PORTOLAN_AT`, if any.
@@ -102,12 +101,18 @@ impl AdminApiAddress {
         let variable = variable.filter(|value| !value.is_empty());
         let at = at.map(str::to_owned).or(variable)?;
         Some(match at.starts_with(SOCKET_PREFIX) {
-            true => Self::Socket(at),
+            true => Self::started_socket(at),
             false => Self::Port {
                 address: at,
                 hint: String::new(),
             },
         })
+    }
+
+    /// Returns the socket `name`, after waiting for a server that is starting.
+    fn started_socket(name: String) -> Self {
+        retry_while_starting(|| socket::exists(&name), |exists| !exists);
+        Self::Socket(name)
     }
 
     /// Sends a GET request for `path` and returns the response body.
@@ -175,9 +180,31 @@ impl AdminApiAddress {
     }
 }
 
+/// Requests `/health` from `address`, or by default from the server that runs on this host.
+pub(crate) fn check_health(options: &ServerOptions, address: Option<&str>) -> anyhow::Result<()> {
+    let (method, path) = (RouteMethod::Get, "/health");
+    // Servers that share a DNS port can still be told apart by their health endpoints.
+    let socket = address.is_none().then(|| running_socket(options).ok()?);
+    match socket.flatten() {
+        Some(name) => AdminApiAddress::Socket(name).exchange(method, path, b"", IO_TIMEOUT),
+        None => send_request(options, address, method, path),
+    }
+    .map(drop)
+}
+
+/// Returns the socket of the server that runs on this host, or `None` if there is none for the
+/// configuration. Waits for a server that is starting.
+fn running_socket(options: &ServerOptions) -> anyhow::Result<Option<String>> {
+    let find = || {
+        let socket = socket::find(|| first_port(options))?;
+        Ok(socket.filter(|name| !belongs_to_another_configuration(name, options)))
+    };
+    retry_while_starting(find, |found| matches!(found, Ok(None)))
+}
+
 /// Sends a request to a running server and returns the response body. It goes to `address`, or by
 /// default to the configuration's health endpoint. An address such as `:8080` means this host.
-pub(crate) fn send_request(
+fn send_request(
     options: &ServerOptions,
     address: Option<&str>,
     method: RouteMethod,
@@ -185,7 +212,7 @@ pub(crate) fn send_request(
 ) -> anyhow::Result<String> {
     let (address, hint) = match address {
         Some(name) if name.starts_with(SOCKET_PREFIX) => {
-            return AdminApiAddress::Socket(name.to_owned()).request(method, path);
+            return AdminApiAddress::started_socket(name.to_owned()).request(method, path);
         }
         Some(address) => (address.to_owned(), String::new()),
         None => configured_endpoint(options),
@@ -207,22 +234,27 @@ pub fn send_request_with_fallback(
     method: RouteMethod,
     path: &str,
 ) -> anyhow::Result<String> {
-    let result = send_request(options, address, method, path);
+    if address.is_some() {
+        return send_request(options, address, method, path);
+    }
     let is_unreachable = |result: &anyhow::Result<String>| {
         result
             .as_ref()
             .is_err_and(|it| it.is::<ServerUnreachableError>())
     };
-    if address.is_none()
-        && result.is_err()
-        && let Some(name) = configured_socket(options)
-    {
-        let again = AdminApiAddress::Socket(name).request(method, path);
-        if !is_unreachable(&again) {
-            return again;
+    let attempt = || {
+        let result = send_request(options, None, method, path);
+        if result.is_err()
+            && let Some(name) = configured_socket(options)
+        {
+            let again = AdminApiAddress::Socket(name).request(method, path);
+            if !is_unreachable(&again) {
+                return again;
+            }
         }
-    }
-    result
+        result
+    };
+    retry_while_starting(attempt, is_unreachable)
 }
 
 /// Returns the socket of the configuration's port. If the configuration cannot be loaded, for
@@ -236,12 +268,15 @@ fn configured_socket(options: &ServerOptions) -> Option<String> {
 
 /// Explains a failed connection. `hint` is empty if the user named the address.
 fn unreachable(error: &anyhow::Error, hint: &str) -> ServerUnreachableError {
-    let summary = match hint.is_empty() || socket::is_any() {
-        true => "",
-        false => {
-            "No server is running on this host. If it runs in a container, run the command \
-             there: docker exec CONTAINER portolan ...\n"
-        }
+    let summary = if hint.is_empty() || socket::is_any() {
+        String::new()
+    } else if socket::is_any_starting() {
+        let seconds = START_TIMEOUT.as_secs();
+        format!("The server is still starting after {seconds} seconds. Try again later.\n")
+    } else {
+        "No server is running on this host. If it runs in a container, run the command there: \
+         docker exec CONTAINER portolan ...\n"
+            .to_owned()
     };
     ServerUnreachableError(format!("{summary}{error:#}{hint}"))
 }
@@ -258,7 +293,7 @@ fn belongs_to_another_configuration(socket: &str, options: &ServerOptions) -> bo
 }
 
 /// Returns the port of the configuration's first server block, or `None` if it cannot be loaded.
-pub(crate) fn first_port(options: &ServerOptions) -> Option<u16> {
+fn first_port(options: &ServerOptions) -> Option<u16> {
     first_port_with(options, options.port)
 }
 

@@ -39,6 +39,7 @@ mod signals;
 mod socket_activation;
 mod source;
 mod standalone;
+mod start_announcement;
 mod startup;
 mod tls;
 mod version;

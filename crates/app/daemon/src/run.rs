@@ -41,6 +41,7 @@ use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, s
 use crate::services::{SharedServices, cores};
 use crate::signals::{SignalListener, SignalRequest};
 use crate::socket_activation::inherited_sockets;
+use crate::start_announcement::StartAnnouncement;
 
 /// The maximum time that startup waits for container engines and API servers before answering
 /// queries. Names that load later are served once they arrive.
@@ -108,6 +109,7 @@ struct Supervisor {
 /// in use.
 pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Result<ExitCode> {
     let sockets = inherited_sockets()?;
+    let announcement = StartAnnouncement::begin();
     let origin = ConfigOrigin::find(options)?;
     let loaded = origin.load(options.port)?;
     let privilege_drop = PrivilegeDrop::plan(options.user.as_deref())?;
@@ -151,6 +153,7 @@ pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Resu
         match signals.during(Box::pin(starting)).await {
             Ok((supervisor, waiting)) => {
                 let (supervisor, pidfile) = (supervisor?, options.pidfile.as_deref());
+                announcement.finish();
                 low_priority.lower_priority();
                 Ok(Box::pin(supervisor.run(pidfile, signals, waiting)).await)
             }
@@ -227,7 +230,6 @@ impl Supervisor {
         warn(&loaded);
         let switches_users = privilege_drop.is_some();
         let zones = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
-        supervisor.open_command_socket();
         supervisor.write_pid_file();
         if let Some(privilege_drop) = privilege_drop {
             supervisor
@@ -247,6 +249,8 @@ impl Supervisor {
         };
         services.plugins.ready(deadlines).await?;
         services.server.release_queries();
+        // Commands take the socket as the sign that they can read and change the stored state.
+        supervisor.open_command_socket();
         drop(starting);
         banner(&zones);
         supervisor.counters.loaded(&supervisor.digests.current);

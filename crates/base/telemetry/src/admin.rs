@@ -65,7 +65,7 @@ pub use self::route::{
     RouteMethod, ServerSentEvent,
 };
 use self::sharing::ReusePortGuard;
-pub use self::socket::SOCKET_PREFIX;
+pub use self::socket::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX};
 pub use self::upload::UploadError;
 use crate::metrics::{MetricsRegistry, prometheus};
 use crate::readiness::Readiness;

@@ -1,11 +1,13 @@
 //! Discovery of the admin sockets of servers on this host. They are abstract Unix sockets, which
 //! belong to the network namespace (unix(7)).
 
+use std::os::fd::AsRawFd as _;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixStream};
 use std::{fs, io};
 
-use portolan_telemetry::admin::SOCKET_PREFIX;
+use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, UnixAddr, sockopt};
+use portolan_telemetry::admin::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX};
 
 /// The kernel's list of Unix sockets (proc(5)).
 const PROC_NET_UNIX: &str = "/proc/net/unix";
@@ -15,20 +17,35 @@ const LISTENING_FLAGS: &str = "00010000";
 
 /// Returns the admin socket name of the only running server or, if there are several, of the one on
 /// the DNS port that the closure `port` returns. The closure is called only in that case. Returns
-/// `None` if no server is found.
+/// `None` if no server is found. In a container, its own server comes before those of the host.
 ///
 /// # Errors
 ///
 /// Fails if there are several servers and not exactly one of them is on that port.
 pub(super) fn find(port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
-    // If the list is unreadable, a server may still exist, and the caller tries TCP.
-    let list = fs::read_to_string(PROC_NET_UNIX).unwrap_or_default();
-    choose(&names(&list), port)
+    let mut servers = listening(SOCKET_PREFIX);
+    if servers.len() > 1 {
+        let visible = Vec::from_iter(servers.iter().filter(|name| is_visible(name)).cloned());
+        if !visible.is_empty() {
+            servers = visible;
+        }
+    }
+    choose(&servers, port)
 }
 
 /// Returns whether any server runs in this network namespace.
 pub(super) fn is_any() -> bool {
-    !names(&fs::read_to_string(PROC_NET_UNIX).unwrap_or_default()).is_empty()
+    !listening(SOCKET_PREFIX).is_empty()
+}
+
+/// Returns whether a server listens on the socket `name`.
+pub(super) fn exists(name: &str) -> bool {
+    listening(SOCKET_PREFIX).iter().any(|found| found == name)
+}
+
+/// Returns whether any server is starting in this network namespace.
+pub(super) fn is_any_starting() -> bool {
+    !listening(STARTING_SOCKET_PREFIX).is_empty()
 }
 
 /// Connects to the abstract socket `name`.
@@ -36,13 +53,34 @@ pub(super) fn connect(name: &str) -> io::Result<UnixStream> {
     UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)
 }
 
-/// Returns the distinct names of the servers' listening sockets in the kernel's list.
-fn names(list: &str) -> Vec<String> {
+/// Returns whether the process behind the socket `name` can be seen from our PID namespace. The
+/// kernel reports any other with the ID 0.
+fn is_visible(name: &str) -> bool {
+    let process = || {
+        // A server that hangs must not block commands that are meant for another.
+        let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
+        let stream = socket::socket(AddressFamily::Unix, SockType::Stream, flags, None)?;
+        let address = UnixAddr::new_abstract(name.as_bytes())?;
+        socket::connect(stream.as_raw_fd(), &address)?;
+        socket::getsockopt(&stream, sockopt::PeerCredentials)
+    };
+    process().map_or(true, |process| process.pid() != 0)
+}
+
+/// Returns the names of the listening sockets that start with `prefix`.
+fn listening(prefix: &str) -> Vec<String> {
+    // If the list is unreadable, a server may still exist, and the caller tries TCP.
+    let list = fs::read_to_string(PROC_NET_UNIX).unwrap_or_default();
+    names(&list, prefix)
+}
+
+/// Returns the distinct names with `prefix` among the listening sockets in the kernel's list.
+fn names(list: &str, prefix: &str) -> Vec<String> {
     let names = list.lines().filter_map(|line| {
         let mut fields = line.split_whitespace();
         let flags = fields.nth(3)?;
         let name = fields.last()?.strip_prefix('@')?;
-        (flags == LISTENING_FLAGS && name.starts_with(SOCKET_PREFIX)).then(|| name.to_owned())
+        (flags == LISTENING_FLAGS && name.starts_with(prefix)).then(|| name.to_owned())
     });
     let mut names: Vec<String> = names.collect();
     names.sort_unstable();
@@ -80,7 +118,7 @@ mod tests {
             0000000000000000: 00000002 00000000 00010000 0001 01 20004 @other\n\
             0000000000000000: 00000002 00000000 00010000 0001 01 20005 @portolan/53\n\
             0000000000000000: 00000002 00000000 00010000 0001 01 20006\n";
-        let names = names(list);
+        let names = names(list, SOCKET_PREFIX);
         assert_eq!(names, ["portolan/53", "portolan/54"]);
         let chosen = |names, port| choose(names, || port).map_err(|error| error.to_string());
         assert_eq!(chosen(&names, Some(54)), Ok(Some("portolan/54".to_owned())));

@@ -11,6 +11,10 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 /// The prefix of the names of the server's abstract Unix sockets.
 pub const SOCKET_PREFIX: &str = "portolan/";
 
+/// The prefix of the abstract Unix socket that a server holds while it starts. Nothing is served on
+/// it: it tells commands to wait.
+pub const STARTING_SOCKET_PREFIX: &str = "portolan-starting/";
+
 /// Maximum number of Unix socket names tried for one port, and so of servers with that port in one
 /// network namespace.
 const MAX_NAMES: u32 = 16;

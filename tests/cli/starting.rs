@@ -1,0 +1,96 @@
+//! Tests of commands and service managers that meet a server while it starts.
+
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram, UnixStream};
+use std::time::Duration;
+use std::{fs, thread};
+
+use anyhow::{Context as _, anyhow, ensure};
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause};
+use tempfile::TempDir;
+
+use super::fixture::run;
+use crate::support::portolan;
+
+const COREFILE: &str = ".:54 {\n custom-records\n blocklist\n forward . 127.0.0.1:9\n}\n";
+
+/// A time after which a command has given up unless it knows that a server is starting.
+const SLOW_START: Duration = Duration::from_secs(3);
+
+#[test]
+fn commands_wait_for_a_server_that_is_starting() -> anyhow::Result<()> {
+    NetworkNamespace::new()?.enter(|| {
+        // The server cannot finish its start before the test writes to this pipe.
+        let (directory, state) = (TempDir::new()?, TempDir::new()?);
+        let pipe = directory.path().join("Corefile");
+        mkfifo(&pipe, Mode::S_IRWXU)?;
+        let _server = portolan()
+            .args(["-conf", pipe.to_str().context("a path")?])
+            .args(["--user", "65534:65534"])
+            .env("STATE_DIRECTORY", state.path().to_str().context("a path")?)
+            .start()?;
+        eventually(|| {
+            let sockets = fs::read_to_string("/proc/thread-self/net/unix")?;
+            ensure!(sockets.contains("@portolan-starting/"), "{sockets}");
+            Ok(())
+        })?;
+        thread::scope(|scope| {
+            let commands = [
+                "block deny ads.example.net",
+                "record set nas.home.arpa A 192.0.2.7",
+                "health",
+                "health --at portolan/54",
+                "clients --at portolan/54",
+                "members",
+                "flush example.org",
+            ]
+            .map(|line| {
+                scope.spawn(move || {
+                    let ended = run(&Vec::from_iter(line.split(' ')), &[])?;
+                    ended.ensure_code(0).context(line)
+                })
+            });
+            pause(SLOW_START);
+            fs::write(&pipe, COREFILE)?;
+            commands
+                .into_iter()
+                .try_for_each(|command| command.join().map_err(|_| anyhow!("panicked"))?)
+        })
+    })
+}
+
+#[test]
+fn the_service_manager_is_notified_when_commands_work() -> anyhow::Result<()> {
+    let directory = TempDir::new()?;
+    let path = format!("{}/notify", directory.path().display());
+    for (variable, address) in [
+        (&*path, SocketAddr::from_pathname(&path)?),
+        ("@notify", SocketAddr::from_abstract_name("notify")?),
+    ] {
+        NetworkNamespace::new()?.enter(|| {
+            let manager = UnixDatagram::bind_addr(&address)?;
+            manager.set_read_timeout(Some(TEST_TIMEOUT))?;
+            let server = portolan().env("NOTIFY_SOCKET", variable);
+            let _server = server.corefile(COREFILE).start()?;
+            let mut message = [0; 64];
+            let length = manager.recv(&mut message)?;
+            ensure!(&message[..length] == b"READY=1\n", "{message:?}");
+            UnixStream::connect_addr(&SocketAddr::from_abstract_name("portolan/54")?)?;
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_server_runs_although_it_cannot_notify_the_service_manager() -> anyhow::Result<()> {
+    NetworkNamespace::new()?.enter(|| {
+        let server = portolan().env("NOTIFY_SOCKET", "/nonexistent");
+        let server = server.corefile(COREFILE).start()?;
+        server.wait_for_line("cannot tell the service manager")?;
+        run(&["health"], &[])?.ensure_code(0)
+    })
+}
