@@ -12,6 +12,8 @@ services:
     restart: unless-stopped
     # By default, Docker keeps the whole log, which can fill a small disk.
     logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
+    # Without this, a CONFIG_DIRECTORY that has no Corefile would select the built-in one.
+    command: ["-conf", "/etc/coredns/Corefile"]
     # Only in the host network does Portolan see the addresses and MAC addresses of clients.
     network_mode: host
     # Portolan starts as root, opens its ports, joins the group of the Docker socket, corrects

@@ -88,9 +88,20 @@ fn join(first: &HomeHost<'_>, second: &HomeHost<'_>) -> anyhow::Result<()> {
     ensure!(variables.lines().count() == 2, "{variables}");
     second.write(".env", &variables)?;
     first.up()?;
+    refuses_to_start_without_its_corefile(second)?;
     second.up()?;
     second.await_answer(LISTED, BLOCKED)?;
     eventually(|| second.command("status").map(drop))
+}
+
+/// Starts a host as if it had got an `.env` that names `local`, but not that directory.
+fn refuses_to_start_without_its_corefile(host: &HomeHost<'_>) -> anyhow::Result<()> {
+    host.shell("export CONFIG_DIRECTORY=./local\ndocker compose up -d")?;
+    eventually(|| {
+        let log = host.shell("docker logs portolan 2>&1")?;
+        ensure!(log.contains("/etc/coredns/Corefile: no such file"), "{log}");
+        Ok(())
+    })
 }
 
 /// Returns a backup that was taken while queries and changes arrived.
