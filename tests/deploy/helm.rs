@@ -45,12 +45,7 @@ fn each_example_of_the_manual_is_valid_and_restricted() -> anyhow::Result<()> {
         let objects = render(&values)?;
         ensure_valid_corefiles(&objects)?;
         for deployment in of_kind(&objects, "Deployment") {
-            // The standard also allows affinities and claims, which only the chart uses.
-            let mut pod = deployment["spec"]["template"]["spec"].clone();
-            pod.as_object_mut().context("no pod")?.remove("affinity");
-            let volumes = pod["volumes"].as_array_mut().context("no volumes")?;
-            volumes.retain(|volume| volume["persistentVolumeClaim"].is_null());
-            ensure_restricted(&pod)?;
+            ensure_restricted(&deployment["spec"]["template"]["spec"])?;
         }
     }
     Ok(())

@@ -12,8 +12,8 @@ use super::python::items;
 pub(super) fn ensure_restricted(pod: &Value) -> anyhow::Result<()> {
     ensure_only(
         pod,
-        "automountServiceAccountToken containers dnsPolicy securityContext serviceAccountName \
-         terminationGracePeriodSeconds tolerations topologySpreadConstraints volumes",
+        "affinity automountServiceAccountToken containers dnsPolicy securityContext \
+         serviceAccountName terminationGracePeriodSeconds tolerations topologySpreadConstraints volumes",
     )?;
     let context = &pod["securityContext"];
     ensure_only(
@@ -29,7 +29,10 @@ pub(super) fn ensure_restricted(pod: &Value) -> anyhow::Result<()> {
         "{context}"
     );
     for volume in items(&pod["volumes"]) {
-        ensure_only(volume, "name configMap emptyDir secret")?;
+        ensure_only(
+            volume,
+            "name configMap emptyDir persistentVolumeClaim secret",
+        )?;
     }
     let confined = json!({
         "allowPrivilegeEscalation": false,
