@@ -1,16 +1,17 @@
 # The image contains only a static binary, CA certificates, and a BusyBox shell with
 # wget and nslookup for health checks. The targets differ in where the binary comes from:
 #
-#   docker build -t portolan.invalid/portolan .    compiles it in a container (needs BuildKit)
+#   docker build -t portolan.invalid/portolan .    compiles it in a container
 #   --target prebuilt                              copies dist/portolan, as `just image` does
 #   --target release                               copies each platform's binary from dist/image,
 #                                                  as scripts/release-image does
 #
 # Each base image is a build argument, so that you can use a mirror or build without a
 # registry. See internals/configuration.md.
-ARG BUSYBOX_IMAGE=busybox:1.37-musl
-ARG CERTIFICATES_IMAGE=alpine:3.22
-ARG RUST_IMAGE=rust:1.95-alpine
+ARG BUSYBOX_IMAGE=docker.io/library/busybox:1.37-musl
+ARG CERTIFICATES_IMAGE=docker.io/library/alpine:3.22
+# Rust's Alpine images do not exist for 32-bit Arm.
+ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-bookworm
 
 FROM ${CERTIFICATES_IMAGE} AS certificates
 
@@ -40,7 +41,6 @@ ENV PATH=/bin STATE_DIRECTORY=/var/lib/portolan
 WORKDIR /etc/coredns
 EXPOSE 54/udp 54/tcp 5454/tcp 8080/tcp 8081/tcp 9153/tcp 7946/udp 7946/tcp 8889/udp
 ENTRYPOINT ["/bin/portolan"]
-# `portolan health` connects to the address of the `health` directive.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5s --retries=3 CMD ["/bin/portolan", "health"]
 ARG VERSION=unknown
 ARG REVISION=unknown
@@ -52,29 +52,38 @@ LABEL org.opencontainers.image.title="Portolan" \
     org.opencontainers.image.revision="${REVISION}" \
     org.opencontainers.image.created="${BUILD_TIME}"
 
+# The classic builder runs these two stages even if they are not the target, so they must
+# work without `dist`. A pattern may match nothing, and then the placeholder stays.
 FROM base AS prebuilt
-COPY dist/portolan /bin/portolan
+COPY scripts/image/placeholder/portolan dist/portola[n] /bin/
 
 FROM base AS release
 ARG TARGETPLATFORM
-COPY dist/image/${TARGETPLATFORM}/portolan /bin/portolan
+COPY scripts/image/placeholder/portolan dist/image/${TARGETPLATFORM}/portola[n] /bin/
 
-# Alpine's Rust toolchain builds static musl binaries by default. Any other RUST_IMAGE
-# needs the musl target and a C compiler for that target.
-FROM ${RUST_IMAGE} AS build
-RUN command -v cc >/dev/null || apk add --no-cache gcc musl-dev
+FROM ${RUST_IMAGE} AS sources
+COPY scripts/image/skeleton /usr/local/bin/
 WORKDIR /source
 COPY Cargo.toml Cargo.lock Corefile.example ./
 COPY deploy/home/Corefile deploy/home/
 COPY crates crates
-COPY benches benches
-COPY tests tests
+RUN skeleton /skeleton
+
+# The dependencies are compiled first, for a workspace without code, so their layer is
+# reused until a manifest changes. The classic builder has no cache mounts.
+FROM ${RUST_IMAGE} AS build
+# A small board has more cores than it has memory for.
+ARG JOBS=2
+WORKDIR /source
+COPY --from=sources /skeleton .
+RUN cargo build --profile image --locked --jobs "${JOBS}"
+COPY --from=sources /source .
 ARG REVISION=unknown
 ARG BUILD_TIME=unknown
+# The toolchain's own target is right even where a 64-bit kernel runs a 32-bit system.
 RUN PORTOLAN_REVISION="${REVISION}" PORTOLAN_BUILD_TIME="${BUILD_TIME}" \
-    cargo rustc --profile dist --locked --bin portolan --target "$(uname -m)-unknown-linux-musl" \
-    -- -C link-arg=-Wl,-z,pack-relative-relocs \
-    && cp target/*-unknown-linux-musl/dist/portolan /portolan
+    cargo rustc --profile image --locked --jobs "${JOBS}" --bin portolan \
+    -- -C target-feature=+crt-static
 
 FROM base
-COPY --from=build /portolan /bin/portolan
+COPY --from=build /source/target/image/portolan /bin/portolan

@@ -29,23 +29,16 @@ impl BuiltImage {
         binary: &Path,
         kind: &str,
     ) -> anyhow::Result<Self> {
-        let source = Path::new(env!("CARGO_MANIFEST_DIR"));
         let _lock = lock_images()?;
         let base = import_base(engine)?;
         let context = TempDir::new()?;
         fs::create_dir(context.path().join("dist"))?;
-        fs::create_dir(context.path().join("deploy"))?;
         fs::copy(binary, context.path().join("dist/portolan"))?;
-        for file in ["Dockerfile", "NOTICE"] {
-            fs::copy(source.join(file), context.path().join(file))?;
-        }
+        copy_sources(
+            &["Dockerfile", "NOTICE", "deploy/image", "scripts/image"],
+            context.path(),
+        )?;
         add_libraries(binary, context.path())?;
-        let copied = program::command("cp")
-            .arg("-r")
-            .arg(source.join("deploy/image"))
-            .arg(context.path().join("deploy"))
-            .status()?;
-        ensure!(copied.success(), "cp: {copied}");
         let name = format!("portolan-test-{kind}:{}", std::process::id());
         let busybox = format!("BUSYBOX_IMAGE={base}");
         let certificates = format!("CERTIFICATES_IMAGE={base}");
@@ -64,10 +57,15 @@ impl BuiltImage {
             "portolan.test",
             directory,
         ])?;
-        Ok(Self {
-            name,
+        Ok(Self::adopt(engine, &name))
+    }
+
+    /// Takes over the image `name`, so that it is removed on drop.
+    pub(super) fn adopt(engine: &DockerEngine, name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
             engine: engine.clone(),
-        })
+        }
     }
 
     pub(super) fn name(&self) -> &str {
@@ -109,6 +107,18 @@ impl Drop for BuiltImage {
     }
 }
 
+/// Copies files and directories of the checkout to the same paths below `directory`.
+pub(super) fn copy_sources(paths: &[&str], directory: &Path) -> anyhow::Result<()> {
+    let copied = program::command("cp")
+        .args(["--recursive", "--parents"])
+        .args(paths)
+        .arg(directory)
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .status()?;
+    ensure!(copied.success(), "cp: {copied}");
+    Ok(())
+}
+
 /// Adds the shared libraries of a debug build to a build context. A static binary has none.
 fn add_libraries(binary: &Path, context: &Path) -> anyhow::Result<()> {
     let listing = String::from_utf8(program::command("ldd").arg(binary).output()?.stdout)?;
@@ -131,14 +141,14 @@ fn add_libraries(binary: &Path, context: &Path) -> anyhow::Result<()> {
 
 /// Excludes other tests from building or removing an image until the result is dropped. All builds
 /// share their layers, so a removal could delete those that a build is using.
-fn lock_images() -> anyhow::Result<File> {
+pub(super) fn lock_images() -> anyhow::Result<File> {
     let file = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join("Dockerfile"))?;
     file.lock()?;
     Ok(file)
 }
 
 /// Imports a substitute for the base images, made of the machine's static busybox and CA bundle.
-fn import_base(engine: &DockerEngine) -> anyhow::Result<&'static str> {
+pub(super) fn import_base(engine: &DockerEngine) -> anyhow::Result<&'static str> {
     engine.import(BASE, |root| {
         let certificates = root.join("etc/ssl/certs");
         fs::create_dir_all(&certificates)?;
