@@ -55,3 +55,6 @@ jobs:
   # Finds a fault on Arm or in the packaging before a release does.
   packages:
     uses: ./.github/workflows/packages.yml
+
+  image:
+    uses: ./.github/workflows/image.yml
