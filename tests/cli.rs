@@ -1,7 +1,7 @@
 //! Integration tests of the command line, configuration errors, signals and reload.
 
 mod builtin;
-mod check;
+pub(crate) mod check;
 mod check_json;
 mod completions;
 mod config_errors;

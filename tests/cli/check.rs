@@ -263,7 +263,7 @@ fn root() -> &'static Path {
 }
 
 /// Extracts the Corefile and TOML code blocks of a page, each with its language.
-fn examples(page: &str) -> Vec<(&str, String)> {
+pub(crate) fn examples(page: &str) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     let mut open: Option<(&str, String)> = None;
     for line in page.lines() {
