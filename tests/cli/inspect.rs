@@ -221,15 +221,27 @@ fn members_and_flush_fall_back_to_the_socket() -> anyhow::Result<()> {
 }
 
 #[test]
-fn health_asks_the_running_server_whichever_corefile_is_at_hand() -> anyhow::Result<()> {
+fn health_asks_the_running_server_unless_a_corefile_names_another() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         let mut server = TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n}\n")?;
-        let other = ".:55 {\n whoami\n health :5454\n}\n";
-        let directories: [&[_]; 3] = [&[], &[("Corefile", other)], &[("Corefile", "{")]];
+        let directories: [&[_]; 3] = [&[], &[("Corefile", ".:55")], &[("Corefile", "{")]];
         for files in directories {
             run(&["health"], files)?.ensure_code(0)?;
         }
-        run(&["health", "-conf", "other"], &[("other", other)])?.ensure_code(1)?;
+        // The server runs with another file than the Corefile in its directory, as in the image.
+        let stopped = ".:@dns {\n bind 127.0.0.2\n whoami\n health :5454\n}\n";
+        server.rewrite(stopped)?;
+        let mut command = Command::new(BINARY);
+        command
+            .arg("health")
+            .current_dir(server.process.directory());
+        run_to_completion(command, "")?.ensure_code(0)?;
+
+        let stopped = server.ports.fill(stopped);
+        run(&["health"], &[("Corefile", &stopped)])?.ensure_code(1)?;
+        let files = [("same-port", &*stopped), ("no-port", ". {\n whoami\n}\n")];
+        run(&["health", "-conf", "same-port"], &files)?.ensure_code(1)?;
+        run(&["health", "-conf", "no-port", "-p", "55"], &files)?.ensure_code(1)?;
         server.end()?;
         for files in directories {
             run(&["health"], files)?.ensure_code(1)?;

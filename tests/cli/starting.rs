@@ -2,6 +2,7 @@
 
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram, UnixStream};
+use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -9,10 +10,12 @@ use anyhow::{Context as _, anyhow, ensure};
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause};
+use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 use tempfile::TempDir;
 
 use super::fixture::run;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 const COREFILE: &str = ".:54 {\n custom-records\n blocklist\n forward . 127.0.0.1:9\n}\n";
@@ -20,14 +23,20 @@ const COREFILE: &str = ".:54 {\n custom-records\n blocklist\n forward . 127.0.0.
 /// A time after which a command has given up unless it knows that a server is starting.
 const SLOW_START: Duration = Duration::from_secs(3);
 
-#[test]
-fn commands_wait_for_a_server_that_is_starting() -> anyhow::Result<()> {
-    NetworkNamespace::new()?.enter(|| {
-        // The server cannot finish its start before the test writes to this pipe.
+/// A server that cannot finish its start, because its Corefile is an empty pipe.
+struct StartingServer {
+    pipe: PathBuf,
+    _process: TestProcess,
+    _directories: [TempDir; 2],
+}
+
+impl StartingServer {
+    /// Starts the server as root, and waits for its announcement.
+    fn start() -> anyhow::Result<Self> {
         let (directory, state) = (TempDir::new()?, TempDir::new()?);
         let pipe = directory.path().join("Corefile");
         mkfifo(&pipe, Mode::S_IRWXU)?;
-        let _server = portolan()
+        let process = portolan()
             .args(["-conf", pipe.to_str().context("a path")?])
             .args(["--user", "65534:65534"])
             .env("STATE_DIRECTORY", state.path().to_str().context("a path")?)
@@ -37,28 +46,66 @@ fn commands_wait_for_a_server_that_is_starting() -> anyhow::Result<()> {
             ensure!(sockets.contains("@portolan-starting/"), "{sockets}");
             Ok(())
         })?;
+        Ok(Self {
+            pipe,
+            _process: process,
+            _directories: [directory, state],
+        })
+    }
+
+    /// Runs the commands at once, lets the start finish a little later, and expects their success.
+    fn finish_during(&self, lines: &[&str]) -> anyhow::Result<()> {
         thread::scope(|scope| {
-            let commands = [
-                "block deny ads.example.net",
-                "record set nas.home.arpa A 192.0.2.7",
-                "health",
-                "health --at portolan/54",
-                "clients --at portolan/54",
-                "members",
-                "flush example.org",
-            ]
-            .map(|line| {
+            let commands = Vec::from_iter(lines.iter().map(|line| {
                 scope.spawn(move || {
                     let ended = run(&Vec::from_iter(line.split(' ')), &[])?;
-                    ended.ensure_code(0).context(line)
+                    ended.ensure_code(0).with_context(|| line.to_string())
                 })
-            });
+            }));
             pause(SLOW_START);
-            fs::write(&pipe, COREFILE)?;
+            fs::write(&self.pipe, COREFILE)?;
             commands
                 .into_iter()
                 .try_for_each(|command| command.join().map_err(|_| anyhow!("panicked"))?)
         })
+    }
+}
+
+#[test]
+fn commands_wait_for_a_server_that_is_starting() -> anyhow::Result<()> {
+    NetworkNamespace::new()?.enter(|| {
+        StartingServer::start()?.finish_during(&[
+            "block deny ads.example.net",
+            "record set nas.home.arpa A 192.0.2.7",
+            "health",
+            "health --at portolan/54",
+            "clients --at portolan/54",
+            "members",
+            "flush example.org",
+        ])
+    })
+}
+
+#[test]
+fn a_command_for_a_starting_server_does_not_reach_another() -> anyhow::Result<()> {
+    NetworkNamespace::new()?.enter(|| {
+        // This server has no custom records, so the command would fail there.
+        let _other = TestServer::start(".:@dns {\n whoami\n}\n")?;
+        StartingServer::start()?.finish_during(&["record set nas.home.arpa A 192.0.2.7"])
+    })
+}
+
+#[test]
+fn a_command_gives_up_on_a_start_that_never_ends() -> anyhow::Result<()> {
+    NetworkNamespace::new()?.enter(|| {
+        let _server = StartingServer::start()?;
+        let began = clock();
+        run(&["status", "--wait", "1s"], &[])?.ensure_code(3)?;
+        ensure!(began.elapsed() < Duration::from_secs(30));
+        let ended = run(&["status"], &[])?;
+        ended.ensure_code(3)?;
+        ensure!(ended.stderr.contains("still starting"), "{ended:?}");
+        Ok(())
     })
 }
 
@@ -74,6 +121,7 @@ fn the_service_manager_is_notified_when_commands_work() -> anyhow::Result<()> {
             let manager = UnixDatagram::bind_addr(&address)?;
             manager.set_read_timeout(Some(TEST_TIMEOUT))?;
             let server = portolan().env("NOTIFY_SOCKET", variable);
+            let server = server.args(["--user", "65534:65534"]);
             let _server = server.corefile(COREFILE).start()?;
             let mut message = [0; 64];
             let length = manager.recv(&mut message)?;

@@ -1,9 +1,10 @@
 //! The client for the admin endpoints of a running server. It is built in so that
 //! container health checks work in images without a shell.
 
+mod local;
 mod socket;
-mod starting;
 
+use std::cell::LazyCell;
 use std::error::Error as _;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
@@ -16,7 +17,8 @@ use portolan_client::{ByteStream, HttpError, exchange, look_up_blocking};
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
 
-use self::starting::{START_TIMEOUT, retry_while_starting};
+use self::local::{START_TIMEOUT, first_port, names_file, retry_while_starting, running_socket};
+use self::socket::LocalServers;
 
 /// The timeout for connecting, and for each read of a health check.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -83,36 +85,36 @@ impl AdminApiAddress {
     /// Selects the server to contact: the one given by `at` or `PORTOLAN_AT`, otherwise the one
     /// running on this host, otherwise the health endpoint in the configuration.
     pub fn find(options: &ServerOptions, at: Option<&str>) -> anyhow::Result<Self> {
-        if let Some(named) = Self::named(at) {
-            return Ok(named);
+        Self::find_within(options, at, START_TIMEOUT)
+    }
+
+    /// Like [`Self::find`], but waits at most `limit` for a server that is starting.
+    pub(crate) fn find_within(
+        options: &ServerOptions,
+        at: Option<&str>,
+        limit: Duration,
+    ) -> anyhow::Result<Self> {
+        if let Some(address) = named_address(at) {
+            return Ok(Self::parse(address, limit));
         }
-        Ok(match running_socket(options)? {
-            Some(name) => Self::Socket(name),
-            None => {
-                let (address, hint) = configured_endpoint(options);
-                Self::Port { address, hint }
-            }
-        })
+        let socket = running_socket(options, limit)?;
+        Ok(socket.map_or_else(|| configured_endpoint(options), Self::Socket))
     }
 
     /// Returns the server given by `at` or by `PORTOLAN_AT`, if any.
     pub fn named(at: Option<&str>) -> Option<Self> {
-        let variable = std::env::var("PORTOLAN_AT").ok();
-        let variable = variable.filter(|value| !value.is_empty());
-        let at = at.map(str::to_owned).or(variable)?;
-        Some(match at.starts_with(SOCKET_PREFIX) {
-            true => Self::started_socket(at),
-            false => Self::Port {
-                address: at,
-                hint: String::new(),
-            },
-        })
+        named_address(at).map(|address| Self::parse(address, START_TIMEOUT))
     }
 
-    /// Returns the socket `name`, after waiting for a server that is starting.
-    fn started_socket(name: String) -> Self {
-        retry_while_starting(|| socket::exists(&name), |exists| !exists);
-        Self::Socket(name)
+    /// Parses a socket name or a TCP address, in which `:8080` means this host. Waits up to `limit` for
+    /// the socket of a server that is starting.
+    fn parse(address: String, limit: Duration) -> Self {
+        if !address.starts_with(SOCKET_PREFIX) {
+            let hint = String::new();
+            return Self::Port { address, hint };
+        }
+        retry_while_starting(limit, || socket::exists(&address), |exists| !exists);
+        Self::Socket(address)
     }
 
     /// Sends a GET request for `path` and returns the response body.
@@ -180,136 +182,109 @@ impl AdminApiAddress {
     }
 }
 
+/// Returns `at`, or else the value of `PORTOLAN_AT`.
+fn named_address(at: Option<&str>) -> Option<String> {
+    let variable = std::env::var("PORTOLAN_AT").ok();
+    let variable = variable.filter(|value| !value.is_empty());
+    at.map(str::to_owned).or(variable)
+}
+
 /// Requests `/health` from `address`, or by default from the server that runs on this host.
 pub(crate) fn check_health(options: &ServerOptions, address: Option<&str>) -> anyhow::Result<()> {
-    let (method, path) = (RouteMethod::Get, "/health");
-    // Servers that share a DNS port can still be told apart by their health endpoints.
-    let socket = address.is_none().then(|| running_socket(options).ok()?);
-    match socket.flatten() {
-        Some(name) => AdminApiAddress::Socket(name).exchange(method, path, b"", IO_TIMEOUT),
-        None => send_request(options, address, method, path),
+    let check = |server: AdminApiAddress| {
+        let response = server.exchange(RouteMethod::Get, "/health", b"", IO_TIMEOUT);
+        response.map(drop)
+    };
+    if let Some(address) = address {
+        return check(AdminApiAddress::parse(address.to_owned(), START_TIMEOUT));
     }
-    .map(drop)
-}
-
-/// Returns the socket of the server that runs on this host, or `None` if there is none for the
-/// configuration. Waits for a server that is starting.
-fn running_socket(options: &ServerOptions) -> anyhow::Result<Option<String>> {
-    let find = || {
-        let socket = socket::find(|| first_port(options))?;
-        Ok(socket.filter(|name| !belongs_to_another_configuration(name, options)))
-    };
-    retry_while_starting(find, |found| matches!(found, Ok(None)))
-}
-
-/// Sends a request to a running server and returns the response body. It goes to `address`, or by
-/// default to the configuration's health endpoint. An address such as `:8080` means this host.
-fn send_request(
-    options: &ServerOptions,
-    address: Option<&str>,
-    method: RouteMethod,
-    path: &str,
-) -> anyhow::Result<String> {
-    let (address, hint) = match address {
-        Some(name) if name.starts_with(SOCKET_PREFIX) => {
-            return AdminApiAddress::started_socket(name.to_owned()).request(method, path);
+    match running_socket(options, START_TIMEOUT) {
+        Ok(Some(name)) if !is_about_another_server(options, &name) => {
+            check(AdminApiAddress::Socket(name))
         }
-        Some(address) => (address.to_owned(), String::new()),
-        None => configured_endpoint(options),
-    };
-    let (stream, socket) = connect(&address).map_err(|error| unreachable(&error, &hint))?;
-    send_over_tcp(
-        stream,
-        socket,
-        request(&socket.to_string(), method, path, b"")?,
-        IO_TIMEOUT,
-    )
+        Ok(_) => check(configured_endpoint(options)),
+        // Servers that share a DNS port still have different health endpoints.
+        Err(several) => check(configured_endpoint(options)).map_err(|error| error.context(several)),
+    }
 }
 
-/// Like [`send_request`], but if no address is given and the request fails, falls back to the Unix
-/// socket. The health endpoint may have no console, or belong to another program.
+/// Returns whether a health check may be meant for another server than the one at the socket `name`,
+/// which could have stopped. That is so if a configuration file names a health endpoint, unless it
+/// merely lies in the directory of that server, as the default one does in the image.
+fn is_about_another_server(options: &ServerOptions, name: &str) -> bool {
+    let has_endpoint = || match ConfigOrigin::find(options) {
+        Ok(ConfigOrigin::BuiltIn) | Err(_) => false,
+        Ok(origin) => health_endpoint(&origin, options.port).0.is_some(),
+    };
+    (names_file(options) || !socket::runs_here(name)) && has_endpoint()
+}
+
+/// Sends a request to `address`, or by default to the configuration's health endpoint, and returns
+/// the response body. If the latter fails, falls back to the Unix socket: the health endpoint may have
+/// no console, or belong to another program.
 pub fn send_request_with_fallback(
     options: &ServerOptions,
     address: Option<&str>,
     method: RouteMethod,
     path: &str,
 ) -> anyhow::Result<String> {
-    if address.is_some() {
-        return send_request(options, address, method, path);
+    let send = |server: &AdminApiAddress| match server {
+        AdminApiAddress::Socket(_) => server.request(method, path),
+        AdminApiAddress::Port { .. } => server.exchange(method, path, b"", IO_TIMEOUT),
+    };
+    if let Some(address) = address {
+        return send(&AdminApiAddress::parse(address.to_owned(), START_TIMEOUT));
     }
     let is_unreachable = |result: &anyhow::Result<String>| {
         result
             .as_ref()
             .is_err_and(|it| it.is::<ServerUnreachableError>())
     };
+    let endpoint = configured_endpoint(options);
+    let port = LazyCell::new(|| first_port(options));
     let attempt = || {
-        let result = send_request(options, None, method, path);
+        let result = send(&endpoint);
         if result.is_err()
-            && let Some(name) = configured_socket(options)
+            && let Some(name) = configured_socket(*port)
         {
-            let again = AdminApiAddress::Socket(name).request(method, path);
+            let again = send(&AdminApiAddress::Socket(name));
             if !is_unreachable(&again) {
                 return again;
             }
         }
         result
     };
-    retry_while_starting(attempt, is_unreachable)
+    retry_while_starting(START_TIMEOUT, attempt, is_unreachable)
 }
 
-/// Returns the socket of the configuration's port. If the configuration cannot be loaded, for
+/// Returns the socket of the configuration's `port`. If the configuration cannot be loaded, for
 /// example because only the server has its variables, returns that of the only server on this host.
-fn configured_socket(options: &ServerOptions) -> Option<String> {
-    match first_port(options) {
+fn configured_socket(port: Option<u16>) -> Option<String> {
+    match port {
         Some(port) => Some(format!("{SOCKET_PREFIX}{port}")),
-        None => socket::find(|| None).ok()?,
+        None => LocalServers::list().choose(|| None).ok()?,
     }
 }
 
 /// Explains a failed connection. `hint` is empty if the user named the address.
 fn unreachable(error: &anyhow::Error, hint: &str) -> ServerUnreachableError {
-    let summary = if hint.is_empty() || socket::is_any() {
-        String::new()
+    ServerUnreachableError(if hint.is_empty() || socket::is_any() {
+        format!("{error:#}{hint}")
     } else if socket::is_any_starting() {
-        let seconds = START_TIMEOUT.as_secs();
-        format!("The server is still starting after {seconds} seconds. Try again later.\n")
+        "The server is still starting. Try again later, or read its log.".to_owned()
     } else {
-        "No server is running on this host. If it runs in a container, run the command there: \
-         docker exec CONTAINER portolan ...\n"
-            .to_owned()
-    };
-    ServerUnreachableError(format!("{summary}{error:#}{hint}"))
+        format!(
+            "No server is running on this host. If it runs in a container, run the command \
+             there: docker exec CONTAINER portolan ...\n{error:#}{hint}"
+        )
+    })
 }
 
-/// Returns whether `-conf` names a configuration whose port is not that of the socket.
-fn belongs_to_another_configuration(socket: &str, options: &ServerOptions) -> bool {
-    if options.conf.is_none() && options.config.is_none() {
-        return false;
-    }
-    // A block without a port may be served on any port, with `-dns.port`.
-    let port = first_port(options).filter(|port| first_port_with(options, Some(1)) == Some(*port));
-    let own = socket.split('.').next();
-    port.is_some_and(|port| own != Some(&format!("{SOCKET_PREFIX}{port}")))
-}
-
-/// Returns the port of the configuration's first server block, or `None` if it cannot be loaded.
-fn first_port(options: &ServerOptions) -> Option<u16> {
-    first_port_with(options, options.port)
-}
-
-fn first_port_with(options: &ServerOptions, default: Option<u16>) -> Option<u16> {
-    let loaded = ConfigOrigin::find(options).ok()?.load(default).ok()?;
-    let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
-    keys.next().map(|key| key.value.port)
-}
-
-/// Returns the configuration's health endpoint, and a hint to append to the error if it is
-/// unreachable.
-fn configured_endpoint(options: &ServerOptions) -> (String, String) {
-    let named = options.conf.as_ref().or(options.config.as_ref());
-    let remedy = match named {
-        Some(_) => "pass the server's address as HOST:PORT",
-        None => "add the `-conf FILE` that the server runs with, or pass its address as HOST:PORT",
+/// Returns the configuration's health endpoint.
+fn configured_endpoint(options: &ServerOptions) -> AdminApiAddress {
+    let remedy = match names_file(options) {
+        true => "pass the server's address as HOST:PORT",
+        false => "add the `-conf FILE` that the server runs with, or pass its address as HOST:PORT",
     };
     let (address, source) = match ConfigOrigin::find(options) {
         Ok(origin) => health_endpoint(&origin, options.port),
@@ -317,7 +292,7 @@ fn configured_endpoint(options: &ServerOptions) -> (String, String) {
     };
     let address = address.unwrap_or_else(|| DEFAULT_ADDRESS.to_owned());
     let hint = format!("\n{address} is {source}: {remedy}");
-    (address, hint)
+    AdminApiAddress::Port { address, hint }
 }
 
 /// Returns the configuration's health endpoint, if any, and a phrase that says where the address in

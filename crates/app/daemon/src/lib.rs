@@ -52,6 +52,7 @@ pub use self::options::{LogFormat, ServerOptions};
 pub use self::plugin::{
     BlockAdditions, LoadDeadlines, Plugin, PluginBlock, PluginFactory, PluginServices,
 };
+pub use self::privileges::container::has_marker_file as has_container_marker;
 pub use self::run::serve;
 pub use self::source::{RunningRecordSource, SourceLoadProgress};
 pub use self::standalone::{StandaloneServices, run_without_server};

@@ -14,6 +14,8 @@ pub(crate) struct StartAnnouncement {
     /// `None` if the socket cannot be opened. Then neither can the one for commands, which is
     /// reported.
     _socket: Option<UnixListener>,
+    /// The connection to a service manager that waits for the server.
+    manager: Option<io::Result<UnixDatagram>>,
 }
 
 impl StartAnnouncement {
@@ -23,28 +25,29 @@ impl StartAnnouncement {
         let name = format!("{STARTING_SOCKET_PREFIX}{:016x}", rand::random::<u64>());
         let socket = SocketAddr::from_abstract_name(name);
         let socket = socket.and_then(|address| UnixListener::bind_addr(&address));
+        // The user that the server switches to may not be allowed to connect.
+        let manager = env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty());
         Self {
             _socket: socket.ok(),
+            manager: manager.as_deref().map(connect),
         }
     }
 
     /// Ends the announcement, and notifies a service manager that waits for the server.
     pub(crate) fn finish(self) {
-        if let Some(socket) = env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty())
-            && let Err(error) = notify_ready(&socket)
-        {
-            let socket = socket.display();
-            tracing::warn!(%socket, %error, "cannot tell the service manager that the server is ready");
+        if let Some(Err(error)) = self.manager.map(|manager| manager?.send(b"READY=1\n")) {
+            tracing::warn!(%error, "cannot tell the service manager that the server is ready");
         }
     }
 }
 
-/// Sends the readiness message of `sd_notify(3)`. `socket` is a path, or an abstract name after `@`.
-fn notify_ready(socket: &OsStr) -> io::Result<()> {
+/// Connects to the socket of `sd_notify(3)`, which is a path, or an abstract name after `@`.
+fn connect(socket: &OsStr) -> io::Result<UnixDatagram> {
     let address = match socket.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name)?,
         None => SocketAddr::from_pathname(socket)?,
     };
     let sender = UnixDatagram::unbound()?;
-    sender.send_to_addr(b"READY=1\n", &address).map(drop)
+    sender.connect_addr(&address)?;
+    Ok(sender)
 }

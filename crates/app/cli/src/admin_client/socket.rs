@@ -4,7 +4,7 @@
 use std::os::fd::AsRawFd as _;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixStream};
-use std::{fs, io};
+use std::{env, fs, io};
 
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, UnixAddr, sockopt};
 use portolan_telemetry::admin::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX};
@@ -15,22 +15,56 @@ const PROC_NET_UNIX: &str = "/proc/net/unix";
 /// The flags of a listening socket in `/proc/net/unix`.
 const LISTENING_FLAGS: &str = "00010000";
 
-/// Returns the admin socket name of the only running server or, if there are several, of the one on
-/// the DNS port that the closure `port` returns. The closure is called only in that case. Returns
-/// `None` if no server is found. In a container, its own server comes before those of the host.
-///
-/// # Errors
-///
-/// Fails if there are several servers and not exactly one of them is on that port.
-pub(super) fn find(port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
-    let mut servers = listening(SOCKET_PREFIX);
-    if servers.len() > 1 {
-        let visible = Vec::from_iter(servers.iter().filter(|name| is_visible(name)).cloned());
-        if !visible.is_empty() {
-            servers = visible;
+/// The servers in this network namespace. In a container that has a server of its own, those of the
+/// host and of other containers are left out.
+#[derive(Debug)]
+pub(super) struct LocalServers {
+    /// The socket names of the servers that have started.
+    running: Vec<String>,
+    pub(super) is_any_starting: bool,
+}
+
+impl LocalServers {
+    /// Reads the kernel's list of sockets.
+    pub(super) fn list() -> Self {
+        let mut names = [listening(STARTING_SOCKET_PREFIX), listening(SOCKET_PREFIX)].concat();
+        if names.len() > 1 {
+            let visible = Vec::from_iter(names.iter().filter(|name| is_visible(name)).cloned());
+            if !visible.is_empty() {
+                names = visible;
+            }
+        }
+        let (running, starting): (Vec<_>, Vec<_>) =
+            (names.into_iter()).partition(|name| name.starts_with(SOCKET_PREFIX));
+        Self {
+            running,
+            is_any_starting: !starting.is_empty(),
         }
     }
-    choose(&servers, port)
+
+    /// Returns whether a server runs on the DNS port `port`.
+    pub(super) fn has_port(&self, port: u16) -> bool {
+        self.running.iter().any(|name| is_for_port(name, port))
+    }
+
+    /// Returns the socket name of the only running server or, if there are several, of the one on the
+    /// DNS port that the closure `port` returns. The closure is called only in that case.
+    ///
+    /// # Errors
+    ///
+    /// Fails if there are several servers and not exactly one of them is on that port.
+    pub(super) fn choose(
+        &self,
+        port: impl FnOnce() -> Option<u16>,
+    ) -> anyhow::Result<Option<String>> {
+        choose(&self.running, port)
+    }
+}
+
+/// Returns whether `name` is the socket of a server on the DNS port `port`. Servers that use one
+/// port on different addresses are `portolan/53`, `portolan/53.2` and so on.
+pub(super) fn is_for_port(name: &str, port: u16) -> bool {
+    name.split('.').next() == Some(&format!("{SOCKET_PREFIX}{port}"))
 }
 
 /// Returns whether any server runs in this network namespace.
@@ -53,18 +87,31 @@ pub(super) fn connect(name: &str) -> io::Result<UnixStream> {
     UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)
 }
 
-/// Returns whether the process behind the socket `name` can be seen from our PID namespace. The
-/// kernel reports any other with the ID 0.
-fn is_visible(name: &str) -> bool {
-    let process = || {
-        // A server that hangs must not block commands that are meant for another.
-        let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
-        let stream = socket::socket(AddressFamily::Unix, SockType::Stream, flags, None)?;
-        let address = UnixAddr::new_abstract(name.as_bytes())?;
-        socket::connect(stream.as_raw_fd(), &address)?;
-        socket::getsockopt(&stream, sockopt::PeerCredentials)
+/// Returns whether the server at the socket `name` has the working directory of this command.
+pub(super) fn runs_here(name: &str) -> bool {
+    let Ok(process @ 1..) = process_id(name) else {
+        return false;
     };
-    process().map_or(true, |process| process.pid() != 0)
+    match fs::read_link(format!("/proc/{process}/cwd")) {
+        Ok(directory) => env::current_dir().is_ok_and(|own| own == directory),
+        // In a container, even root may not look. All its processes start in the same directory.
+        Err(_) => process == 1 || portolan_daemon::has_container_marker(),
+    }
+}
+
+/// Returns whether the process behind the socket `name` can be seen from our PID namespace.
+fn is_visible(name: &str) -> bool {
+    process_id(name) != Ok(0)
+}
+
+/// Returns the ID of the process behind the socket `name`, or 0 if it is outside our PID namespace.
+fn process_id(name: &str) -> nix::Result<i32> {
+    // A server that hangs must not block commands that are meant for another.
+    let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
+    let stream = socket::socket(AddressFamily::Unix, SockType::Stream, flags, None)?;
+    let address = UnixAddr::new_abstract(name.as_bytes())?;
+    socket::connect(stream.as_raw_fd(), &address)?;
+    Ok(socket::getsockopt(&stream, sockopt::PeerCredentials)?.pid())
 }
 
 /// Returns the names of the listening sockets that start with `prefix`.
@@ -93,9 +140,8 @@ fn choose(names: &[String], port: impl FnOnce() -> Option<u16>) -> anyhow::Resul
     let [_, _, ..] = names else {
         return Ok(names.first().cloned());
     };
-    let wanted = port().map(|port| format!("{SOCKET_PREFIX}{port}"));
-    // Servers that use one port on different addresses are `portolan/53`, `portolan/53.2` and so on.
-    let mut on_port = (names.iter()).filter(|name| name.split('.').next() == wanted.as_deref());
+    let port = port();
+    let mut on_port = (names.iter()).filter(|name| port.is_some_and(|it| is_for_port(name, it)));
     if let (Some(only), None) = (on_port.next(), on_port.next()) {
         return Ok(Some(only.clone()));
     }

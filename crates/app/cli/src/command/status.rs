@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use portolan_console::{ServerStatus, show_status};
 use portolan_daemon::ServerOptions;
 
-use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
+use crate::admin_client::AdminApiAddress;
+use crate::api::{ServerConnectionArgs, api_path, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// The polling interval of `status --wait`.
@@ -30,7 +31,17 @@ pub(super) struct StatusArgs {
 pub(super) fn run(options: &ServerOptions, args: &StatusArgs) -> anyhow::Result<u8> {
     let until = Instant::now() + args.wait.map_or(Duration::ZERO, |wait| *wait);
     loop {
-        let response = fetch(options, &args.server, &api_path("status", &[]))
+        let at = args.server.at.as_deref();
+        let server = match args.wait {
+            Some(_) => AdminApiAddress::find_within(
+                options,
+                at,
+                until.saturating_duration_since(Instant::now()),
+            ),
+            None => AdminApiAddress::find(options, at),
+        };
+        let response = server
+            .and_then(|server| server.get(&api_path("status", &[])))
             .and_then(|body| Ok((parse_response::<ServerStatus>(&body)?, body)));
         let is_healthy = response
             .as_ref()

@@ -15,7 +15,7 @@ pub(crate) fn is_main_process() -> bool {
 }
 
 /// Returns whether Docker or Podman has marked this file system as that of a container.
-pub(crate) fn has_marker_file() -> bool {
+pub fn has_marker_file() -> bool {
     MARKER_FILES.iter().any(|mark| Path::new(mark).exists())
 }
 

@@ -1,0 +1,94 @@
+//! Selects the server on this host. It waits for one that is starting, so that a command may follow
+//! a start or a restart at once.
+
+use std::cell::LazyCell;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use portolan_daemon::{ConfigOrigin, ServerOptions};
+
+use super::socket::{self, LocalServers};
+
+/// The time that a process needs to announce its start. A command waits this long even if there is
+/// no sign of a server.
+const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The time that a command waits for a server that has announced its start.
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Returns the socket of the server that runs on this host, or `None` if there is none for the
+/// configuration. Waits up to `limit` for one that is starting.
+///
+/// # Errors
+///
+/// Fails if there are several servers and the configuration does not select one.
+pub(super) fn running_socket(
+    options: &ServerOptions,
+    limit: Duration,
+) -> anyhow::Result<Option<String>> {
+    let port = LazyCell::new(|| first_port(options));
+    let required = LazyCell::new(|| required_port(options, *port));
+    let is_allowed = |name: &String| {
+        !names_file(options) || required.is_none_or(|port| socket::is_for_port(name, port))
+    };
+    let find = || {
+        let servers = LocalServers::list();
+        // The server that is starting may be the one that is meant.
+        let is_in_doubt = servers.is_any_starting && !port.is_some_and(|it| servers.has_port(it));
+        let found = servers.choose(|| *port);
+        (found.map(|name| name.filter(is_allowed)), is_in_doubt)
+    };
+    let is_missing = |(found, is_in_doubt): &(_, bool)| *is_in_doubt || matches!(found, Ok(None));
+    retry_while_starting(limit, find, is_missing).0
+}
+
+/// Repeats `attempt` while it finds no server, according to `is_missing`, and one may be starting.
+/// Gives up after `limit`, and returns the last result.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the command has nothing else to do while it waits"
+)]
+pub(super) fn retry_while_starting<T>(
+    limit: Duration,
+    attempt: impl Fn() -> T,
+    is_missing: impl Fn(&T) -> bool,
+) -> T {
+    let began = Instant::now();
+    loop {
+        // A server opens its socket before it ends its announcement, so this order misses neither.
+        let timeout = match socket::is_any_starting() {
+            true => limit,
+            false => limit.min(ANNOUNCEMENT_TIMEOUT),
+        };
+        let is_last = began.elapsed() >= timeout;
+        let result = attempt();
+        if is_last || !is_missing(&result) {
+            return result;
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Returns whether the command line names a configuration file.
+pub(super) fn names_file(options: &ServerOptions) -> bool {
+    options.conf.is_some() || options.config.is_some()
+}
+
+/// Returns the port of the configuration's first server block, or `None` if it cannot be loaded.
+pub(super) fn first_port(options: &ServerOptions) -> Option<u16> {
+    first_port_with(options, options.port)
+}
+
+/// Returns the first `port` of the configuration if it is written there or on the command line. A
+/// server may have got another port for a block without one.
+fn required_port(options: &ServerOptions, port: Option<u16>) -> Option<u16> {
+    port.filter(|port| options.port.is_some() || first_port_with(options, Some(1)) == Some(*port))
+}
+
+fn first_port_with(options: &ServerOptions, default: Option<u16>) -> Option<u16> {
+    let loaded = ConfigOrigin::find(options).ok()?.load(default).ok()?;
+    let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
+    keys.next().map(|key| key.value.port)
+}
