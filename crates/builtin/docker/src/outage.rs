@@ -111,8 +111,8 @@ fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> EngineOutageCause {
     match (kind, fs::metadata(path)) {
         (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => {
             // Only root may look into Podman's directory.
-            let podman = Path::new(PODMAN_SOCKET);
-            match path != podman && podman.parent().is_some_and(Path::exists) {
+            let has_podman = Path::new(PODMAN_SOCKET).parent().is_some_and(Path::exists);
+            match has_podman && path.ends_with("docker.sock") {
                 true => EngineOutageCause::OnlyPodman,
                 false => EngineOutageCause::NoSocket,
             }
