@@ -156,7 +156,7 @@ pub(super) fn error_at<T>(written: &Located<T>, message: String) -> ParseError {
     }
 }
 
-/// Returns the paths of the public and the private file. A PEM file serves as both.
+/// Returns the paths of the public and the private file. The file of `pem_key` serves as both.
 fn paths(key: &DnssecKey) -> [PathBuf; 2] {
     ["key", "private"].map(|extension| match key.pem_algorithm {
         Some(_) => key.path.clone(),

@@ -47,9 +47,9 @@ pub struct DnssecSettings {
 /// The location and format of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnssecKey {
-    /// The PEM file, or the path of BIND's two files without `.key` and `.private`.
+    /// The file of `pem_key`, or the path of BIND's two files without `.key` and `.private`.
     pub path: PathBuf,
-    /// The DNSSEC algorithm number of a key in a PEM file, or `None` for BIND key files.
+    /// The DNSSEC algorithm number of `pem_key`, or `None` for a pair of BIND's files.
     pub pem_algorithm: Option<u8>,
 }
 

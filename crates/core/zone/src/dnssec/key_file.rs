@@ -94,14 +94,14 @@ impl PrivateKeyFile {
     }
 
     /// Returns the text of the file if it has another format.
-    pub(super) fn foreign_text(&self) -> Option<&str> {
+    pub(super) fn text_of_other_format(&self) -> Option<&str> {
         let is_foreign = self.field("Private-key-format").is_none();
         is_foreign.then_some(&self.text)
     }
 
     /// Builds a key pair without the `.key` file, and returns it with the public key of its DNSKEY
     /// record. Returns `Ok(None)` if the key is not usable with `algorithm`.
-    pub(super) fn derive(
+    pub(super) fn derive_key_pair(
         &self,
         algorithm: u8,
     ) -> Result<Option<(SigningKeyPair, Vec<u8>)>, ParseError> {

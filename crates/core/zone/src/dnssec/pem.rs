@@ -58,8 +58,8 @@ impl ZoneKey {
             }
         };
         let private = PrivateKeyFile::new(file);
-        let parts = match private.foreign_text() {
-            None => private.derive(algorithm)?,
+        let parts = match private.text_of_other_format() {
+            None => private.derive_key_pair(algorithm)?,
             Some(text) => {
                 let der = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| {
                     key_error(
