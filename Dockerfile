@@ -62,18 +62,20 @@ ARG TARGETPLATFORM
 COPY scripts/image/placeholder/portolan dist/image/${TARGETPLATFORM}/portola[n] /bin/
 
 FROM ${RUST_IMAGE} AS sources
-COPY scripts/image/skeleton /usr/local/bin/
+COPY scripts/image/skeleton /make-skeleton
 WORKDIR /source
 COPY Cargo.toml Cargo.lock Corefile.example ./
 COPY deploy/home/Corefile deploy/home/
 COPY crates crates
-RUN skeleton /skeleton
+RUN sh /make-skeleton /skeleton
 
 # The dependencies are compiled first, for a workspace without code, so their layer is
 # reused until a manifest changes. The classic builder has no cache mounts.
 FROM ${RUST_IMAGE} AS build
 # A small board has more cores than it has memory for.
 ARG JOBS=2
+# The compiler's allocator would keep the memory of the analysis while it optimizes.
+ENV MALLOC_CONF=dirty_decay_ms:0,muzzy_decay_ms:0
 WORKDIR /source
 COPY --from=sources /skeleton .
 RUN cargo build --profile image --locked --jobs "${JOBS}"
@@ -83,7 +85,7 @@ ARG BUILD_TIME=unknown
 # The toolchain's own target is right even where a 64-bit kernel runs a 32-bit system.
 RUN PORTOLAN_REVISION="${REVISION}" PORTOLAN_BUILD_TIME="${BUILD_TIME}" \
     cargo rustc --profile image --locked --jobs "${JOBS}" --bin portolan \
-    -- -C target-feature=+crt-static
+    -- -C target-feature=+crt-static -C link-arg=-Wl,-z,pack-relative-relocs
 
 FROM base
 COPY --from=build /source/target/image/portolan /bin/portolan
