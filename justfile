@@ -137,7 +137,8 @@ old-member:
 
 # Run the ignored tests, other than those of `old-member`. Needs root and `scripts/setup long`.
 [group('long tests')]
-test-long: (test "--profile" "long" "--run-ignored" "only" "--no-capture")
+test-long *filter:
+    {{ quote(just_executable()) }} test --profile long --run-ignored only --no-capture {{ filter }}
 
 # Test the promised times exactly, one test at a time. Needs root and an idle machine.
 [group('long tests')]

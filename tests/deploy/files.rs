@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::program;
 
 /// Returns the absolute path of a file in deploy/.
 pub(super) fn deploy(path: &str) -> PathBuf {
@@ -50,4 +51,29 @@ pub(crate) fn succeed(command: &mut Command) -> anyhow::Result<String> {
         String::from_utf8_lossy(&output.stderr)
     );
     Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Imports a minimal system from this machine's APT sources as the image `name`. `options` go to
+/// mmdebstrap.
+pub(crate) fn import_debian(name: &str, options: &[&str]) -> anyhow::Result<()> {
+    const SOURCES: [&str; 3] = [
+        "/etc/apt/sources.list.d/debian.sources",
+        "/etc/apt/sources.list.d/ubuntu.sources",
+        "/etc/apt/sources.list",
+    ];
+    succeed(program::command("mmdebstrap").arg("--version"))
+        .context("mmdebstrap is missing: `scripts/setup packaged` installs it")?;
+    let sources = SOURCES.iter().find(|path| Path::new(path).exists());
+    let make = format!(
+        ". /etc/os-release; mmdebstrap --quiet --mode=root --variant=essential \
+         --dpkgopt=force-unsafe-io \"$@\" \"$VERSION_CODENAME\" - {} | docker import - {name}",
+        sources.context("no sources of packages")?
+    );
+    let mut shell = program::command("bash");
+    succeed(
+        shell
+            .args(["-o", "pipefail", "-c", &make, "bash"])
+            .args(options),
+    )
+    .map(drop)
 }

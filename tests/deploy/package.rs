@@ -14,7 +14,7 @@ use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::files::succeed;
+use super::files::{import_debian, succeed};
 use crate::support::static_binary;
 
 /// The name of the image, which is kept for later runs.
@@ -24,13 +24,6 @@ const SOCKET: &str = "/var/run/docker.sock";
 
 /// The address that the names resolve to.
 const HOST_IP: &str = "192.0.2.10";
-
-/// The candidates for this machine's APT sources. The first that exists is used.
-const SOURCES: [&str; 3] = [
-    "/etc/apt/sources.list.d/debian.sources",
-    "/etc/apt/sources.list.d/ubuntu.sources",
-    "/etc/apt/sources.list",
-];
 
 /// The container's init script, which mounts cgroup v2 if the engine uses v1 and then starts
 /// systemd.
@@ -342,17 +335,9 @@ fn packages() -> anyhow::Result<TempDir> {
     static_binary()?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     succeed(Command::new(env!("CARGO")).args(["deb", "--version"]))
-        .and_then(|_| succeed(program::command("mmdebstrap").arg("--version")))
-        .context("cargo-deb or mmdebstrap is missing: `scripts/setup packaged` installs them")?;
+        .context("cargo-deb is missing: `scripts/setup packaged` installs it")?;
     if docker(&["image", "inspect", IMAGE]).is_err() {
-        let sources = SOURCES.iter().find(|path| Path::new(path).exists());
-        let make = format!(
-            ". /etc/os-release; mmdebstrap --quiet --mode=root --variant=essential \
-             --include=systemd,systemd-resolved,dbus,passwd --dpkgopt=force-unsafe-io \
-             \"$VERSION_CODENAME\" - {} | docker import - {IMAGE}",
-            sources.context("no sources of packages")?
-        );
-        succeed(program::command("bash").args(["-o", "pipefail", "-c", &make]))?;
+        import_debian(IMAGE, &["--include=systemd,systemd-resolved,dbus,passwd"])?;
     }
     let directory = TempDir::new()?;
     let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);

@@ -7,10 +7,13 @@ mod cluster;
 mod home;
 mod joyride;
 mod limit;
+mod manual;
 mod project;
 mod quota;
 mod shipped;
+mod source_build;
 mod templates;
+mod traefik;
 mod upgrade;
 
 use std::fs;
