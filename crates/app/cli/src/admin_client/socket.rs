@@ -87,15 +87,18 @@ pub(super) fn connect(name: &str) -> io::Result<UnixStream> {
     UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)
 }
 
-/// Returns whether the server at the socket `name` has the working directory of this command.
+/// Returns whether the server at the socket `name` is the main process of this container, or has the
+/// working directory of this command.
 pub(super) fn runs_here(name: &str) -> bool {
-    let Ok(process @ 1..) = process_id(name) else {
-        return false;
+    let directory = match process_id(name) {
+        Ok(1) => return true,
+        Ok(process @ 2..) => fs::read_link(format!("/proc/{process}/cwd")),
+        _ => return false,
     };
-    match fs::read_link(format!("/proc/{process}/cwd")) {
+    match directory {
         Ok(directory) => env::current_dir().is_ok_and(|own| own == directory),
         // In a container, even root may not look. All its processes start in the same directory.
-        Err(_) => process == 1 || portolan_daemon::has_container_marker(),
+        Err(_) => portolan_daemon::has_container_marker(),
     }
 }
 
