@@ -72,13 +72,13 @@ RUN sh /make-skeleton /skeleton
 # The dependencies are compiled first, for a workspace without code, so their layer is
 # reused until a manifest changes. The classic builder has no cache mounts.
 FROM ${RUST_IMAGE} AS build
-# A small board has more cores than it has memory for.
-ARG JOBS=2
+# One of Portolan's crates needs up to 1 GiB to compile, and a dependency half of that.
+ARG JOBS=1
 # The compiler's allocator would keep the memory of the analysis while it optimizes.
 ENV MALLOC_CONF=dirty_decay_ms:0,muzzy_decay_ms:0
 WORKDIR /source
 COPY --from=sources /skeleton .
-RUN cargo build --profile image --locked --jobs "${JOBS}"
+RUN cargo build --profile image --locked --jobs "$((2 * JOBS))"
 COPY --from=sources /source .
 ARG REVISION=unknown
 ARG BUILD_TIME=unknown
