@@ -72,7 +72,7 @@ RUN sh /make-skeleton /skeleton
 # The dependencies are compiled first, for a workspace without code, so their layer is
 # reused until a manifest changes. The classic builder has no cache mounts.
 FROM ${RUST_IMAGE} AS build
-# One of Portolan's crates needs up to 1 GiB to compile, and a dependency half of that.
+# One of Portolan's crates needs up to 1.25 GiB to compile, and two dependencies together less.
 ARG JOBS=1
 # The compiler's allocator would keep the memory of the analysis while it optimizes.
 ENV MALLOC_CONF=dirty_decay_ms:0,muzzy_decay_ms:0
