@@ -234,7 +234,7 @@ fn the_service_takes_commands_right_after_a_restart_and_reloads() -> anyhow::Res
     let debian = DebianContainer::start(directory.path())?;
     let output = debian.run(
         "set -e; dpkg --install /packages/portolan_*-1_*.deb
-         echo BIND=127.0.0.1 >/etc/portolan/env
+         (echo BIND=127.0.0.1; echo UPSTREAMS=127.0.0.1:9) >/etc/portolan/env
          cp /usr/share/portolan/home/Corefile /etc/portolan/Corefile
          systemctl restart portolan
          grep -q @portolan/53 /proc/net/unix
