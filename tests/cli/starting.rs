@@ -110,6 +110,18 @@ fn a_command_gives_up_on_a_start_that_never_ends() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_command_that_gives_up_does_not_fall_back_to_another_server() -> anyhow::Result<()> {
+    NetworkNamespace::new()?.enter(|| {
+        let _other = TestServer::start(".:@dns {\n whoami\n}\n")?;
+        let _server = StartingServer::start()?;
+        let ended = run(&["status"], &[])?;
+        ended.ensure_code(3)?;
+        ensure!(ended.stderr.contains("--at portolan/"), "{ended:?}");
+        Ok(())
+    })
+}
+
+#[test]
 fn the_service_manager_is_notified_when_commands_work() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let path = format!("{}/notify", directory.path().display());

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 
+use super::ServerUnreachableError;
 use super::socket::{self, LocalServers};
 
 /// The time that a process needs to announce its start. A command waits this long even if there is
@@ -23,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 ///
 /// # Errors
 ///
-/// Fails if there are several servers and the configuration does not select one.
+/// Fails if there are several servers and the configuration does not select one, or if the one that
+/// may be meant is still starting.
 pub(super) fn running_socket(
     options: &ServerOptions,
     limit: Duration,
@@ -41,7 +43,14 @@ pub(super) fn running_socket(
         (found.map(|name| name.filter(is_allowed)), is_in_doubt)
     };
     let is_missing = |(found, is_in_doubt): &(_, bool)| *is_in_doubt || matches!(found, Ok(None));
-    retry_while_starting(limit, find, is_missing).0
+    match retry_while_starting(limit, find, is_missing) {
+        (Ok(Some(running)), true) => Err(ServerUnreachableError(format!(
+            "A server is still starting. Try again later, or choose the one that is running with \
+             --at {running}."
+        ))
+        .into()),
+        (found, _) => found,
+    }
 }
 
 /// Repeats `attempt` while it finds no server, according to `is_missing`, and one may be starting.
