@@ -38,7 +38,6 @@ pub mod scan;
 pub mod sources;
 pub mod status;
 pub mod text;
-mod time_zone;
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -82,7 +81,6 @@ pub use self::status::traffic::TrafficHistory;
 pub use self::status::wan::{wan_page_route, wan_raw_route};
 pub use self::text::columns::table;
 pub use self::text::terminal::{show_explanation, show_records, show_status};
-pub use self::time_zone::time_zone;
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

@@ -7,7 +7,5 @@
 
 pub mod directive;
 mod source;
-mod stored;
 
 pub use self::source::CustomRecordSource;
-pub use self::stored::{CustomRecordError, CustomRrset, usual_domain};

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use portolan_household::record::rows;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::now;
 use portolan_state::SharedSettings;
 use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::{mpsc, oneshot, watch};
-
-use crate::stored::rows;
 
 /// The handle to the running source of one `custom-records` directive.
 #[derive(Clone, Debug)]

@@ -3,14 +3,10 @@
 //! Each submodule describes its keys in the shared settings. Other keys and values are ignored,
 //! because a member of a later release may have written them.
 
-mod audience;
 pub(crate) mod backup;
-pub(crate) mod clients;
 pub(crate) mod groups;
 pub(crate) mod lists;
-pub(crate) mod pauses;
 pub(crate) mod rules;
-pub(crate) mod schedule;
 mod store;
 
 use std::sync::Arc;
@@ -18,10 +14,11 @@ use std::time::{Duration, Instant};
 
 use foldhash::HashMap;
 use portolan_clients::{ClientIdentity, ClientName};
+pub(crate) use portolan_household::audience::{Audience, ClientSelection};
+pub(crate) use portolan_household::{client as clients, pause as pauses, schedule};
 use portolan_runtime::clock::{now, unix_time};
 use portolan_state::SettingsSnapshot;
 
-pub(crate) use self::audience::{Audience, ClientSelection};
 use self::clients::NamedClient;
 use self::groups::Group;
 use self::lists::AddedList;

@@ -27,7 +27,6 @@
 #![forbid(unsafe_code)]
 
 mod budget;
-mod catalog;
 mod command;
 mod console;
 pub mod directive;
@@ -58,6 +57,7 @@ mod upstreams;
 mod validate;
 
 use portolan_cli::{CommandDefinition, PluginDefinition};
+use portolan_household::catalog;
 
 #[cfg(any(test, fuzzing))]
 pub use self::fuzz::check as fuzz_list;

@@ -2,13 +2,13 @@
 
 mod entries;
 mod patterns;
-pub(crate) mod regexes;
 
 use std::fmt;
 use std::hash::{Hash as _, Hasher as _};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+pub(crate) use portolan_household::expression as regexes;
 use portolan_proto::MAX_NAME;
 
 use self::entries::{BYTES_PER_ENTRY, EntrySet, SetEntry};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_custom_records::CustomRrset;
+use portolan_household::record::CustomRrset;
 use portolan_telemetry::admin::AdminRequest;
 
 use super::{Backup, BackupPart, RestoreReport, RestoreStep, SettingKind, failure};

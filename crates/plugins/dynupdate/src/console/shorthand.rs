@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use portolan_console::Console;
 use portolan_console::http::parameters::UrlParameterError;
 use portolan_console::text::{display_name, is_forward_name};
-use portolan_custom_records::usual_domain;
+use portolan_household::record::usual_domain;
 use portolan_runtime::clock::now;
 
 use super::form::RecordForm;

@@ -7,7 +7,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use portolan_console::http::parameters::UrlParameterError;
 use portolan_console::http::url::form_field;
-use portolan_console::time_zone;
+use portolan_household::time_zone;
 
 use crate::HistoryFilter;
 

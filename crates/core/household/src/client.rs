@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 /// A client with a name and a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NamedClient {
-    pub(crate) name: ClientName,
+pub struct NamedClient {
+    pub name: ClientName,
     /// The IDs, which are empty if the configuration or a container gives the name.
-    pub(crate) ids: Vec<ClientId>,
-    pub(crate) group: ClientName,
+    pub ids: Vec<ClientId>,
+    pub group: ClientName,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -21,15 +21,15 @@ struct StoredClient {
     group: String,
 }
 
-pub(crate) const MAX_CLIENTS: usize = 2_000;
+pub const MAX_CLIENTS: usize = 2_000;
 
 /// The maximum number of IDs of a client, all of which must fit into one setting.
-pub(crate) const MAX_IDS: usize = 16;
+pub const MAX_IDS: usize = 16;
 
 const PREFIX: &str = "client/";
 
 impl NamedClient {
-    pub(crate) fn all(settings: &SettingsSnapshot, now: Instant) -> impl Iterator<Item = Self> {
+    pub fn all(settings: &SettingsSnapshot, now: Instant) -> impl Iterator<Item = Self> {
         settings.below(PREFIX, now).filter_map(|(name, setting)| {
             let stored: StoredClient = serde_json::from_str(setting.value).ok()?;
             Some(Self {
@@ -44,7 +44,7 @@ impl NamedClient {
         })
     }
 
-    pub(crate) fn store(&self, edits: &mut SettingEdits) {
+    pub fn store(&self, edits: &mut SettingEdits) {
         let stored = StoredClient {
             ids: self.ids.iter().map(ToString::to_string).collect(),
             group: self.group.to_string(),
@@ -52,12 +52,12 @@ impl NamedClient {
         edits.set_json(format!("{PREFIX}{}", self.name), &stored);
     }
 
-    pub(crate) fn delete(name: ClientName, edits: &mut SettingEdits) {
+    pub fn delete(name: ClientName, edits: &mut SettingEdits) {
         edits.delete(format!("{PREFIX}{name}"));
     }
 
     /// Returns the client's entry for the directory of clients, if it has IDs.
-    pub(super) fn name_rule(&self) -> Option<ClientNameRule> {
+    pub fn name_rule(&self) -> Option<ClientNameRule> {
         (!self.ids.is_empty()).then(|| ClientNameRule {
             name: self.name,
             ids: self.ids.clone(),

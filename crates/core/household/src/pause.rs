@@ -8,10 +8,10 @@ use super::Audience;
 
 /// A period in which lists and rules block nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pause {
-    pub(crate) audience: Audience,
-    pub(crate) ends: Instant,
-    pub(crate) author: String,
+pub struct Pause {
+    pub audience: Audience,
+    pub ends: Instant,
+    pub author: String,
 }
 
 const PREFIX: &str = "block/pause/";
@@ -19,7 +19,7 @@ const PREFIX: &str = "block/pause/";
 const VALUE: &str = "pause";
 
 impl Pause {
-    pub(crate) fn all(settings: &SettingsSnapshot, now: Instant) -> impl Iterator<Item = Self> {
+    pub fn all(settings: &SettingsSnapshot, now: Instant) -> impl Iterator<Item = Self> {
         settings
             .below(PREFIX, now)
             .filter_map(|(audience, setting)| {
@@ -31,11 +31,11 @@ impl Pause {
             })
     }
 
-    pub(crate) fn store(audience: &Audience, duration: Duration, edits: &mut SettingEdits) {
+    pub fn store(audience: &Audience, duration: Duration, edits: &mut SettingEdits) {
         edits.set(key(audience), VALUE, Some(duration));
     }
 
-    pub(crate) fn delete(audience: &Audience, edits: &mut SettingEdits) {
+    pub fn delete(audience: &Audience, edits: &mut SettingEdits) {
         edits.delete(key(audience));
     }
 }

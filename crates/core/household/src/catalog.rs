@@ -5,21 +5,21 @@ use serde::Serialize;
 
 /// A well-kept public list.
 #[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
-pub(crate) struct CatalogEntry {
+pub struct CatalogEntry {
     /// The name with which the list is added.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// The topic: `ads`, `malware`, `adult`, `gambling`, `social` or `bypass`.
-    pub(crate) topic: &'static str,
+    pub topic: &'static str,
     /// The person or company that maintains it.
-    pub(crate) publisher: &'static str,
+    pub publisher: &'static str,
     /// A sentence about its content.
-    pub(crate) description: &'static str,
+    pub description: &'static str,
     /// The URL from which it is downloaded.
-    pub(crate) url: &'static str,
+    pub url: &'static str,
 }
 
 /// The catalog. The first entry is the one for most households.
-pub(crate) const CATALOG: &[CatalogEntry] = &[
+pub const CATALOG: &[CatalogEntry] = &[
     CatalogEntry {
         name: "hagezi-normal",
         topic: "ads",

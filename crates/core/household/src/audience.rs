@@ -6,7 +6,7 @@ use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientPattern};
 
 /// The clients to which a rule or a pause applies, from the widest kind to the narrowest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Audience {
+pub enum Audience {
     /// All clients.
     All,
     /// The clients of the group with this name.
@@ -17,7 +17,7 @@ pub(crate) enum Audience {
 
 /// The information about a client that is needed to match some patterns, in increasing order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ClientSelection {
+pub enum ClientSelection {
     #[default]
     Nothing,
     Address,
@@ -31,7 +31,7 @@ const GROUP_PREFIX: &str = "group:";
 
 impl Audience {
     /// Parses the result of [`Self::key`].
-    pub(super) fn from_key(text: &str) -> Option<Self> {
+    pub fn from_key(text: &str) -> Option<Self> {
         match text.strip_prefix(GROUP_PREFIX) {
             Some(name) => ClientName::parse(name).map(Self::Group),
             None if text.is_empty() => Some(Self::All),
@@ -40,7 +40,7 @@ impl Audience {
     }
 
     /// Returns the audience as a part of a key, which is empty for all clients.
-    pub(super) fn key(&self) -> String {
+    pub fn key(&self) -> String {
         match self {
             Self::All => String::new(),
             Self::Group(name) => format!("{GROUP_PREFIX}{name}"),
@@ -48,14 +48,14 @@ impl Audience {
         }
     }
 
-    pub(crate) fn pattern(&self) -> Option<&ClientPattern> {
+    pub fn pattern(&self) -> Option<&ClientPattern> {
         match self {
             Self::Clients(pattern) => Some(pattern),
             Self::All | Self::Group(_) => None,
         }
     }
 
-    pub(crate) fn group(&self) -> Option<ClientName> {
+    pub fn group(&self) -> Option<ClientName> {
         match self {
             Self::Group(name) => Some(*name),
             Self::All | Self::Clients(_) => None,
@@ -63,7 +63,7 @@ impl Audience {
     }
 
     /// Returns a number that is higher for a narrower kind of audience.
-    pub(crate) fn narrowness(&self) -> u8 {
+    pub fn narrowness(&self) -> u8 {
         match self {
             Self::All => 0,
             Self::Group(_) => 1,
@@ -74,7 +74,7 @@ impl Audience {
     /// Returns whether the audience includes a client of `group`. If that `lifts` a restriction, a
     /// name that the device may have chosen does not count.
     #[inline]
-    pub(crate) fn includes(
+    pub fn includes(
         &self,
         client: Option<&ClientIdentity>,
         group: &ClientName,
@@ -103,7 +103,7 @@ impl fmt::Display for Audience {
 }
 
 impl ClientSelection {
-    pub(crate) fn of<'a>(patterns: impl Iterator<Item = &'a ClientPattern>) -> Self {
+    pub fn of<'a>(patterns: impl Iterator<Item = &'a ClientPattern>) -> Self {
         let needs = patterns.map(|pattern| match pattern {
             ClientPattern::Id(ClientId::Network(_)) => Self::Address,
             ClientPattern::Id(ClientId::Mac(_)) | ClientPattern::Name(_) => Self::Lookup,

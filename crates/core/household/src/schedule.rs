@@ -8,11 +8,12 @@ use std::time::Duration;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
-pub(crate) use portolan_console::time_zone;
+
+pub use crate::time_zone;
 
 /// A time of day on some days of the week. If it passes midnight, the days are those of its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Schedule {
+pub struct Schedule {
     /// Whether each day is included, starting with Monday.
     days: [bool; 7],
     /// The minutes since midnight.
@@ -39,7 +40,7 @@ const PLANNED_DAYS: usize = 11;
 impl Schedule {
     /// Returns the periods around the Unix time `now`, in seconds since 1970. A time that daylight
     /// saving skips moves forward by the gap, and one that it repeats means its first occurrence.
-    pub(crate) fn periods(self, zone: &TimeZone, now: Duration) -> Vec<Range<i64>> {
+    pub fn periods(self, zone: &TimeZone, now: Duration) -> Vec<Range<i64>> {
         let now = Timestamp::from_second(now.as_secs().cast_signed()).unwrap_or_default();
         let today = zone.to_datetime(now).date();
         let at = |date: Date, minutes: u16| {

@@ -7,15 +7,15 @@ use regex::bytes::{RegexSet, RegexSetBuilder};
 const MAX_REGEX_BYTES: usize = 64 << 10;
 
 /// The size limit of all compiled regular expressions of a list, and of each thread's cache.
-pub(super) const MAX_AUTOMATON_BYTES: usize = 1 << 20;
+pub const MAX_AUTOMATON_BYTES: usize = 1 << 20;
 
 /// Compiles one regular expression within its limit.
-pub(crate) fn check(text: &str) -> Result<RegexSet, regex::Error> {
+pub fn check(text: &str) -> Result<RegexSet, regex::Error> {
     compile([text], MAX_REGEX_BYTES)
 }
 
 /// Compiles regular expressions that match a name without its final dot, in any letter case.
-pub(crate) fn compile(
+pub fn compile(
     texts: impl IntoIterator<Item = impl AsRef<str>>,
     size_limit: usize,
 ) -> Result<RegexSet, regex::Error> {
@@ -30,7 +30,7 @@ pub(crate) fn compile(
 
 /// Translates what Go accepts and the `regex` crate does not: `\Q...\E`, and a hyphen after a class
 /// as in `[\w-.]`.
-pub(crate) fn from_go_syntax(text: &str) -> String {
+pub fn from_go_syntax(text: &str) -> String {
     let (mut translated, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once('\\') {
         let mut characters = after.chars();
@@ -53,7 +53,7 @@ pub(crate) fn from_go_syntax(text: &str) -> String {
 }
 
 /// Returns the name in `(\.|^)NAME$`, with which Pi-hole means a name and its subdomains.
-pub(crate) fn domain_of(text: &str) -> Option<Name> {
+pub fn domain_of(text: &str) -> Option<Name> {
     let rest = [r"(\.|^)", r"(^|\.)"]
         .into_iter()
         .find_map(|start| text.strip_prefix(start))?;
@@ -72,7 +72,7 @@ pub(crate) fn domain_of(text: &str) -> Option<Name> {
 
 /// Returns whether an expression is anchored and requires a colon, or a last label of digits. No
 /// name has either.
-pub(crate) fn matches_only_addresses(text: &str) -> bool {
+pub fn matches_only_addresses(text: &str) -> bool {
     let rest = text
         .replace("(?:", "(")
         .replace(r"\d", "0")

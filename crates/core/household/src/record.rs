@@ -216,7 +216,7 @@ pub fn usual_domain(settings: &SettingsSnapshot, now: Instant) -> Option<Name> {
 }
 
 /// Returns the rows for the record table, with a PTR record for each address.
-pub(crate) fn rows(settings: &SettingsSnapshot, now: Instant) -> Vec<RecordRow> {
+pub fn rows(settings: &SettingsSnapshot, now: Instant) -> Vec<RecordRow> {
     let sets: Vec<CustomRrset> = all(settings, now).collect();
     let addressed = sets.iter().filter(|set| set.rtype != Rtype::CNAME);
     let addressed: BTreeSet<&Name> = addressed.map(|set| &set.name).collect();
