@@ -5,5 +5,5 @@
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: &[u8]| {
-    portolan_blocklist::fuzz_pi_hole(input);
+    portolan_import::fuzz_pi_hole(input);
 });

@@ -8,8 +8,12 @@ use std::path::Path;
 /// The folders of `crates/`, lowest first. Nothing in the server may depend on `dev`.
 const GROUPS: [&str; 6] = ["base", "core", "builtin", "app", "plugins", "dev"];
 
-/// The built-in features that build on each other. All others are independent, and so are plugins.
-const BETWEEN_FEATURES: &[(&str, &str)] = &[("authority", "cluster"), ("authority", "kubernetes")];
+/// The built-in features and the plugins that build on each other. All others are independent.
+const BETWEEN_FEATURES: &[(&str, &str)] = &[
+    ("authority", "cluster"),
+    ("authority", "kubernetes"),
+    ("import", "blocklist"),
+];
 
 /// A crate of the workspace.
 pub(super) struct Member {
@@ -54,8 +58,10 @@ fn violations(members: &[Member]) -> Vec<String> {
     for user in members {
         for used in user.dependencies.iter().map(|name| by_name[&**name]) {
             let is_allowed = match (&*user.group, &*used.group) {
-                ("builtin", "builtin") => BETWEEN_FEATURES.contains(&(&*user.name, &*used.name)),
-                ("plugins", "plugins") => user.name == "plugin-list",
+                _ if user.name == "plugin-list" && used.group == "plugins" => true,
+                ("builtin", "builtin") | ("plugins", "plugins") => {
+                    BETWEEN_FEATURES.contains(&(&*user.name, &*used.name))
+                }
                 _ => layer(used) <= layer(user),
             };
             if !is_allowed {

@@ -2,13 +2,14 @@
 
 use clap::{ArgMatches, Parser};
 use portolan_config::DirectiveDefinition;
+use portolan_console::ConsolePlugin;
 use portolan_daemon::{Plugin, PluginFactory, ServerOptions};
 
 use crate::CommandGroup;
 
 /// Everything that a plugin adds to the program.
 pub struct PluginDefinition {
-    pub(crate) directive: DirectiveDefinition,
+    pub(crate) directive: Option<DirectiveDefinition>,
     pub(crate) factory: PluginFactory,
     pub(crate) commands: &'static [CommandDefinition],
 }
@@ -45,8 +46,19 @@ impl PluginDefinition {
     /// Returns the definition of the plugin `P` with these commands.
     pub const fn of<P: Plugin>(commands: &'static [CommandDefinition]) -> Self {
         Self {
-            directive: DirectiveDefinition::of::<P::Directive>(),
+            directive: Some(DirectiveDefinition::of::<P::Directive>()),
             factory: PluginFactory::of::<P>(),
+            commands,
+        }
+    }
+
+    /// Returns the definition of a plugin that has only a part of the console and these commands.
+    pub const fn without_directive<C: ConsolePlugin + Default + 'static>(
+        commands: &'static [CommandDefinition],
+    ) -> Self {
+        Self {
+            directive: None,
+            factory: PluginFactory::of_console::<C>(),
             commands,
         }
     }
@@ -54,7 +66,11 @@ impl PluginDefinition {
 
 /// Adds the directives of `plugins` to the configuration language of this process.
 pub fn register(plugins: &'static [PluginDefinition]) {
-    portolan_config::register_directives(plugins.iter().map(|plugin| &plugin.directive));
+    portolan_config::register_directives(
+        plugins
+            .iter()
+            .filter_map(|plugin| plugin.directive.as_ref()),
+    );
 }
 
 impl CommandDefinition {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use askama::Template;
 use portolan_clients::ClientIdentity;
-use portolan_console::backup::{BackupPart, ConvertedBackup};
+use portolan_console::backup::BackupPart;
 use portolan_console::clients::devices::Device;
 use portolan_console::http::parameters::paginated;
 use portolan_console::http::{get, handler, respond};
@@ -174,10 +174,6 @@ impl ConsolePlugin for BlocklistService {
 
     fn backup_part(&self, _: &Arc<ActiveConfigSnapshot>) -> Option<Box<dyn BackupPart>> {
         Some(Box::new(self.clone()))
-    }
-
-    fn convert_backup(&self, file: &[u8]) -> Option<Result<ConvertedBackup, String>> {
-        crate::import::convert_backup(file)
     }
 
     fn fill_status(&self, status: &mut ServerStatus, _: &ActiveConfigSnapshot) {

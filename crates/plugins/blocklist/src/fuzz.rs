@@ -51,7 +51,7 @@ pub fn check(input: &[u8]) -> bool {
 
 #[cfg(test)]
 #[path = "../../../../fuzz/mutations.rs"]
-pub(crate) mod mutations;
+mod mutations;
 
 #[test]
 fn mutated_lists_contain_their_own_rules() {

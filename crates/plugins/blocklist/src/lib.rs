@@ -17,7 +17,6 @@
 //! | `status`, `explanation` | What the service reports |
 //! | `policy`, `filter` | The decision about a query or an answer |
 //! | `household` | The settings: rules, pauses, lists, clients and groups |
-//! | `import` | The settings and a Corefile from Pi-hole or AdGuard Home |
 //! | `catalog`, `safe_search` | The built-in lists and aliases |
 //! | `list`, `update`, `store` | The state of a list, its task, and its stored copy |
 //! | `budget`, `read_queue`, `upstreams` | The limits and services that the tasks share |
@@ -35,7 +34,6 @@ mod filter;
 #[cfg(any(test, fuzzing))]
 mod fuzz;
 mod household;
-mod import;
 mod lines;
 mod list;
 mod load;
@@ -61,10 +59,11 @@ use portolan_household::catalog;
 
 #[cfg(any(test, fuzzing))]
 pub use self::fuzz::check as fuzz_list;
-pub use self::import::convert_backup;
-#[cfg(any(test, fuzzing))]
-pub use self::import::fuzz::{fuzz_adguard_home, fuzz_pi_hole};
+pub use self::household::groups::{DEFAULT_GROUP, GroupSettings, MAX_GROUPS, default_name};
+pub use self::household::lists::{ListSettings, MAX_LISTS};
+pub use self::lines::MAX_LINE_BYTES;
 pub use self::location::{ListLocation, ListUrl};
+pub use self::rule::{GlobPattern, NameScope, RuleTarget, SkipReason};
 pub use self::service::{BlocklistDependencies, BlocklistPlan, BlocklistService};
 pub use self::upstreams::BlockUpstreams;
 
@@ -73,6 +72,4 @@ pub const DEFINITION: PluginDefinition = PluginDefinition::of::<plugin::Blocklis
     CommandDefinition::of::<command::BlockArgs>(),
     CommandDefinition::of::<command::ClientArgs>(),
     CommandDefinition::of::<command::GroupArgs>(),
-    CommandDefinition::of::<import::ImportPiHoleArgs>(),
-    CommandDefinition::of::<import::ImportAdGuardHomeArgs>(),
 ]);

@@ -8,7 +8,7 @@ use flate2::read::MultiGzDecoder;
 pub(crate) const MAX_LIST_BYTES: u64 = 128 << 20;
 
 /// The length limit of a line, in bytes.
-pub(crate) const MAX_LINE_BYTES: usize = 4096;
+pub const MAX_LINE_BYTES: usize = 4096;
 
 /// A reader for the lines of a list.
 pub(crate) struct ListLineReader<'a> {

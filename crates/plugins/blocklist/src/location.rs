@@ -33,7 +33,7 @@ impl ListLocation {
     }
 
     /// Returns the shortest name that tells the list from `others` and from the `hosts` directive.
-    pub(crate) fn distinct_name(&self, others: &[&Self]) -> String {
+    pub fn distinct_name(&self, others: &[&Self]) -> String {
         if let Some(entry) = CATALOG.iter().find(|entry| entry.url == self.to_string()) {
             return entry.name.to_owned();
         }
@@ -67,7 +67,7 @@ impl ListLocation {
 
 impl ListUrl {
     /// Parses an absolute URL. The error says what to write instead, without quoting the URL.
-    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
         let (is_https, rest) = match text.split_once("://") {
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),

@@ -6,8 +6,10 @@ mod parse;
 use ipnet::IpNet;
 use portolan_proto::{Name, Rtype};
 
-pub(crate) use self::glob::{GlobPattern, GlobStart};
-pub(crate) use self::parse::{SkipReason, parse_line};
+pub use self::glob::GlobPattern;
+pub(crate) use self::glob::GlobStart;
+pub use self::parse::SkipReason;
+pub(crate) use self::parse::parse_line;
 
 /// One rule of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,10 +24,12 @@ pub(crate) struct ListRule {
 
 /// The names or addresses that a rule matches.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum RuleTarget {
+pub enum RuleTarget {
+    /// A domain name.
     Name(Name, NameScope),
     /// Addresses in answers. The host bits are zero.
     Network(IpNet),
+    /// A pattern with wildcards.
     Glob(GlobPattern),
     /// A regular expression, without its slashes.
     Regex(String),
@@ -33,7 +37,7 @@ pub(crate) enum RuleTarget {
 
 /// Whether a rule for a name includes the subdomains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum NameScope {
+pub enum NameScope {
     /// Only with `match_subdomains`.
     Bare,
     /// Never.
@@ -70,6 +74,19 @@ pub(crate) enum TypeMatch {
     Included,
     /// The rule is only for other types.
     Excluded,
+}
+
+impl RuleTarget {
+    /// Returns what the rule on a line of a list matches, or `None` if the line has no rule.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a list would skip the line.
+    pub fn of_line(line: &str) -> Result<Option<Self>, SkipReason> {
+        let mut target = None;
+        parse_line(line.as_bytes(), &mut |rule| target = Some(rule.target))?;
+        Ok(target)
+    }
 }
 
 impl RuleRank {

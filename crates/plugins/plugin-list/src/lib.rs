@@ -14,5 +14,6 @@ pub static PLUGINS: &[PluginDefinition] = &[
     portolan_etcd::DEFINITION,
     portolan_dynupdate::DEFINITION,
     portolan_blocklist::DEFINITION,
+    portolan_import::DEFINITION,
     portolan_publish::DEFINITION,
 ];

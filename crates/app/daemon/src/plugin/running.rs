@@ -1,5 +1,6 @@
 //! Takes all plugins through their life cycle, whatever their types.
 
+use std::future::ready;
 use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,6 +18,9 @@ pub struct PluginFactory(fn(&PluginServices) -> anyhow::Result<Box<dyn AnyPlugin
 /// The plugins of the process, in the order of their list.
 pub(crate) struct RunningPlugins(Vec<Box<dyn AnyPlugin>>);
 
+/// A plugin without a directive, for which a configuration changes nothing.
+struct ConsoleOnlyPlugin(Arc<dyn ConsolePlugin>);
+
 /// A plugin and its latest plan.
 struct PlannedPlugin<P: Plugin> {
     plugin: P,
@@ -29,17 +33,23 @@ struct PlannedPlugin<P: Plugin> {
 type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 trait AnyPlugin {
-    fn begin(&mut self);
+    fn begin(&mut self) {}
     fn prepare<'a>(
         &'a mut self,
-        block: &'a mut PluginBlock<'_>,
-    ) -> LocalFuture<'a, anyhow::Result<()>>;
-    fn connect(&mut self, block: &mut PluginBlock<'_>, zones: &ActiveZones);
-    fn ready(&self, deadlines: LoadDeadlines) -> LocalFuture<'_, anyhow::Result<()>>;
-    fn activate(&mut self, tasks: &Tasks);
-    fn drop_previous(&mut self);
-    fn discard(&mut self);
-    fn shut_down(&self) -> LocalFuture<'_, ()>;
+        _: &'a mut PluginBlock<'_>,
+    ) -> LocalFuture<'a, anyhow::Result<()>> {
+        Box::pin(ready(Ok(())))
+    }
+    fn connect(&mut self, _: &mut PluginBlock<'_>, _: &ActiveZones) {}
+    fn ready(&self, _: LoadDeadlines) -> LocalFuture<'_, anyhow::Result<()>> {
+        Box::pin(ready(Ok(())))
+    }
+    fn activate(&mut self, _: &Tasks) {}
+    fn drop_previous(&mut self) {}
+    fn discard(&mut self) {}
+    fn shut_down(&self) -> LocalFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
     fn console(&self) -> Option<Arc<dyn ConsolePlugin>>;
 }
 
@@ -53,6 +63,17 @@ impl PluginFactory {
                 previous: None,
             }))
         })
+    }
+
+    /// Returns the factory for a plugin that consists of the part `C` of the console.
+    pub const fn of_console<C: ConsolePlugin + Default + 'static>() -> Self {
+        Self(|_| Ok(Box::new(ConsoleOnlyPlugin(Arc::new(C::default())))))
+    }
+}
+
+impl AnyPlugin for ConsoleOnlyPlugin {
+    fn console(&self) -> Option<Arc<dyn ConsolePlugin>> {
+        Some(Arc::clone(&self.0))
     }
 }
 

@@ -33,19 +33,19 @@ pub(crate) struct Group {
 /// The stored form of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct GroupSettings {
-    pub(crate) filtering: bool,
-    pub(crate) safe_search: bool,
+pub struct GroupSettings {
+    pub filtering: bool,
+    pub safe_search: bool,
     /// The offline times, each in the text form of a [`Schedule`].
-    pub(crate) offline: Vec<String>,
-    pub(crate) time_zone: Option<String>,
+    pub offline: Vec<String>,
+    pub time_zone: Option<String>,
 }
 
 /// A list of the settings, as one group uses it.
 #[derive(Debug)]
 pub(crate) struct GroupList {
     pub(crate) list: Arc<SharedList>,
-    pub(crate) is_allowlist: bool,
+    pub is_allowlist: bool,
     /// Whether the list names the group, rather than applying to all.
     pub(crate) is_chosen: bool,
 }
@@ -66,12 +66,12 @@ struct OfflinePeriod {
 }
 
 /// The name of the group of all clients that are in no other.
-pub(crate) const DEFAULT_GROUP: &str = "default";
+pub const DEFAULT_GROUP: &str = "default";
 
-pub(crate) const MAX_GROUPS: usize = 64;
+pub const MAX_GROUPS: usize = 64;
 
 /// The maximum number of offline times of a group, all of which must fit into one setting.
-pub(crate) const MAX_SCHEDULES: usize = 14;
+pub const MAX_SCHEDULES: usize = 14;
 
 /// A week in which the clocks go back.
 const WEEK: Duration = Duration::from_hours(7 * 24 + 1);
@@ -261,7 +261,7 @@ impl Default for GroupSettings {
     }
 }
 
-pub(crate) fn default_name() -> ClientName {
+pub fn default_name() -> ClientName {
     ClientName::parse(DEFAULT_GROUP).expect("it is a valid name")
 }
 

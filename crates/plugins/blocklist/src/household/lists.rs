@@ -23,15 +23,15 @@ pub(crate) struct AddedList {
 /// The stored form of a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct ListSettings {
-    pub(crate) url: String,
-    pub(crate) is_allowlist: bool,
+pub struct ListSettings {
+    pub url: String,
+    pub is_allowlist: bool,
     /// The groups to which the list applies; empty for all that filter.
-    pub(crate) groups: Vec<String>,
-    pub(crate) is_disabled: bool,
+    pub groups: Vec<String>,
+    pub is_disabled: bool,
 }
 
-pub(crate) const MAX_LISTS: usize = 200;
+pub const MAX_LISTS: usize = 200;
 
 const PREFIX: &str = "block/list/";
 

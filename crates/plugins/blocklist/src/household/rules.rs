@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 pub(crate) use portolan_household::rule::{
-    MAX_REGEXES, MAX_RULES, NamePattern, RuleAction, RuntimeRule, comment_key, key,
+    MAX_REGEXES, MAX_RULES, NamePattern, RuleAction, RuntimeRule,
 };
 use portolan_proto::SuffixMap;
 use portolan_state::SettingsSnapshot;

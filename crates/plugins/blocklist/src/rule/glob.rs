@@ -4,7 +4,7 @@ use std::iter::once;
 
 /// A sequence of literal parts, with any text between them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct GlobPattern {
+pub struct GlobPattern {
     /// Whether the match may begin at any label, instead of only at the first.
     starts_at_any_label: bool,
     /// The parts, in lower case. The first and the last are empty at an end without an anchor.
@@ -49,7 +49,7 @@ impl GlobPattern {
     }
 
     /// Iterates over the texts that every matching name contains.
-    pub(crate) fn literals(&self) -> impl Iterator<Item = &[u8]> {
+    pub fn literals(&self) -> impl Iterator<Item = &[u8]> {
         self.parts.iter().map(|part| &**part)
     }
 

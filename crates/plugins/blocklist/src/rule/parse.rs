@@ -10,7 +10,8 @@ use crate::rule_set::regexes;
 
 /// The reason why a line, or a name on it, is not used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SkipReason {
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum SkipReason {
     #[error("the line is longer than 4 KiB")]
     TooLong,
     #[error("the line contains a control character or is not UTF-8")]

@@ -8,9 +8,9 @@ use toml_parser::lexer::TokenKind;
 
 use super::archive::EXPORT_ADVICE;
 use super::dnsmasq;
-use crate::import::draft::SetupDraft;
-use crate::import::node::{ConfigNode, content_lines};
-use crate::import::records::{domain_name, hosts_line};
+use crate::draft::SetupDraft;
+use crate::node::{ConfigNode, content_lines};
+use crate::records::{domain_name, hosts_line};
 
 /// The settings that have no counterpart, with what to do instead.
 const LEFT_OUT: [(&str, &str); 6] = [
@@ -44,7 +44,7 @@ const LEFT_OUT: [(&str, &str); 6] = [
 const MAX_TOKENS: usize = 200_000;
 const MAX_TABLES: usize = 5_000;
 
-pub(in crate::import) fn import(
+pub(crate) fn import(
     text: &str,
     hosts: &str,
     dnsmasq_files: &str,

@@ -36,7 +36,7 @@ const VERSION_5_SEARCH_BYTES: u64 = 1 << 20;
 const ZIP_SIGNATURE: &[u8] = b"PK\x03\x04";
 
 /// Returns whether a file is an archive or a database that may come from Pi-hole.
-pub(in crate::import) fn recognizes(file: &[u8]) -> bool {
+pub(crate) fn recognizes(file: &[u8]) -> bool {
     file.starts_with(ZIP_SIGNATURE) || file.starts_with(b"SQLite format 3") || is_version_5(file)
 }
 

@@ -46,7 +46,7 @@ struct Upstream {
     has_host_name: bool,
 }
 
-const TEMPLATE: &str = include_str!("../../../../../deploy/home/Corefile");
+const TEMPLATE: &str = include_str!("../../../../deploy/home/Corefile");
 
 /// The limit of one `forward` directive.
 const MAX_UPSTREAMS: usize = 15;

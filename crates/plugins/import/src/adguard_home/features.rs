@@ -1,9 +1,9 @@
 //! Reports the features that are in use and have no counterpart.
 
 use super::setting;
-use crate::import::draft::SetupDraft;
-use crate::import::node::ConfigNode;
-use crate::import::notes::ImportNotes;
+use crate::draft::SetupDraft;
+use crate::node::ConfigNode;
+use crate::notes::ImportNotes;
 
 /// The settings of the server, with what to do instead.
 const LEFT_OUT: [(&str, &str); 16] = [

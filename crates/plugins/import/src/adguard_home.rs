@@ -9,12 +9,12 @@ mod syntax;
 mod user_rules;
 
 use anyhow::{Context as _, ensure};
+use portolan_blocklist::ListSettings;
 use portolan_config::decode_config_text;
 
 use super::ImportedSetup;
 use super::draft::SetupDraft;
 use super::node::{ConfigNode, parse_yaml};
-use crate::household::lists::ListSettings;
 
 const MAX_FILE_BYTES: usize = 4 << 20;
 

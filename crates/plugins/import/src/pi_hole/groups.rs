@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use portolan_blocklist::{DEFAULT_GROUP, GroupSettings};
 use portolan_clients::ClientName;
 
 use super::database::{GravityDatabase, GravityEntry};
-use crate::household::groups::{DEFAULT_GROUP, GroupSettings};
-use crate::import::draft::{MAX_NAME_LENGTH, SetupDraft, check_client_count};
-use crate::import::notes::one_line;
+use crate::draft::{MAX_NAME_LENGTH, SetupDraft, check_client_count};
+use crate::notes::one_line;
 
 /// The name of the group for each set of Pi-hole's group IDs.
 #[derive(Default)]

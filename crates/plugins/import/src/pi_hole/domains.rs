@@ -5,18 +5,17 @@ use std::iter::successors;
 use std::net::IpAddr;
 
 use anyhow::bail;
+use portolan_household::rule::NamePattern;
+use portolan_household::{Audience, expression as regexes};
 use portolan_proto::Name;
 
-use crate::household::Audience;
-use crate::household::rules::NamePattern;
-use crate::import::draft::SetupDraft;
-use crate::import::precedence::dotted;
-use crate::import::records::domain_name;
-use crate::import::rules::{SourceEntry, SourceRank};
-use crate::rule_set::regexes;
+use crate::draft::SetupDraft;
+use crate::precedence::dotted;
+use crate::records::domain_name;
+use crate::rules::{SourceEntry, SourceRank};
 
 /// Imports one entry, of the `type` in `kind`. The records must have been added.
-pub(in crate::import) fn import(
+pub(crate) fn import(
     text: &str,
     kind: i64,
     comment: &str,

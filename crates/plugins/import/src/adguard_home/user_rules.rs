@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use anyhow::{anyhow, bail, ensure};
+use portolan_blocklist::{NameScope, RuleTarget};
+use portolan_household::Audience;
+use portolan_household::rule::NamePattern;
 
 use super::clients::ImportedClients;
 use super::syntax::{ClientSelector, USE_A_LIST, UserRule};
-use crate::household::Audience;
-use crate::household::rules::NamePattern;
-use crate::import::draft::SetupDraft;
-use crate::import::node::ConfigNode;
-use crate::import::records::{domain_name, hosts_line};
-use crate::import::rules::{NOW_LIFTABLE, SourceEntry, SourceRank};
-use crate::rule::{NameScope, RuleTarget, parse_line};
+use crate::draft::SetupDraft;
+use crate::node::ConfigNode;
+use crate::records::{domain_name, hosts_line};
+use crate::rules::{NOW_LIFTABLE, SourceEntry, SourceRank};
 
 /// The default of `blocked_hosts`. These names are queried in class CH.
 const SERVER_IDENTITIES: [&str; 3] = ["version.bind", "id.server", "hostname.bind"];
@@ -113,8 +113,7 @@ fn parse_pattern(rule: &UserRule<'_>, draft: &mut SetupDraft) -> anyhow::Result<
     // Only a line with nothing but a name is exact. As an exception, the rest is read as a pattern.
     let is_plain = pattern == rule.text && !pattern.starts_with('*');
     let line = format!("{}{pattern}", if is_plain { "" } else { "@@" });
-    let mut target = None;
-    parse_line(line.as_bytes(), &mut |parsed| target = Some(parsed.target))
+    let target = RuleTarget::of_line(&line)
         .map_err(|reason| anyhow!("{reason}; add a rule for the name with portolan block"))?;
     match target {
         Some(RuleTarget::Name(name, NameScope::Subdomains)) => Ok(NamePattern::Subdomains(name)),

@@ -6,17 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
+use portolan_blocklist::{DEFAULT_GROUP, GroupSettings};
 use portolan_clients::{ClientId, ClientName, ClientPattern};
+use portolan_household::Audience;
+use portolan_household::client::MAX_IDS;
 
 use super::syntax::{ClientSelector, UserRule};
 use super::{features, setting};
-use crate::household::Audience;
-use crate::household::clients::MAX_IDS;
-use crate::household::groups::{DEFAULT_GROUP, GroupSettings};
-use crate::import::draft::{SetupDraft, check_client_count};
-use crate::import::node::ConfigNode;
-use crate::import::notes::one_line;
-use crate::import::precedence::contains;
+use crate::draft::{SetupDraft, check_client_count};
+use crate::node::ConfigNode;
+use crate::notes::one_line;
+use crate::precedence::contains;
 
 /// The groups and the names that the clients have got.
 #[derive(Default)]

@@ -3,7 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{anyhow, ensure};
+use portolan_blocklist::{
+    GroupSettings, ListLocation, ListSettings, ListUrl, MAX_GROUPS, MAX_LISTS,
+};
 use portolan_clients::{ClientId, ClientName, ClientPattern};
+use portolan_household::Audience;
+use portolan_household::client::{MAX_CLIENTS, MAX_IDS, NamedClient};
 use portolan_state::{MAX_SETTINGS, MAX_VALUE_BYTES};
 use serde_json::json;
 use unicode_normalization::UnicodeNormalization as _;
@@ -14,11 +19,6 @@ use super::notes::{ImportNotes, one_line, without_secrets};
 use super::records::ImportedRecords;
 use super::rules::ImportedRules;
 use super::{ImportedSetup, precedence};
-use crate::household::Audience;
-use crate::household::clients::{MAX_CLIENTS, MAX_IDS, NamedClient};
-use crate::household::groups::{GroupSettings, MAX_GROUPS};
-use crate::household::lists::{ListSettings, MAX_LISTS};
-use crate::location::{ListLocation, ListUrl};
 
 /// Everything that has been taken over so far.
 #[derive(Default)]

@@ -3,9 +3,9 @@
 use portolan_clients::ClientId;
 
 use super::setting;
-use crate::import::draft::SetupDraft;
-use crate::import::node::ConfigNode;
-use crate::import::notes::without_secrets;
+use crate::draft::SetupDraft;
+use crate::node::ConfigNode;
+use crate::notes::without_secrets;
 
 /// The networks whose reverse names go to `local_ptr_upstreams`, unless the file names others.
 const PRIVATE_NETWORKS: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fd00::/8"];

@@ -8,17 +8,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use anyhow::ensure;
+use portolan_blocklist::default_name;
 use portolan_clients::{ClientId, ClientName, ClientPattern};
+use portolan_household::client::NamedClient;
+use portolan_household::rule::{NamePattern, RuleAction};
+use portolan_household::{Audience, expression as regexes};
 use portolan_proto::{Name, SuffixMap};
 use regex::bytes::RegexSet;
 
 use super::draft::SetupDraft;
 use super::rules::{EVERY_NAME, ImportedRule, SourceRank};
-use crate::household::Audience;
-use crate::household::clients::NamedClient;
-use crate::household::groups::default_name;
-use crate::household::rules::{NamePattern, RuleAction};
-use crate::rule_set::regexes;
 
 /// How many of the names of a weaker rule a stronger one matches.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 
 use anyhow::{bail, ensure};
+use portolan_household::Audience;
+use portolan_household::rule::NamePattern;
 
-use crate::household::Audience;
-use crate::household::rules::NamePattern;
-use crate::import::draft::SetupDraft;
-use crate::import::records::domain_name;
-use crate::import::rules::{NOW_LIFTABLE, SourceEntry, SourceRank};
+use crate::draft::SetupDraft;
+use crate::records::domain_name;
+use crate::rules::{NOW_LIFTABLE, SourceEntry, SourceRank};
 
 const UNSUPPORTED: &str = "translate it by hand, with the manual's page on migrating from dnsmasq";
 

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use portolan_household::Audience;
 use portolan_state::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 use super::draft::SetupDraft;
 use super::{ImportedSetup, adguard_home, pi_hole};
-use crate::household::Audience;
 
 /// The first words of the lines that an import may add to the Corefile.
 const ADDED_WORDS: [&str; 12] = [
@@ -79,9 +79,12 @@ fn check(setup: &ImportedSetup) {
 }
 
 #[cfg(test)]
+#[path = "../../../../fuzz/mutations.rs"]
+mod mutations;
+
+#[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::mutations;
 
     #[test]
     fn mutated_files_of_adguard_home_give_valid_settings() {

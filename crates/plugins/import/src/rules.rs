@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use anyhow::ensure;
+use portolan_household::rule::{MAX_REGEXES, MAX_RULES, NamePattern, RuleAction, comment_key, key};
+use portolan_household::{Audience, expression as regexes};
 
 use super::notes::one_line;
-use crate::household::Audience;
-use crate::household::rules::{MAX_REGEXES, MAX_RULES, NamePattern, RuleAction, comment_key, key};
-use crate::rule_set::regexes;
 
 /// The rules, by their keys in the settings.
 #[derive(Default)]

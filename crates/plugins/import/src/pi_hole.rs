@@ -7,6 +7,8 @@ mod dnsmasq;
 pub(super) mod domains;
 mod groups;
 
+use portolan_blocklist::ListSettings;
+
 use self::archive::TeleporterArchive;
 pub(super) use self::archive::recognizes;
 use self::database::GravityDatabase;
@@ -14,7 +16,6 @@ use self::groups::CombinedGroups;
 use super::ImportedSetup;
 use super::draft::SetupDraft;
 use super::notes::without_secrets;
-use crate::household::lists::ListSettings;
 
 /// The `type` of a subscribed allow list in the table `adlist`.
 const ALLOWLIST: i64 = 1;

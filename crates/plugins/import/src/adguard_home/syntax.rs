@@ -1,9 +1,9 @@
 //! Parses the modifiers of a custom filtering rule, including those that lists cannot have.
 
 use anyhow::{bail, ensure};
+use portolan_blocklist::MAX_LINE_BYTES;
 
-use crate::import::rules::SourceRank;
-use crate::lines::MAX_LINE_BYTES;
+use crate::rules::SourceRank;
 
 /// A rule of the form `[@@]PATTERN[$MODIFIERS]`.
 pub(super) struct UserRule<'a> {
