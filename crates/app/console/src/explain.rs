@@ -45,10 +45,7 @@ impl Console {
         // A foreign page must not be able to make this server send queries.
         let resolve = params.resolve && !request.is_cross_origin;
         let trace = self.trace(&trace_request, to, resolve).await;
-        let trace = trace.ok_or_else(|| UrlParameterError {
-            parameter: None,
-            detail: "no listener is open yet".to_owned(),
-        })?;
+        let trace = trace.ok_or_else(|| UrlParameterError::general("no listener is open yet"))?;
         if matches!(*rtype, Rtype::AXFR | Rtype::IXFR)
             && let Some(written) = self.transfer_location(&trace)
         {

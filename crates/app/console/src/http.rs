@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub mod error;
 mod events;
+pub mod fields;
 pub(crate) mod flush;
 pub(crate) mod list;
 mod login;

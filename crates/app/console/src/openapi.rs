@@ -8,6 +8,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
+use crate::http::fields::schema::fields_of;
 use crate::http::parameters::{DEFAULT_LIMIT, MAX_LIMIT};
 use crate::{Console, ListPage};
 
@@ -67,6 +68,17 @@ impl Operation {
             parameter["required"] = true.into();
         }
         self.parameters.push(parameter);
+        self
+    }
+
+    /// Adds the fields of `T` as query parameters, with their doc comments as descriptions.
+    pub fn parameters<T: JsonSchema>(mut self) -> Self {
+        for field in fields_of::<T>() {
+            self = self.typed_query(&field.name, &field.description, &field.value);
+            if field.is_required {
+                self = self.required();
+            }
+        }
         self
     }
 

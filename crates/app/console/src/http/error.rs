@@ -23,30 +23,21 @@ impl RequestError {
     /// Converts the error to a response of the API.
     pub fn into_response(self) -> AdminResponse {
         match self {
-            Self::Parameter(UrlParameterError { parameter, detail }) => {
-                AdminResponse::BadParameter {
-                    name: parameter,
-                    detail,
-                }
-            }
+            Self::Parameter(UrlParameterError {
+                parameter, detail, ..
+            }) => AdminResponse::BadParameter {
+                name: parameter,
+                detail,
+            },
             Self::Server { status, detail } => AdminResponse::Problem { status, detail },
         }
     }
 
-    /// Like [`Self::into_parts`], but without the name of a parameter, which the user of a form does
-    /// not know. The name stays if it is the subject of the message, as in `name is missing`.
+    /// Like [`Self::into_parts`], but with the message for the user of a form.
     pub fn into_sentence(self) -> (u16, String) {
-        let Self::Parameter(UrlParameterError {
-            parameter: Some(name),
-            detail,
-        }) = self
-        else {
-            return self.into_parts();
-        };
-        let rest = detail.strip_prefix(&format!("{name}: ")).unwrap_or(&detail);
-        match rest.split(' ').next() {
-            Some("is" | "must" | "cannot") => (400, format!("{name} {rest}")),
-            _ => (400, rest.to_owned()),
+        match self {
+            Self::Parameter(error) => (400, error.sentence),
+            Self::Server { status, detail } => (status, detail),
         }
     }
 
@@ -71,5 +62,19 @@ impl From<SettingsError> for RequestError {
             status: 507,
             detail: error.to_string(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sentence_names_the_parameter_only_as_its_subject() {
+        let sentence = |error: UrlParameterError| RequestError::from(error).into_sentence().1;
+        let missing = UrlParameterError::predicate("name", "is missing");
+        assert_eq!(sentence(missing), "name is missing");
+        let unusable = UrlParameterError::new("source", "cannot download this list");
+        assert_eq!(sentence(unusable), "cannot download this list");
     }
 }

@@ -1,6 +1,7 @@
 //! Parses and validates the query strings of API requests.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::net::IpAddr;
 
 use portolan_clients::{ClientName, ClientPattern};
@@ -18,6 +19,8 @@ pub struct UrlParameterError {
     pub parameter: Option<String>,
     /// The error message for the client.
     pub detail: String,
+    /// The error message for the user of a form, who does not know the names of its fields.
+    pub sentence: String,
 }
 
 /// The parameters of an `explain` request.
@@ -51,11 +54,32 @@ pub(crate) const MAX_LIMIT: usize = 1_000;
 const MAX_VALUE_LEN: usize = 1_100;
 
 impl UrlParameterError {
-    /// Creates the error for an invalid value of `parameter`.
-    pub fn new(parameter: &str, detail: impl Into<String>) -> Self {
+    /// Creates the error for an invalid value of `parameter`, with a message that makes sense on
+    /// its own, such as `choose at least one day`.
+    pub fn new(parameter: &str, message: impl Into<String>) -> Self {
+        let (parameter, sentence) = (format!("{parameter:.48}"), message.into());
         Self {
-            parameter: Some(parameter.to_owned()),
-            detail: format!("{parameter}: {}", detail.into()),
+            detail: format!("{parameter}: {sentence}"),
+            parameter: Some(parameter),
+            sentence,
+        }
+    }
+
+    /// Creates an error whose message has `parameter` as its subject, such as `is missing`.
+    pub fn predicate(parameter: &str, predicate: impl Display) -> Self {
+        Self {
+            sentence: format!("{parameter:.48} {predicate}"),
+            ..Self::new(parameter, predicate.to_string())
+        }
+    }
+
+    /// Creates an error for which no single parameter is at fault.
+    pub fn general(message: impl Into<String>) -> Self {
+        let detail = message.into();
+        Self {
+            parameter: None,
+            sentence: detail.clone(),
+            detail,
         }
     }
 }
@@ -152,10 +176,8 @@ pub(crate) fn explain_params(query: &str) -> Result<ExplainQueryParams, UrlParam
         }
         Ok(())
     })?;
-    let (name, default_type) = target.ok_or_else(|| UrlParameterError {
-        parameter: None,
-        detail: "the name is missing; add name=NAME".to_owned(),
-    })?;
+    let (name, default_type) =
+        target.ok_or_else(|| UrlParameterError::general("the name is missing; add name=NAME"))?;
     Ok(ExplainQueryParams {
         name,
         rtype: kind.unwrap_or(default_type),
@@ -216,21 +238,21 @@ pub fn for_each_parameter(
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
         let Some(key) = known.iter().find(|known| **known == key) else {
-            let shown: String = key.chars().take(48).collect();
-            let detail = match known {
-                [] => "this endpoint takes no parameters".to_owned(),
-                _ => format!("is not one of {}", known.join(", ")),
-            };
-            return Err(UrlParameterError::new(&shown, detail));
+            return Err(match known {
+                [] => UrlParameterError::new(key, "this endpoint takes no parameters"),
+                _ => {
+                    UrlParameterError::predicate(key, format!("is not one of {}", known.join(", ")))
+                }
+            });
         };
         if seen.contains(key) {
-            return Err(UrlParameterError::new(key, "is given twice"));
+            return Err(UrlParameterError::predicate(key, "is given twice"));
         }
         seen.push(key);
         // HTML forms encode a space as `+`.
         let value = unescaped(&value.replace('+', " "));
         let value = value.filter(|value| value.len() <= MAX_VALUE_LEN);
-        let value = value.ok_or_else(|| UrlParameterError::new(key, "cannot be read"))?;
+        let value = value.ok_or_else(|| UrlParameterError::predicate(key, "cannot be read"))?;
         visit(key, value).map_err(|detail| UrlParameterError::new(key, detail))?;
     }
     Ok(())

@@ -83,7 +83,7 @@ pub(super) fn ttl(seconds: Option<u32>) -> Result<Option<u32>, UrlParameterError
 /// Returns the error for a TTL that is not a number or is too large.
 pub(super) fn invalid_ttl() -> UrlParameterError {
     let detail = format!("must be a number of seconds from 0 to {MAX_TTL}");
-    UrlParameterError::new("ttl", detail)
+    UrlParameterError::predicate("ttl", detail)
 }
 
 /// Parses a value in zone file syntax. As in `nsupdate`, names are absolute even without a dot.

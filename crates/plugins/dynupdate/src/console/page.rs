@@ -208,7 +208,9 @@ impl RecordForm {
             }
             "delete" => (Vec::new(), old()?, VersionCondition::None),
             _ => {
-                return Err(UrlParameterError::new("action", "must be add, save or delete").into());
+                return Err(
+                    UrlParameterError::predicate("action", "must be add, save or delete").into(),
+                );
             }
         };
         Ok((EditAction::Modify { ttl, add, remove }, condition))

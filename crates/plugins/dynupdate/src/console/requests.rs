@@ -95,7 +95,7 @@ pub(super) fn path_segment(
     parameter: &str,
 ) -> Result<String, UrlParameterError> {
     let segment = request.path.rsplit('/').nth(index).and_then(unescaped);
-    segment.ok_or_else(|| UrlParameterError::new(parameter, "cannot be read"))
+    segment.ok_or_else(|| UrlParameterError::predicate(parameter, "cannot be read"))
 }
 
 fn requested(request: &AdminRequest) -> Result<(Name, Rtype), UrlParameterError> {
@@ -108,7 +108,7 @@ fn replacement(target: &RrsetTarget<'_>, body: &str) -> Result<EditAction, UrlPa
     let body: ReplaceRequest = parse_body(body, r#"{"ttl":300,"values":["192.0.2.9"]}"#)?;
     if body.values.is_empty() {
         let detail = "is empty; use DELETE to remove all records";
-        return Err(UrlParameterError::new("values", detail));
+        return Err(UrlParameterError::predicate("values", detail));
     }
     let current = || target.rrset().ok()?;
     let ttl = input::ttl(body.ttl)?.or_else(|| Some(current()?.rrset.ttl()));
@@ -160,8 +160,5 @@ fn condition(
 }
 
 fn invalid(detail: &str) -> UrlParameterError {
-    UrlParameterError {
-        parameter: None,
-        detail: detail.to_owned(),
-    }
+    UrlParameterError::general(detail)
 }
