@@ -11,9 +11,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Console;
+use crate::http::fields::Fields;
 use crate::http::list::{ListPage, PageRequest};
 use crate::http::parameters;
-use crate::http::parameters::UrlParameterError;
+use crate::http::parameters::{PageParameters, UrlParameterError};
 use crate::text::age::age;
 use crate::text::columns::table;
 use crate::text::format_timestamp;
@@ -48,6 +49,12 @@ pub(crate) struct ClientListParams {
     pub(crate) page: PageRequest,
 }
 
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ClientSearch {
+    /// Text to find in the name, an address or the MAC address.
+    q: Option<String>,
+}
+
 /// The number of addresses that a table shows for one client.
 const MAX_SHOWN_ADDRESSES: usize = 3;
 
@@ -67,16 +74,12 @@ impl Console {
 
 impl ClientListParams {
     pub(crate) fn parse(query: &str) -> Result<Self, UrlParameterError> {
-        let (mut text, mut page) = (String::new(), parameters::pagination("")?);
-        parameters::for_each_parameter(query, &["q", "limit", "after"], |key, value| {
-            match key {
-                "q" => text = value.trim().to_lowercase(),
-                "limit" => page.limit = parameters::limit(&value)?,
-                _ => page.after = Some(value),
-            }
-            Ok(())
-        })?;
-        Ok(Self { text, page })
+        let mut fields = Fields::parse(query)?;
+        let text = fields.take::<ClientSearch>()?.q.unwrap_or_default();
+        Ok(Self {
+            text: text.to_lowercase(),
+            page: fields.finish::<PageParameters<String>>()?.into(),
+        })
     }
 }
 

@@ -2,7 +2,8 @@
 
 use askama::Template;
 use portolan_console::api::NamePublishExplanation;
-use portolan_console::http::parameters::{self, UrlParameterError, paginated};
+use portolan_console::http::fields::{self, Fields};
+use portolan_console::http::parameters::{UrlParameterError, paginated};
 use portolan_console::http::{get, respond};
 use portolan_console::page::render;
 use portolan_console::{
@@ -12,7 +13,7 @@ use portolan_console::{
 use portolan_proto::Name;
 use portolan_telemetry::admin::{AdminRoute, RouteAccessLevel, RouteMethod};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{NamePublishState, PublishedZoneReport, PublisherManager, PublisherZoneStatus};
 
@@ -26,6 +27,20 @@ struct HomeSection {
 #[derive(Serialize, JsonSchema)]
 struct Confirmed {
     name: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct ConfirmParameters {
+    /// The publisher.
+    name: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct TakeOverParameters {
+    /// The name.
+    name: String,
+    /// The publisher; all without it.
+    publisher: Option<String>,
 }
 
 impl ConsolePlugin for PublisherManager {
@@ -65,16 +80,13 @@ impl ConsolePlugin for PublisherManager {
         vec![
             Operation::list::<PublishedZoneReport>("/publish", zones),
             Operation::new::<Confirmed>("post", "/publish/confirm", confirm)
-                .query("name", "The publisher")
-                .required(),
+                .parameters::<ConfirmParameters>(),
             Operation::new::<ListPage<NamePublishExplanation>>(
                 "post",
                 "/publish/take-over",
                 take_over,
             )
-            .query("name", "The name")
-            .required()
-            .query("publisher", "The publisher; all without it"),
+            .parameters::<TakeOverParameters>(),
         ]
     }
 
@@ -104,7 +116,12 @@ async fn take_over(
     manager: &PublisherManager,
     query: &str,
 ) -> Result<ListPage<NamePublishExplanation>, UrlParameterError> {
-    let (name, only) = takeover_parameters(query)?;
+    let TakeOverParameters {
+        name,
+        publisher: only,
+    } = Fields::parse_verbatim(query)?.finish()?;
+    let name = Name::from_ascii_or_idn(&name)
+        .map_err(|error| UrlParameterError::new("name", error.to_string()))?;
     let items = manager.take_over(&name, only.as_deref()).await;
     if items.is_empty() {
         let which = only.map(|it| format!(" called {it:?}")).unwrap_or_default();
@@ -122,11 +139,7 @@ async fn take_over(
 /// Allows the publisher named in the query string to carry out the deletions that it is holding
 /// back.
 fn confirm(manager: &PublisherManager, query: &str) -> Result<Confirmed, UrlParameterError> {
-    let mut name = String::new();
-    parameters::for_each_parameter(query, &["name"], |_, value| {
-        name = value;
-        Ok(())
-    })?;
+    let ConfirmParameters { name } = fields::read(query)?;
     match manager.confirm(&name) {
         true => Ok(Confirmed { name }),
         false => Err(UrlParameterError::new(
@@ -134,18 +147,4 @@ fn confirm(manager: &PublisherManager, query: &str) -> Result<Confirmed, UrlPara
             format!("there is no publisher {name:?}"),
         )),
     }
-}
-
-/// Parses the name to take over and the optional publisher to restrict the takeover to.
-fn takeover_parameters(query: &str) -> Result<(Name, Option<String>), UrlParameterError> {
-    let (mut name, mut publisher) = (None, None);
-    parameters::for_each_parameter(query, &["name", "publisher"], |key, value| {
-        match key {
-            "name" => name = Some(Name::from_ascii_or_idn(&value).map_err(|it| it.to_string())?),
-            _ => publisher = Some(value),
-        }
-        Ok(())
-    })?;
-    let name = name.ok_or_else(|| UrlParameterError::new("name", "is missing".to_owned()))?;
-    Ok((name, publisher))
 }

@@ -7,12 +7,14 @@ use askama::Template;
 use parking_lot::Mutex;
 use portolan_runtime::clock::wall_time;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
+use schemars::JsonSchema;
+use serde::Deserialize;
 
 use super::{ConvertedBackup, MAX_FILE_BYTES, RestoreReport, failure};
 use crate::Console;
 use crate::http::error::RequestError;
-use crate::http::parameters::{expect_none, for_each_parameter};
-use crate::http::url::form_field;
+use crate::http::fields::{Fields, read_or_default};
+use crate::http::parameters::expect_none;
 use crate::http::{handler, respond};
 use crate::page::render;
 use crate::page::view::PageLayout;
@@ -29,6 +31,20 @@ struct BackupConsole {
 struct PendingFile {
     id: String,
     file: Arc<ConvertedBackup>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct RestoreParameters {
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct BackupForm {
+    download: Option<String>,
+    /// The ID of the previewed file to restore.
+    file: String,
 }
 
 #[derive(Template)]
@@ -61,7 +77,10 @@ impl Console {
             respond(console.restore_upload(request).await)
         });
         let page = handler(state, async |state, request| {
-            if form_field(&request.query, "download").is_none() {
+            if read_or_default::<BackupForm>(&request.query)
+                .download
+                .is_none()
+            {
                 return state.show(&request, Ok(state.page(&request)));
             }
             let file = state.console.download_backup().await;
@@ -104,13 +123,9 @@ impl Console {
         &self,
         mut request: AdminRequest,
     ) -> Result<RestoreReport, RequestError> {
-        let mut is_dry_run = false;
-        for_each_parameter(&request.query, &["dry_run"], |_, value| {
-            is_dry_run = value.parse().map_err(|_| "must be true or false")?;
-            Ok(())
-        })?;
+        let RestoreParameters { dry_run } = Fields::parse_verbatim(&request.query)?.finish()?;
         let file = self.read_upload(&mut request).await?;
-        self.restore(file, &request, is_dry_run).await
+        self.restore(file, &request, dry_run).await
     }
 }
 
@@ -145,7 +160,7 @@ impl BackupConsole {
     }
 
     async fn confirm(&self, request: &AdminRequest) -> Result<BackupPage, RequestError> {
-        let id = form_field(&request.body, "file").unwrap_or_default();
+        let id = read_or_default::<BackupForm>(&request.body).file;
         let pending = self.pending.lock().take_if(|it| it.id == id);
         let detail = "this preview has expired or was already confirmed: choose the file again";
         let file = pending.ok_or_else(|| failure(409, detail))?.file;

@@ -32,6 +32,12 @@ pub fn read<T: DeserializeOwned + JsonSchema>(text: &str) -> Result<T, UrlParame
     Fields::parse(text)?.finish()
 }
 
+/// Reads the fields of `T` as they are and ignores all others, for a page that refuses no request.
+/// Returns the default if one of them is invalid.
+pub(crate) fn read_or_default<T: DeserializeOwned + Default>(text: &str) -> T {
+    serde_urlencoded::from_str(text).unwrap_or_default()
+}
+
 impl Fields {
     /// Decodes a form or a query string, and fails on a field that is repeated, too long or not
     /// UTF-8. Values are trimmed, and empty ones count as absent.

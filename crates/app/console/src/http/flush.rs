@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portolan_forward::{CacheFlushSelector, ResponseCache};
-use portolan_proto::{Name, Rtype};
+use portolan_proto::Name;
 use portolan_telemetry::admin::{
     AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::url::{escaped, unescaped};
+use super::fields::{Fields, Parsed};
+use super::parameters::RecordType;
+use super::url::escaped;
 
 /// The path of the flush endpoint.
 const PATH: &str = "/cache/flush";
@@ -37,6 +39,15 @@ pub struct CacheFlushReport {
     below: bool,
     /// The number of entries removed.
     pub flushed: usize,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct FlushParameters {
+    name: Option<Parsed<Name>>,
+    #[serde(rename = "type")]
+    qtype: Option<Parsed<RecordType>>,
+    #[serde(default)]
+    below: bool,
 }
 
 impl ActiveCaches {
@@ -122,48 +133,20 @@ pub fn flush_path(name: &str, qtype: Option<&str>, below: bool) -> Result<String
 
 /// Parses `name=NAME[&type=TYPE][&below=true|false]`.
 fn read(query: &str) -> Result<CacheFlushSelector, String> {
-    let (mut name, mut qtype, mut below) = (None, None, None);
-    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-        let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        let value = unescaped(value).ok_or_else(|| format!("{key}: invalid percent-encoding"))?;
-        let twice = match key {
-            "name" => {
-                let read: Name = value.parse().map_err(|error| format!("name: {error}"))?;
-                name.replace(read).is_some()
-            }
-            "type" => {
-                let read: Rtype = value.parse().map_err(|_| {
-                    format!("type: {value:?} is not a record type such as A or TYPE65")
-                })?;
-                qtype.replace(read).is_some()
-            }
-            "below" => {
-                let read: bool = value
-                    .parse()
-                    .map_err(|_| format!("below: {value:?} is neither true nor false"))?;
-                below.replace(read).is_some()
-            }
-            _ => {
-                return Err(format!(
-                    "unknown parameter {key:?} (valid: name, type, below)"
-                ));
-            }
-        };
-        if twice {
-            return Err(format!("{key} is given twice"));
-        }
-    }
+    let given = Fields::parse_verbatim(query).and_then(Fields::finish);
+    let FlushParameters { name, qtype, below } = given.map_err(|error| error.detail)?;
+    let missing = "the name is missing: pass name=NAME, or name=. with below=true for all names";
     Ok(CacheFlushSelector {
-        name: name.ok_or(
-            "the name is missing: pass name=NAME, or name=. with below=true for all names",
-        )?,
-        qtype,
-        below: below.unwrap_or(false),
+        name: name.ok_or(missing)?.0,
+        qtype: qtype.map(|Parsed(RecordType(qtype))| qtype),
+        below,
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use portolan_proto::Rtype;
+
     use super::*;
 
     #[test]
@@ -197,14 +180,11 @@ mod tests {
             ("below=true", "the name is missing"),
             ("name=", "name: "),
             ("name=a..b", "name: "),
-            ("name=%zz", "name: invalid percent-encoding"),
-            ("name=%4", "name: invalid percent-encoding"),
-            ("name=%+4", "name: invalid percent-encoding"),
-            ("name=%ff", "name: invalid percent-encoding"),
-            ("name=a&name=b", "name is given twice"),
+            ("name=%ff", "name: cannot be read"),
+            ("name=a&name=b", "name: is given twice"),
             ("name=a&type=NOPE", "type: \"NOPE\" is not a record type"),
-            ("name=a&below=1", "below: \"1\" is neither"),
-            ("name=a&bellow=true", "unknown parameter \"bellow\""),
+            ("name=a&below=1", "below: "),
+            ("name=a&bellow=true", "bellow: is not one of"),
         ] {
             let error = read(query).unwrap_err();
             assert!(error.contains(message), "{query}: {error}");

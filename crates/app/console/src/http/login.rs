@@ -3,11 +3,22 @@
 use portolan_telemetry::admin::{
     AdminRequest, AdminResponse, AdminRoute, RouteMethod, TokenRejection,
 };
+use serde::Deserialize;
 
-use super::url::{form_field, local_page};
+use super::fields::read_or_default;
+use super::url::local_page;
 use super::{get, handler, respond};
 use crate::page::login::login_page;
 use crate::{Console, password};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct LoginForm {
+    /// The page to return to.
+    next: Option<String>,
+    /// The token or the password.
+    token: String,
+}
 
 impl Console {
     pub(super) fn login_routes(&self) -> [AdminRoute; 4] {
@@ -21,7 +32,9 @@ impl Console {
         [
             self.authorized_route(RouteMethod::Post, "/api/v1/password", password),
             get("/login", self, async |console, request| {
-                let next = form_field(&request.query, "next").unwrap_or_default();
+                let next = read_or_default::<LoginForm>(&request.query)
+                    .next
+                    .unwrap_or_default();
                 match request.identity.author() {
                     Some(_) => redirect(&next, None),
                     None => AdminResponse::Page(console.login_form(&request, &next, "")),
@@ -40,7 +53,8 @@ impl Console {
     /// Responds to an unauthorized request for the page at `path` with the login form. A submitted
     /// form is not repeated after the login; the user returns to the page that contained it.
     pub fn require_login(&self, path: &str, request: &AdminRequest) -> AdminResponse {
-        let next = form_field(&request.body, "next").unwrap_or_else(|| match &*request.query {
+        let form: LoginForm = read_or_default(&request.body);
+        let next = form.next.unwrap_or_else(|| match &*request.query {
             "" => path.to_owned(),
             query => format!("{path}?{query}"),
         });
@@ -54,10 +68,13 @@ impl Console {
         }
     }
 
-    /// Logs in with the field `token`, which holds the token or the password.
     async fn log_in(&self, request: &AdminRequest) -> AdminResponse {
-        let field = |name| form_field(&request.body, name).unwrap_or_default();
-        let (next, secret, kind) = (field("next"), field("token"), self.secret_kind());
+        let form: LoginForm = read_or_default(&request.body);
+        let (next, secret, kind) = (
+            form.next.unwrap_or_default(),
+            form.token,
+            self.secret_kind(),
+        );
         let (status, notice) = match request.identity.log_in(secret.trim()) {
             Ok(cookie) => return redirect(&next, Some(cookie)),
             Err(TokenRejection::NotConfigured) => (401, String::new()),

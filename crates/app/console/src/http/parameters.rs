@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::IpAddr;
+use std::str::FromStr;
 
 use portolan_clients::{ClientName, ClientPattern};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
+use super::fields::{self, Fields, Parsed};
 use super::list::{ListPage, PageRequest};
 use super::url::unescaped;
 use crate::records::filter::RecordFilter;
@@ -42,6 +46,65 @@ pub(crate) enum ExplainClientParam {
     Address(IpAddr),
     Name(ClientName),
 }
+
+/// The parameters that select a page of a list, whose cursor is a `C`. They are described by
+/// [`crate::Operation::paginated`].
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct PageParameters<C> {
+    limit: Option<Parsed<Limit>>,
+    /// The value of `next` from the previous page.
+    pub after: Option<C>,
+}
+
+/// A page size between 1 and `MAX_LIMIT`.
+#[derive(Clone, Copy, Debug)]
+pub struct Limit(pub usize);
+
+/// A record type, with an error message that gives examples.
+#[derive(Clone, Copy, Debug)]
+pub struct RecordType(pub Rtype);
+
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ExplainParameters {
+    /// A name, an address or a URL.
+    name: String,
+    /// The type.
+    #[serde(rename = "type")]
+    #[schemars(extend("default" = "A"))]
+    rtype: Option<Parsed<RecordType>>,
+    /// The address of the client to simulate, or its name for an authorized request.
+    client: Option<Parsed<ExplainClientParam>>,
+    /// The listener that receives the query.
+    to: Option<String>,
+    /// Whether to query the upstreams.
+    #[serde(default)]
+    resolve: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct RecordParameters {
+    /// A part of the name, the value or the owner.
+    q: Option<String>,
+    /// The type.
+    #[serde(rename = "type")]
+    rtype: Option<Parsed<RecordType>>,
+    /// The host of the owner.
+    host: Option<String>,
+    /// `served` or `hidden`.
+    #[schemars(extend("enum" = RECORD_STATES))]
+    state: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct EventParameters {
+    /// Kinds of events, with commas between them.
+    only: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct NoParameters {}
+
+const RECORD_STATES: [&str; 2] = ["served", "hidden"];
 
 /// The default page size of a list.
 pub const DEFAULT_LIMIT: usize = 100;
@@ -84,25 +147,35 @@ impl UrlParameterError {
     }
 }
 
+impl<C> PageParameters<C> {
+    /// Returns the requested page size, or the default.
+    pub fn limit(&self) -> usize {
+        self.limit
+            .map_or(DEFAULT_LIMIT, |Parsed(Limit(limit))| limit)
+    }
+}
+
+impl From<PageParameters<String>> for PageRequest {
+    fn from(page: PageParameters<String>) -> Self {
+        Self {
+            limit: page.limit(),
+            after: page.after,
+        }
+    }
+}
+
 /// Rejects any parameter, for endpoints that accept none.
 pub fn expect_none(query: &str) -> Result<(), UrlParameterError> {
-    for_each_parameter(query, &[], |_, _| Ok(()))
+    Fields::parse_verbatim(query)?
+        .finish()
+        .map(|NoParameters {}| ())
 }
 
 /// Parses the pagination parameters `limit` and `after`.
 pub(crate) fn pagination(query: &str) -> Result<PageRequest, UrlParameterError> {
-    let mut page = PageRequest {
-        after: None,
-        limit: DEFAULT_LIMIT,
-    };
-    for_each_parameter(query, &["limit", "after"], |key, value| {
-        match key {
-            "limit" => page.limit = limit(&value)?,
-            _ => page.after = Some(value),
-        }
-        Ok(())
-    })?;
-    Ok(page)
+    // A cursor is the key of an item, which may end in white space.
+    let page: PageParameters<String> = Fields::parse_verbatim(query)?.finish()?;
+    Ok(page.into())
 }
 
 /// Parses the `only` parameter, which selects event kinds. The default is all kinds that anyone
@@ -112,16 +185,17 @@ pub(crate) fn event_kinds(
     of_plugins: &[&'static str],
 ) -> Result<BTreeSet<&'static str>, UrlParameterError> {
     let public = ["status", "change"];
-    let (mut kinds, all) = (BTreeSet::from(public), [&public, of_plugins].concat());
-    for_each_parameter(query, &["only"], |_, value| {
-        let named = value.split(',').map(|name| {
-            let known = all.iter().find(|kind| **kind == name).copied();
-            known.ok_or_else(|| format!("{name:?} is not one of {}", all.join(", ")))
-        });
-        kinds = named.collect::<Result<_, _>>()?;
-        Ok(())
-    })?;
-    Ok(kinds)
+    let Some(only) = fields::read::<EventParameters>(query)?.only else {
+        return Ok(public.into());
+    };
+    let all = [&public, of_plugins].concat();
+    let kinds = only.split(',').map(|name| {
+        let known = all.iter().find(|kind| **kind == name).copied();
+        known.ok_or_else(|| {
+            UrlParameterError::new("only", format!("{name:?} is not one of {}", all.join(", ")))
+        })
+    });
+    kinds.collect()
 }
 
 /// Returns the error for an `after` cursor whose item no longer exists.
@@ -134,67 +208,60 @@ pub(crate) fn stale_cursor() -> UrlParameterError {
 
 /// Parses the filter of a `records` request.
 pub(crate) fn record_filter(query: &str) -> Result<RecordFilter, UrlParameterError> {
-    let mut filter = RecordFilter {
-        limit: DEFAULT_LIMIT,
-        ..RecordFilter::default()
-    };
-    let known = ["q", "type", "host", "state", "limit", "after"];
-    for_each_parameter(query, &known, |key, value| {
-        match key {
-            "q" => filter.text = Some(value.to_lowercase()).filter(|text| !text.is_empty()),
-            "type" if value.is_empty() => {}
-            "type" => filter.rtype = Some(rtype(&value)?.to_string()),
-            "host" => filter.host = Some(value).filter(|host| !host.is_empty()),
-            "state" if ["", "served", "hidden"].contains(&&*value) => {
-                filter.state = Some(value).filter(|state| !state.is_empty());
-            }
-            "state" => return Err(format!("{value:?} is neither served nor hidden")),
-            "limit" => filter.limit = limit(&value)?,
-            _ => filter.after = Some(value.parse().map_err(|error| format!("{error}"))?),
-        }
-        Ok(())
-    })?;
-    Ok(filter)
+    let mut fields = Fields::parse(query)?;
+    let RecordParameters {
+        q,
+        rtype,
+        host,
+        state,
+    } = fields.take()?;
+    let page: PageParameters<Parsed<Name>> = fields.finish()?;
+    if let Some(state) = state
+        .as_deref()
+        .filter(|state| !RECORD_STATES.contains(state))
+    {
+        let message = format!("{state:?} is neither served nor hidden");
+        return Err(UrlParameterError::new("state", message));
+    }
+    Ok(RecordFilter {
+        text: q.map(|text| text.to_lowercase()),
+        rtype: rtype.map(|Parsed(RecordType(rtype))| rtype.to_string()),
+        host,
+        state,
+        is_forward_only: false,
+        limit: page.limit(),
+        after: page.after.map(|Parsed(name)| name),
+    })
 }
 
 /// Parses the parameters of an `explain` request.
 pub(crate) fn explain_params(query: &str) -> Result<ExplainQueryParams, UrlParameterError> {
-    let (mut target, mut kind, mut client, mut to, mut resolve) = (None, None, None, None, false);
-    let known = ["name", "type", "client", "to", "resolve"];
-    for_each_parameter(query, &known, |key, value| {
-        match key {
-            "name" => target = Some(name(&value)?),
-            "type" if value.is_empty() => {}
-            "type" => kind = Some(rtype(&value)?),
-            "client" if value.is_empty() => {}
-            "client" => client = Some(explain_client(&value)?),
-            "to" => to = Some(value).filter(|to| !to.is_empty()),
-            _ => {
-                let wrong = |_| format!("{value:?} is neither true nor false");
-                resolve = value.parse().map_err(wrong)?;
-            }
-        }
-        Ok(())
-    })?;
-    let (name, default_type) =
-        target.ok_or_else(|| UrlParameterError::general("the name is missing; add name=NAME"))?;
+    let given: ExplainParameters = fields::read(query)?;
+    let (name, usual_type) =
+        name(&given.name).map_err(|error| UrlParameterError::new("name", error))?;
     Ok(ExplainQueryParams {
         name,
-        rtype: kind.unwrap_or(default_type),
-        client,
-        to,
-        resolve,
+        rtype: given
+            .rtype
+            .map_or(usual_type, |Parsed(RecordType(rtype))| rtype),
+        client: given.client.map(|Parsed(client)| client),
+        to: given.to,
+        resolve: given.resolve,
     })
 }
 
-fn explain_client(text: &str) -> Result<ExplainClientParam, String> {
-    if let Ok(address) = text.parse() {
-        return Ok(ExplainClientParam::Address(address));
+impl FromStr for ExplainClientParam {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Ok(address) = text.parse() {
+            return Ok(Self::Address(address));
+        }
+        let is_name = matches!(text.parse(), Ok(ClientPattern::Name(_)));
+        let name = ClientName::parse(text).filter(|_| is_name);
+        name.map(Self::Name)
+            .ok_or_else(|| format!("{text:?} is not an IP address or a client name"))
     }
-    let is_name = matches!(text.parse(), Ok(ClientPattern::Name(_)));
-    let name = ClientName::parse(text).filter(|_| is_name);
-    name.map(ExplainClientParam::Name)
-        .ok_or_else(|| format!("{text:?} is not an IP address or a client name"))
 }
 
 /// Parses a name and returns it with its default query type. An IP address yields its reverse name,
@@ -215,16 +282,26 @@ pub fn name(text: &str) -> Result<(Name, Rtype), String> {
     Ok((name, Rtype::A))
 }
 
-/// Parses a page size between 1 and `MAX_LIMIT`.
-pub fn limit(text: &str) -> Result<usize, String> {
-    let limit = text.parse().ok();
-    let limit = limit.filter(|limit| (1..=MAX_LIMIT).contains(limit));
-    limit.ok_or_else(|| format!("{text:?} is not a number from 1 to {MAX_LIMIT}"))
+impl FromStr for Limit {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let limit = text.parse().ok();
+        let limit = limit.filter(|limit| (1..=MAX_LIMIT).contains(limit));
+        limit
+            .map(Self)
+            .ok_or_else(|| format!("{text:?} is not a number from 1 to {MAX_LIMIT}"))
+    }
 }
 
-/// Parses a record type.
-pub fn rtype(text: &str) -> Result<Rtype, String> {
-    rtype_of(text).ok_or_else(|| format!("{text:?} is not a record type, such as A or TYPE65"))
+impl FromStr for RecordType {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        rtype_of(text)
+            .map(Self)
+            .ok_or_else(|| format!("{text:?} is not a record type, such as A or TYPE65"))
+    }
 }
 
 /// Decodes each parameter and passes it to `visit`, which may reject it with a message. Fails on a
@@ -298,7 +375,7 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_parameter() {
         for (query, parameter, detail) in [
-            ("", None, "the name is missing; add name=NAME"),
+            ("", Some("name"), "name: is missing"),
             (
                 "name=a&type=NOPE",
                 Some("type"),
@@ -313,9 +390,9 @@ mod tests {
             (
                 "nam=a",
                 Some("nam"),
-                "nam: is not one of name, type, client, to, resolve",
+                "nam: is not one of name, client, resolve, to, type",
             ),
-            ("name=%zz", Some("name"), "name: cannot be read"),
+            ("name=%ff", Some("name"), "name: cannot be read"),
         ] {
             let error = explain_params(query).unwrap_err();
             assert_eq!(

@@ -1,5 +1,6 @@
 //! Percent-encoding, the fields of forms, and the URLs of pages.
 
+use percent_encoding::percent_decode_str;
 use portolan_text::percent_encoded;
 
 /// Percent-encodes a text for use in a query string.
@@ -7,32 +8,15 @@ pub fn escaped(text: &str) -> String {
     percent_encoded(text, b"-._~*")
 }
 
-/// Decodes a percent-encoded text. Returns `None` for an invalid escape or invalid UTF-8.
+/// Decodes a percent-encoded text. Returns `None` if the result is not UTF-8.
 pub fn unescaped(text: &str) -> Option<String> {
-    let mut octets = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&octet, tail)) = rest.split_first() {
-        rest = tail;
-        if octet != b'%' {
-            octets.push(octet);
-            continue;
-        }
-        let (digits, tail) = tail.split_first_chunk::<2>()?;
-        if !digits.iter().all(u8::is_ascii_hexdigit) {
-            return None;
-        }
-        octets.push(u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?);
-        rest = tail;
-    }
-    String::from_utf8(octets).ok()
+    Some(percent_decode_str(text).decode_utf8().ok()?.into_owned())
 }
 
 /// Returns the decoded value of one field of a form or a query string.
 pub fn form_field(form: &str, name: &str) -> Option<String> {
-    let mut fields = form.split('&').filter_map(|field| field.split_once('='));
-    let (_, value) = fields.find(|(key, _)| *key == name)?;
-    // HTML forms encode a space as `+`.
-    unescaped(&value.replace('+', " "))
+    let (_, value) = form_urlencoded::parse(form.as_bytes()).find(|(key, _)| key == name)?;
+    Some(value.into_owned())
 }
 
 /// Converts the `next` field of a form, such as `explain?name=a` or `/block`, to a relative URL.

@@ -5,6 +5,8 @@ use serde_json::json;
 
 use super::Operation;
 use crate::backup::{Backup, RestoreReport};
+use crate::clients::ClientSearch;
+use crate::http::parameters::{EventParameters, ExplainParameters, RecordParameters};
 use crate::password::{NewPassword, PasswordChange};
 use crate::status::wan::WanReport;
 use crate::{
@@ -14,28 +16,12 @@ use crate::{
 
 pub(super) fn operations() -> Vec<Operation> {
     let flag = json!({"type": "boolean", "default": false});
-    let states = json!({"type": "string", "enum": ["served", "hidden"]});
     vec![
         Operation::new::<ServerStatus>("get", "/status", "The state of the server"),
         Operation::new::<QueryExplanation>("get", "/explain", "Explains the answer for a name")
-            .query("name", "A name, an address or a URL")
-            .required()
-            .typed_query(
-                "type",
-                "The type",
-                &json!({"type": "string", "default": "A"}),
-            )
-            .query(
-                "client",
-                "The address of the client to simulate, or its name for an authorized request",
-            )
-            .query("to", "The listener that receives the query")
-            .typed_query("resolve", "Whether to query the upstreams", &flag),
+            .parameters::<ExplainParameters>(),
         Operation::list::<RecordItem>("/records", "The local records by name, forward names first")
-            .query("q", "A part of the name, the value or the owner")
-            .query("type", "The type")
-            .query("host", "The host of the owner")
-            .typed_query("state", "`served` or `hidden`", &states),
+            .parameters::<RecordParameters>(),
         Operation::new::<PasswordChange>(
             "post",
             "/password",
@@ -59,10 +45,7 @@ pub(super) fn operations() -> Vec<Operation> {
         Operation::list::<MemberStatus>("/members", "The members of the cluster"),
         Operation::list::<RecordSourceItem>("/sources", "The sources of names"),
         Operation::list::<ClientItem>("/clients", "The clients of this server")
-            .query(
-                "q",
-                "Text to find in the name, an address or the MAC address",
-            )
+            .parameters::<ClientSearch>()
             .authorized(),
         Operation::list::<UpstreamItem>("/upstreams", "The upstreams and their states"),
         Operation::list::<AddressPoolItem>("/pools", "The pools and the states of their targets"),
@@ -73,7 +56,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "An event stream: `status` each second, `change` with an id, and on request and with \
              the token `query`",
         )
-        .query("only", "Kinds of events, with commas between them"),
+        .parameters::<EventParameters>(),
         Operation::new::<CacheFlushReport>(
             "post",
             "/flush",

@@ -3,12 +3,13 @@
 use std::net::IpAddr;
 
 use askama::Template;
+use serde::Deserialize;
 
 use super::notice::without_commands;
 use super::render;
 use super::view::{ExplanationStepLine, PageHeadline, PageLayout, link};
 use crate::api::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
-use crate::http::url::form_field;
+use crate::http::fields::read_or_default;
 use crate::text::shell::shell_word;
 
 /// The template of the page that explains a query.
@@ -41,6 +42,14 @@ struct ExplainPage<'a> {
     command: String,
 }
 
+/// The options of the request as they were typed, which its links and its command repeat.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TypedOptions {
+    client: String,
+    resolve: bool,
+}
+
 /// Renders the page that explains a query as HTML. `query` is the query string of the request.
 pub(super) fn explain_page(
     frame: PageLayout,
@@ -51,7 +60,7 @@ pub(super) fn explain_page(
 ) -> String {
     let name = explanation.question.name.trim_end_matches('.');
     let rtype = &explanation.question.rtype;
-    let client = &*form_field(query, "client").unwrap_or_default();
+    let client = &*read_or_default::<TypedOptions>(query).client;
     let of = |rtype: &str| {
         link(
             "explain",
@@ -151,8 +160,8 @@ fn command(question: &ExplainedQuery, query: &str) -> String {
         .client
         .parse::<IpAddr>()
         .is_ok_and(|it| it.is_loopback());
-    let typed = form_field(query, "client").unwrap_or_default();
-    let client = match typed.trim() {
+    let options: TypedOptions = read_or_default(query);
+    let client = match options.client.trim() {
         "" if !is_host => question.client.as_str(),
         typed => typed,
     };
@@ -161,7 +170,7 @@ fn command(question: &ExplainedQuery, query: &str) -> String {
     if !client.is_empty() {
         words.extend(["--client", client]);
     }
-    if form_field(query, "resolve").is_some_and(|value| value == "true") {
+    if options.resolve {
         words.push("--resolve");
     }
     Vec::from_iter(words.into_iter().map(shell_word)).join(" ")

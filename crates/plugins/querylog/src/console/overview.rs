@@ -7,12 +7,15 @@ use askama::Template;
 use portolan_console::OverviewSection;
 use portolan_console::clients::devices::Device;
 use portolan_console::http::error::RequestError;
-use portolan_console::http::parameters::for_each_parameter;
+use portolan_console::http::fields;
+use portolan_console::http::parameters::UrlParameterError;
 use portolan_console::page::chart::{ChartSample, TimeAxis, history_chart};
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::age::age;
 use portolan_console::text::grouped;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
 use super::QueryLogConsole;
 use super::items::StatisticsItem;
@@ -28,6 +31,12 @@ struct Overview<'a> {
     frame: &'a PageLayout,
     /// The figures of the chosen period; `None` for the last ten minutes, or without a login.
     figures: Option<Figures>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct StatisticsParameters {
+    /// `24h` (the default), `7d` or `90d`.
+    period: Option<String>,
 }
 
 struct Figures {
@@ -112,11 +121,10 @@ impl QueryLogConsole {
     }
 
     pub(super) async fn statistics(&self, query: &str) -> Result<StatisticsItem, RequestError> {
-        let mut period = &PERIODS[0];
-        for_each_parameter(query, &["period"], |_, key| {
-            period = Period::find(&key).ok_or("must be 24h, 7d or 90d")?;
-            Ok(())
-        })?;
+        let StatisticsParameters { period } = fields::read(query)?;
+        let period = period.map_or(Some(&PERIODS[0]), |key| Period::find(&key));
+        let period = period
+            .ok_or_else(|| UrlParameterError::predicate("period", "must be 24h, 7d or 90d"))?;
         let report = self.service.statistics(period.hours).await?;
         let series = |outcome: RecordedOutcome| {
             (

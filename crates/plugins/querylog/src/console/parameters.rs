@@ -1,17 +1,48 @@
 //! Parses the query strings of requests about the query log.
 
 use portolan_clients::ClientPattern;
-use portolan_console::http::parameters::{
-    DEFAULT_LIMIT, UrlParameterError, for_each_parameter, limit, rtype,
-};
+use portolan_console::http::fields::{Fields, Parsed};
+use portolan_console::http::parameters::{Limit, PageParameters, RecordType, UrlParameterError};
 use portolan_runtime::clock::unix_time;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
-use super::range::{LAST_NIGHT, apply_range};
-use crate::{HistoryFilter, HistorySearch, MAX_SEARCH_TEXT};
+use super::range::RangeParameters;
+use crate::{HistoryFilter, HistorySearch, MAX_SEARCH_TEXT, RecordedOutcome, SearchCursor};
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct FilterParameters {
+    /// A part of the name, in Unicode or as A-labels.
+    #[schemars(extend("maxLength" = MAX_SEARCH_TEXT))]
+    q: Option<String>,
+    /// The whole name.
+    name: Option<String>,
+    /// The outcome.
+    #[schemars(extend("enum" = RecordedOutcome::ALL))]
+    outcome: Option<Parsed<RecordedOutcome>>,
+    /// The query type.
+    #[serde(rename = "type")]
+    rtype: Option<Parsed<RecordType>>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ClientParameter {
+    /// A name with optional `*`, an address, a range or a MAC address.
+    client: Option<Parsed<ClientPattern>>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct TopParameters {
+    limit: Option<Parsed<Limit>>,
+    #[serde(default)]
+    by: TopField,
+}
 
 /// The field whose most frequent values are requested.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub(super) enum TopField {
+    #[default]
     Name,
     Client,
 }
@@ -29,77 +60,59 @@ pub(crate) fn list_search(
     query: &str,
     ignored: &[&str],
 ) -> Result<HistorySearch, UrlParameterError> {
-    let mut search = HistorySearch {
-        limit: DEFAULT_LIMIT,
+    let mut fields = Fields::parse(query)?;
+    for name in ignored {
+        fields.set(name, "");
+    }
+    let filter = take_filter(&mut fields)?;
+    let page: PageParameters<Parsed<SearchCursor>> = fields.finish()?;
+    Ok(HistorySearch {
+        filter,
+        limit: page.limit(),
+        after: page.after.unwrap_or_default().0,
         ..HistorySearch::default()
-    };
-    let known = [&FILTER_PARAMETERS, &["limit", "after"][..], ignored].concat();
-    for_each_parameter(query, &known, |key, value| {
-        match key {
-            "limit" => search.limit = limit(&value)?,
-            "after" => search.after = value.parse()?,
-            _ => read_filter(&mut search.filter, key, &value)?,
-        }
-        Ok(())
-    })?;
-    apply_range(&mut search.filter, query, unix_time())?;
-    Ok(search)
+    })
 }
 
 /// Parses the filters, the length and the field of a list of the most frequent values.
 pub(super) fn top_search(query: &str) -> Result<(TopField, HistorySearch), UrlParameterError> {
-    let mut field = TopField::Name;
-    let mut search = HistorySearch {
-        limit: DEFAULT_TOP_LIMIT,
+    let mut fields = Fields::parse(query)?;
+    let filter = take_filter(&mut fields)?;
+    let TopParameters { limit, by } = fields.finish()?;
+    let search = HistorySearch {
+        filter,
+        limit: limit.map_or(DEFAULT_TOP_LIMIT, |Parsed(Limit(limit))| limit),
         ..HistorySearch::default()
     };
-    let known = [&FILTER_PARAMETERS, &["limit", "by"][..]].concat();
-    for_each_parameter(query, &known, |key, value| {
-        match (key, &*value) {
-            ("limit", _) => search.limit = limit(&value)?,
-            ("by", "name") => field = TopField::Name,
-            ("by", "client") => field = TopField::Client,
-            ("by", _) => return Err(format!("{value:?} is neither name nor client")),
-            _ => read_filter(&mut search.filter, key, &value)?,
-        }
-        Ok(())
-    })?;
-    apply_range(&mut search.filter, query, unix_time())?;
-    Ok((field, search))
+    Ok((by, search))
 }
 
 /// Parses the client whose entries are removed. An empty value is an error rather than all clients.
 pub(super) fn cleared_client(query: &str) -> Result<Option<ClientPattern>, UrlParameterError> {
-    let mut selected = None;
-    for_each_parameter(query, &["client"], |_, value| {
-        selected = Some(client(&value)?);
-        Ok(())
-    })?;
-    Ok(selected)
+    let ClientParameter { client } = Fields::parse_verbatim(query)?.finish()?;
+    Ok(client.map(|Parsed(client)| client))
 }
 
-/// Sets one condition of `filter`. An empty value, as a form sends it, sets nothing.
-fn read_filter(filter: &mut HistoryFilter, key: &str, value: &str) -> Result<(), String> {
-    let value = value.trim();
-    match key {
-        _ if value.is_empty() => {}
-        "q" if value.len() > MAX_SEARCH_TEXT => {
-            return Err(format!("is longer than {MAX_SEARCH_TEXT} bytes"));
-        }
-        "q" => filter.text = Some(value.to_owned()),
-        "name" => filter.name = Some(value.to_owned()),
-        "client" => filter.client = Some(client(value)?),
-        "outcome" => filter.outcome = Some(value.parse()?),
-        "type" => filter.rtype = Some(rtype(value)?.0),
-        "since" if value != LAST_NIGHT => {
-            let wrong = |_| format!("{value:?} is not a duration, such as 10m or 2h");
-            filter.since = Some(humantime::parse_duration(value).map_err(wrong)?);
-        }
-        _ => {}
+fn take_filter(fields: &mut Fields) -> Result<HistoryFilter, UrlParameterError> {
+    let FilterParameters {
+        q,
+        name,
+        outcome,
+        rtype,
+    } = fields.take()?;
+    let ClientParameter { client } = fields.take()?;
+    if q.as_ref().is_some_and(|text| text.len() > MAX_SEARCH_TEXT) {
+        let predicate = format!("is longer than {MAX_SEARCH_TEXT} bytes");
+        return Err(UrlParameterError::predicate("q", predicate));
     }
-    Ok(())
-}
-
-fn client(text: &str) -> Result<ClientPattern, String> {
-    text.parse::<ClientPattern>().map_err(|it| it.to_string())
+    let [since, until] = fields.take::<RangeParameters>()?.ages(unix_time())?;
+    Ok(HistoryFilter {
+        text: q,
+        name,
+        client: client.map(|Parsed(client)| client),
+        outcome: outcome.map(|Parsed(outcome)| outcome),
+        rtype: rtype.map(|Parsed(RecordType(rtype))| rtype.0),
+        since,
+        until,
+    })
 }

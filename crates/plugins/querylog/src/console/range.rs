@@ -6,10 +6,21 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use portolan_console::http::parameters::UrlParameterError;
-use portolan_console::http::url::form_field;
 use portolan_household::time_zone;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
-use crate::HistoryFilter;
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct RangeParameters {
+    /// The greatest age, such as `10m`, or `night` for 18:00 yesterday to 08:00 today.
+    since: Option<String>,
+    /// The earliest time, such as `2026-11-20T21:00`; it replaces `since`.
+    from: Option<String>,
+    /// The latest time; it replaces `since`.
+    to: Option<String>,
+    /// The time zone of `night` and of times without an offset; UTC without it.
+    zone: Option<String>,
+}
 
 /// The value of `since` that selects the most recent night.
 pub(super) const LAST_NIGHT: &str = "night";
@@ -17,41 +28,44 @@ pub(super) const LAST_NIGHT: &str = "night";
 /// The hours at which a night starts and ends.
 const NIGHT: (i8, i8) = (18, 8);
 
-/// Narrows a filter by the parameters `from`, `to` and `since=night`, which are in the time zone
-/// `zone`. `now` is the time since the Unix epoch.
-pub(super) fn apply_range(
-    filter: &mut HistoryFilter,
-    query: &str,
-    now: Duration,
-) -> Result<(), UrlParameterError> {
-    let field =
-        |name| Some(form_field(query, name)?.trim().to_owned()).filter(|text| !text.is_empty());
-    let zone = || {
-        field("zone").map_or(Ok(TimeZone::UTC), |name| {
-            time_zone(&name).map_err(|detail| UrlParameterError::new("zone", detail))
-        })
-    };
-    let time = |name| {
-        field(name)
-            .map(|text| parse_time(name, &text, &zone()?))
-            .transpose()
-    };
-    let now = Timestamp::UNIX_EPOCH
-        .checked_add(now)
-        .unwrap_or(Timestamp::MAX);
-    let (from, to) = match (time("from")?, time("to")?) {
-        (Some(from), Some(to)) if to < from => {
-            return Err(UrlParameterError::new("to", "must not be before from"));
-        }
-        (None, None) if field("since").as_deref() == Some(LAST_NIGHT) => {
-            last_night(now, &zone()?).unzip()
-        }
-        (None, None) => return Ok(()),
-        range => range,
-    };
-    let age = |time| now.duration_since(time).try_into().unwrap_or_default();
-    (filter.since, filter.until) = (from.map(age), to.map(age));
-    Ok(())
+impl RangeParameters {
+    /// Returns the ages of the start and the end of the range. `now` is the time since the Unix
+    /// epoch.
+    pub(super) fn ages(&self, now: Duration) -> Result<[Option<Duration>; 2], UrlParameterError> {
+        let zone = || {
+            self.zone.as_deref().map_or(Ok(TimeZone::UTC), |name| {
+                time_zone(name).map_err(|detail| UrlParameterError::new("zone", detail))
+            })
+        };
+        let time = |name, text: Option<&str>| {
+            text.map(|text| parse_time(name, text, &zone()?))
+                .transpose()
+        };
+        let now = Timestamp::UNIX_EPOCH
+            .checked_add(now)
+            .unwrap_or(Timestamp::MAX);
+        let since = self.since.as_deref();
+        let max_age = since
+            .filter(|text| *text != LAST_NIGHT)
+            .map(parse_age)
+            .transpose()?;
+        let (from, to) = match (
+            time("from", self.from.as_deref())?,
+            time("to", self.to.as_deref())?,
+        ) {
+            (Some(from), Some(to)) if to < from => {
+                return Err(UrlParameterError::predicate(
+                    "to",
+                    "must not be before from",
+                ));
+            }
+            (None, None) if since == Some(LAST_NIGHT) => last_night(now, &zone()?).unzip(),
+            (None, None) => return Ok([max_age, None]),
+            range => range,
+        };
+        let age = |time| now.duration_since(time).try_into().unwrap_or_default();
+        Ok([from.map(age), to.map(age)])
+    }
 }
 
 /// Returns the night that ends today, which in the early morning is not over yet.
@@ -61,6 +75,15 @@ fn last_night(now: Timestamp, zone: &TimeZone) -> Option<(Timestamp, Timestamp)>
     start
         .ok()
         .zip(zone.to_timestamp(today.at(NIGHT.1, 0, 0, 0)).ok())
+}
+
+fn parse_age(text: &str) -> Result<Duration, UrlParameterError> {
+    humantime::parse_duration(text).map_err(|_| {
+        UrlParameterError::new(
+            "since",
+            format!("{text:?} is not a duration, such as 10m or 2h"),
+        )
+    })
 }
 
 fn parse_time(
@@ -76,14 +99,16 @@ fn parse_time(
 
 #[cfg(test)]
 mod tests {
+    use portolan_console::http::fields;
+
     use super::*;
 
     /// Returns the ages of both ends in hours, at noon UTC on a day when Europe's clocks went back.
     fn ages(query: &str) -> Result<[Option<u64>; 2], String> {
         let now = Duration::from_secs(1792929600);
-        let mut filter = HistoryFilter::default();
-        apply_range(&mut filter, query, now).map_err(|error| error.detail)?;
-        Ok([filter.since, filter.until].map(|age| Some(age?.as_secs() / 3_600)))
+        let ages = fields::read(query).and_then(|range: RangeParameters| range.ages(now));
+        let ages = ages.map_err(|error| error.detail)?;
+        Ok(ages.map(|age| Some(age?.as_secs() / 3_600)))
     }
 
     #[test]
