@@ -86,6 +86,9 @@ pub(crate) fn check_shown(port: u16, query: &str, sentences: &str) -> anyhow::Re
 fn check_page_and_command(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
     let expected = mask_seconds(&sentences.replace(" -> ", " What to do: "));
     let (_, page) = http::get(port, &format!("/explain?{query}"))?;
+    let page = ["</h1>", "</p>", "</li>"]
+        .iter()
+        .fold(page, |page, end| page.replace(end, &format!("{end} ")));
     let texts = page
         .split('<')
         .filter_map(|part| Some(part.split_once('>')?.1));

@@ -5,6 +5,7 @@ mod clients;
 mod explain;
 mod handlers;
 mod layout;
+mod lines;
 pub mod login;
 pub(crate) mod members;
 pub mod notice;
@@ -174,10 +175,14 @@ pub(crate) fn records_page(
     })
 }
 
-/// Renders a template.
+/// Renders a template, without its indentation and line breaks.
+///
+/// A line break counts as a space, except between two tags and at the start or the end of an
+/// element. So two inline elements with a space between them must be on one line, and no template
+/// can have `<pre>` or `<textarea>`.
 pub fn render(page: &impl Template) -> String {
     // Neither writing to a string nor these templates can fail.
-    page.render().unwrap_or_default()
+    lines::join_lines(&page.render().unwrap_or_default())
 }
 
 /// The maximum number of recent changes listed on the home page.
