@@ -36,6 +36,10 @@ pub struct PasswordChange {
     pub text: String,
 }
 
+/// The start of the keys of the password and the logins. Their values are never logged or backed
+/// up, and a restore keeps them.
+pub const PRIVATE_PREFIX: &str = "console/";
+
 const PASSWORD_KEY: &str = "console/password";
 
 const LOGIN_PREFIX: &str = "console/login/";

@@ -39,6 +39,13 @@ pub trait Plugin: Sized + 'static {
     /// replaced the configuration or has failed, which must stop what no other plan uses.
     type Plan: Default;
 
+    /// The name of the plugin's folder in the state directory, if it has one. A server that
+    /// switches users takes over the state directory only if it knows every entry in it.
+    const STATE_SUBDIRECTORY: Option<&'static str> = None;
+
+    /// The starts of the keys of the plugin's shared settings whose values must never be logged.
+    const SECRET_SETTINGS: &'static [&'static str] = &[];
+
     /// Creates the plugin, whether or not the configuration uses it. It starts no task and opens no
     /// file yet.
     ///

@@ -88,7 +88,7 @@ impl PrivilegeDrop {
     }
 
     /// Switches to the ordinary user. Must be called by the thread that opens ports, after they are
-    /// open.
+    /// open. `subdirectories` are the folders of the plugins in the state directory.
     ///
     /// # Errors
     ///
@@ -98,6 +98,7 @@ impl PrivilegeDrop {
         &self,
         sockets: &[PathBuf],
         state_directory: Option<&Path>,
+        subdirectories: &[&str],
     ) -> anyhow::Result<PrivilegeDropResult> {
         let UserAccount { uid, gid, .. } = self.account;
         let groups = match self.set_supplementary_groups(sockets) {
@@ -121,7 +122,7 @@ impl PrivilegeDrop {
             && held.permitted.contains(CapabilitySet::CHOWN)
         {
             keep_only(kept | CapabilitySet::CHOWN)?;
-            state_owner::take_over(path);
+            state_owner::take_over(path, subdirectories);
         }
         keep_only(kept)?;
         tracing::info!(%uid, %gid, ?groups, "no longer root");

@@ -412,7 +412,7 @@ impl Supervisor {
             self.services.state_directory.create_system_default();
         }
         let directory = self.services.state_directory.path();
-        match privilege_drop.apply(&sockets, directory)? {
+        match privilege_drop.apply(&sockets, directory, &self.services.state_subdirectories)? {
             PrivilegeDropResult::Dropped if self.was_file => self.check_access().await,
             PrivilegeDropResult::Dropped => {}
             PrivilegeDropResult::StillRoot { error, user } => {

@@ -7,6 +7,7 @@ use portolan_basic::CounterRegistry;
 use portolan_certificates::CertificateWatcher;
 use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
+use portolan_console::password::PRIVATE_PREFIX;
 use portolan_console::{ActiveCaches, ActiveConfig, ConsoleAccess};
 use portolan_forward as forward;
 use portolan_health::HealthProber;
@@ -59,6 +60,8 @@ pub(crate) struct SharedServices {
     pub(crate) clusters: ActiveClusters,
     /// The directory in which lists, rules and the query log are stored.
     pub(crate) state_directory: StateDirectory,
+    /// The names of the plugins' folders in that directory.
+    pub(crate) state_subdirectories: Vec<&'static str>,
     /// The settings that change at run time. A configuration that uses them opens them.
     pub(crate) settings: SharedSettings,
     /// The requests between the members of a cluster.
@@ -129,7 +132,9 @@ impl SharedServices {
         pools.register(registry)?;
         let caches = ActiveCaches::default();
 
-        let settings = SharedSettings::new(state_directory.clone());
+        let secrets = plugins.iter().flat_map(|plugin| plugin.secret_settings);
+        let secrets = secrets.copied().chain([PRIVATE_PREFIX]).collect();
+        let settings = SharedSettings::with_secrets(state_directory.clone(), secrets);
         let clients = ClientDirectory::default();
         let member_requests = MemberRequests::default();
         let for_plugins = PluginServices {
@@ -151,6 +156,10 @@ impl SharedServices {
         Ok(Self {
             plugins: RunningPlugins::new(plugins, &for_plugins)?,
             for_plugins,
+            state_subdirectories: plugins
+                .iter()
+                .filter_map(|it| it.state_subdirectory)
+                .collect(),
             sources: RecordSourceServices {
                 builder,
                 wan,

@@ -26,6 +26,7 @@ pub struct SharedSettings(Arc<SharedSettingsInner>);
 #[derive(Debug)]
 struct SharedSettingsInner {
     directory: StateDirectory,
+    secret_prefixes: Vec<&'static str>,
     snapshot: watch::Sender<Arc<SettingsSnapshot>>,
     /// The writer, or `None` until the settings are opened.
     store: Arc<Mutex<Option<SettingsStore>>>,
@@ -50,8 +51,14 @@ pub struct SettingChange {
 impl SharedSettings {
     /// Creates the settings of `directory`, without opening them.
     pub fn new(directory: StateDirectory) -> Self {
+        Self::with_secrets(directory, Vec::new())
+    }
+
+    /// Creates settings that never log the value of a key with one of the `secret_prefixes`.
+    pub fn with_secrets(directory: StateDirectory, secret_prefixes: Vec<&'static str>) -> Self {
         Self(Arc::new(SharedSettingsInner {
             directory,
+            secret_prefixes,
             snapshot: watch::Sender::default(),
             store: Arc::default(),
             is_open: watch::Sender::new(false),
@@ -185,11 +192,11 @@ impl SharedSettings {
     ///
     /// Fails if the settings are not open.
     pub async fn merge(&self, records: Vec<SettingRecord>) -> Result<usize, SettingsError> {
-        let received_at = now();
+        let (received_at, inner) = (now(), Arc::clone(&self.0));
         self.with_store(move |store| {
             let valid = records.into_iter().filter(|it| it.validate().is_ok());
             let entries = valid.map(|record| SettingEntry::new(record, false, received_at));
-            store.merge(entries.collect())
+            store.merge(entries.collect(), &inner.secret_prefixes)
         })
         .await
     }

@@ -32,9 +32,6 @@ pub(crate) struct SettingsStore {
 
 pub(crate) const FILE_NAME: &str = "settings.redb";
 
-/// The starts of the keys whose values are never logged. The URL of a list may contain a token.
-const SECRET_PREFIXES: [&str; 2] = ["console/", "block/list/"];
-
 const SETTINGS_NOT_STORED: ProblemKind = ProblemKind::warning("settings_not_stored");
 
 impl SettingsStore {
@@ -91,7 +88,8 @@ impl SettingsStore {
     }
 
     /// Merges the entries of another member, and returns the number of keys that have changed.
-    pub(crate) fn merge(&mut self, mut entries: Vec<SettingEntry>) -> usize {
+    /// The values of keys that start with one of `secrets` are not logged.
+    pub(crate) fn merge(&mut self, mut entries: Vec<SettingEntry>, secrets: &[&str]) -> usize {
         let before = Arc::clone(&self.published.borrow());
         // Most entries of a repair are known, and are not worth a copy of the map.
         entries.retain(|entry| {
@@ -110,7 +108,7 @@ impl SettingsStore {
         let conflicts: Vec<_> = conflicts.map(|entry| entry.record.clone()).collect();
         let mut changed = next.merge(entries, now());
         for received in &conflicts {
-            log_loser(received, &before, &next);
+            log_loser(received, &before, &next, secrets);
         }
         // An entry may have been evicted as soon as it was added.
         changed.retain(|key| before.entry(key).is_some() || next.entry(key).is_some());
@@ -213,7 +211,12 @@ impl SettingsStore {
 }
 
 /// Logs the one of two concurrent changes that is not in effect.
-fn log_loser(received: &SettingRecord, before: &SettingsSnapshot, after: &SettingsSnapshot) {
+fn log_loser(
+    received: &SettingRecord,
+    before: &SettingsSnapshot,
+    after: &SettingsSnapshot,
+    secrets: &[&str],
+) {
     let key = received.key.as_str();
     let (Some(known), Some(winner)) = (before.entry(key), after.entry(key)) else {
         return;
@@ -225,7 +228,7 @@ fn log_loser(received: &SettingRecord, before: &SettingsSnapshot, after: &Settin
     let value = loser.value.as_deref().unwrap_or("deleted");
     tracing::info!(
         key,
-        value = (!SECRET_PREFIXES.iter().any(|it| key.starts_with(it))).then_some(value),
+        value = (!secrets.iter().any(|it| key.starts_with(it))).then_some(value),
         member = loser.member,
         author = loser.author,
         "a change lost to a concurrent one"

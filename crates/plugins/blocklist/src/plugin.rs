@@ -20,6 +20,11 @@ impl Plugin for BlocklistPlugin {
     type Directive = BlocklistSettings;
     type Plan = BlocklistPlan;
 
+    const STATE_SUBDIRECTORY: Option<&'static str> = Some("lists");
+
+    /// The URL of a list may contain a token.
+    const SECRET_SETTINGS: &'static [&'static str] = &["block/list/"];
+
     fn new(services: &PluginServices) -> anyhow::Result<Self> {
         let dependencies = BlocklistDependencies {
             state_directory: services.state_directory.clone(),

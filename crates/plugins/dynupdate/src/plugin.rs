@@ -30,6 +30,8 @@ impl Plugin for DynupdatePlugin {
     type Directive = DynupdateSettings;
     type Plan = PluginPlan;
 
+    const STATE_SUBDIRECTORY: Option<&'static str> = Some(PLUGIN);
+
     fn new(services: &PluginServices) -> anyhow::Result<Self> {
         let PluginServices {
             registry, tasks, ..

@@ -15,9 +15,14 @@ use portolan_table::writer::TableBuilderHandle;
 use crate::directive::{HistorySettings, QueryLogDirective};
 use crate::{QueryHistoryHandles, QueryHistoryService};
 
+/// The name of the query log's directory in the state directory.
+pub(crate) const STATE_SUBDIRECTORY: &str = "querylog";
+
 impl Plugin for QueryHistoryService {
     type Directive = QueryLogDirective;
     type Plan = Vec<QueryLogDirective>;
+
+    const STATE_SUBDIRECTORY: Option<&'static str> = Some(STATE_SUBDIRECTORY);
 
     fn new(services: &PluginServices) -> anyhow::Result<Self> {
         let builder = services.builder.clone();

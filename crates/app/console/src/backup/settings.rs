@@ -10,10 +10,8 @@ use portolan_state::{
 
 use super::{Backup, BackupSetting, RestoreReport, SettingKind, invalid_entry};
 use crate::http::error::RequestError;
+use crate::password::PRIVATE_PREFIX;
 use crate::text::format_timestamp;
-
-/// The start of the keys of the password and the logins, which are neither saved nor replaced.
-const PRIVATE_PREFIX: &str = "console/";
 
 /// The difference up to which two ends count as the same. A file has only whole seconds.
 const END_TOLERANCE: Duration = Duration::from_secs(2);

@@ -13,7 +13,11 @@ use super::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
 
 /// Creates a [`Plugin`] of a type that the daemon does not know.
 #[derive(Clone, Copy)]
-pub struct PluginFactory(fn(&PluginServices) -> anyhow::Result<Box<dyn AnyPlugin>>);
+pub struct PluginFactory {
+    create: fn(&PluginServices) -> anyhow::Result<Box<dyn AnyPlugin>>,
+    pub(crate) state_subdirectory: Option<&'static str>,
+    pub(crate) secret_settings: &'static [&'static str],
+}
 
 /// The plugins of the process, in the order of their list.
 pub(crate) struct RunningPlugins(Vec<Box<dyn AnyPlugin>>);
@@ -56,18 +60,26 @@ trait AnyPlugin {
 impl PluginFactory {
     /// Returns the factory for `P`.
     pub const fn of<P: Plugin>() -> Self {
-        Self(|services| {
-            Ok(Box::new(PlannedPlugin {
-                plugin: P::new(services)?,
-                plan: P::Plan::default(),
-                previous: None,
-            }))
-        })
+        Self {
+            create: |services| {
+                Ok(Box::new(PlannedPlugin {
+                    plugin: P::new(services)?,
+                    plan: P::Plan::default(),
+                    previous: None,
+                }))
+            },
+            state_subdirectory: P::STATE_SUBDIRECTORY,
+            secret_settings: P::SECRET_SETTINGS,
+        }
     }
 
     /// Returns the factory for a plugin that consists of the part `C` of the console.
     pub const fn of_console<C: ConsolePlugin + Default + 'static>() -> Self {
-        Self(|_| Ok(Box::new(ConsoleOnlyPlugin(Arc::new(C::default())))))
+        Self {
+            create: |_| Ok(Box::new(ConsoleOnlyPlugin(Arc::new(C::default())))),
+            state_subdirectory: None,
+            secret_settings: &[],
+        }
     }
 }
 
@@ -79,7 +91,7 @@ impl AnyPlugin for ConsoleOnlyPlugin {
 
 impl RunningPlugins {
     pub(crate) fn new(list: &[PluginFactory], services: &PluginServices) -> anyhow::Result<Self> {
-        let plugins = list.iter().map(|factory| factory.0(services));
+        let plugins = list.iter().map(|factory| (factory.create)(services));
         plugins.collect::<Result<_, _>>().map(Self)
     }
 

@@ -14,18 +14,19 @@ use rustix::fs::{
 use rustix::io::Result;
 use rustix::process::{getegid, geteuid};
 
-/// The entries of a state directory, without their extensions.
-const OWN_NAMES: [&str; 4] = ["settings", "lists", "dynupdate", "querylog"];
+/// The name of the file of the shared settings, without its extension.
+const SETTINGS_NAME: &str = "settings";
 
 /// The number of levels of subdirectories whose entries are changed.
 const MAX_DEPTH: usize = 2;
 
 const HANDLE: OFlags = OFlags::PATH.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
-/// Repairs what it can. The first use of the directory reports what is left.
-pub(super) fn take_over(path: &Path) {
+/// Repairs what it can of the settings and the plugins' `subdirectories`. The first use of the
+/// directory reports what is left.
+pub(super) fn take_over(path: &Path, subdirectories: &[&str]) {
     // A trailing slash would make the system follow a link.
-    let result = take_directory(&PathBuf::from_iter(path.components()));
+    let result = take_directory(&PathBuf::from_iter(path.components()), subdirectories);
     let path = path.display();
     match result {
         Ok(0) => {}
@@ -35,14 +36,14 @@ pub(super) fn take_over(path: &Path) {
 }
 
 /// Returns the number of changed files. A directory that also has other content keeps its owner.
-fn take_directory(path: &Path) -> Result<usize> {
+fn take_directory(path: &Path, subdirectories: &[&str]) -> Result<usize> {
     let directory = open(path, HANDLE | OFlags::DIRECTORY, Mode::empty())?;
     let is_shared = || {
         let names = entries(&directory)?;
         Result::Ok(
             names
                 .iter()
-                .any(|name| !is_own(name) && **name != *c"lost+found"),
+                .any(|name| !is_own(name, subdirectories) && **name != *c"lost+found"),
         )
     };
     let is_denied = accessat(&directory, ".", Access::WRITE_OK, AtFlags::empty()).is_err();
@@ -63,7 +64,10 @@ fn take_directory(path: &Path) -> Result<usize> {
         }
     }
     let mut changed = usize::from(is_denied);
-    for name in entries(&directory)?.iter().filter(|name| is_own(name)) {
+    for name in entries(&directory)?
+        .iter()
+        .filter(|name| is_own(name, subdirectories))
+    {
         changed += take_entry(&directory, name, MAX_DEPTH)?;
     }
     Ok(changed)
@@ -88,9 +92,10 @@ fn take_entry(parent: &OwnedFd, name: &CStr, depth: usize) -> Result<usize> {
     Ok(changed)
 }
 
-fn is_own(name: &CStr) -> bool {
+fn is_own(name: &CStr, subdirectories: &[&str]) -> bool {
     let name = name.to_string_lossy();
-    OWN_NAMES.contains(&name.trim_end_matches(".new").trim_end_matches(".redb"))
+    let stem = name.trim_end_matches(".new").trim_end_matches(".redb");
+    stem == SETTINGS_NAME || subdirectories.contains(&stem)
 }
 
 fn entries(directory: &OwnedFd) -> Result<Vec<CString>> {

@@ -11,6 +11,7 @@ use portolan_problems::ProblemReporter;
 use super::QueryHistoryService;
 use crate::clock::now_ms;
 use crate::directive::HistoryStorage;
+use crate::plugin::STATE_SUBDIRECTORY;
 use crate::problems::{QUERYLOG_NOT_STORED, not_stored};
 use crate::store::{SegmentStore, SkippedSegment, remove_store};
 
@@ -22,9 +23,6 @@ pub(super) struct StorageState {
     earlier_directories: BTreeSet<PathBuf>,
     problems: ProblemReporter,
 }
-
-/// The name of the query log's directory in the state directory.
-const STATE_SUBDIRECTORY: &str = "querylog";
 
 /// The longest time that a shutdown waits for the disk.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
