@@ -1,12 +1,15 @@
 //! Tests of the forms for clients, groups and lists, together with the query log.
 
+use std::fs;
+
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode::{NXDomain, NoError};
 use portolan_testkit::http;
 use portolan_testkit::process::free_port;
 use serde_json::json;
+use tempfile::TempDir;
 
-use super::fixture::{BEARER, QueryLogFixture, TOKEN, api, page};
+use super::fixture::{BEARER, QueryLogFixture, TABLET, TOKEN, api, page};
 
 const OWN_ORIGIN: &str = "Origin: http://localhost";
 
@@ -187,5 +190,16 @@ fn an_unknown_path_gets_a_page_with_working_links() -> anyhow::Result<()> {
             && html.contains(r#"href="../style.css""#),
         "{html}"
     );
+    Ok(())
+}
+
+#[test]
+fn a_list_called_offline_is_not_taken_for_bedtime() -> anyhow::Result<()> {
+    let directory = TempDir::new()?;
+    let list = directory.path().join("offline");
+    fs::write(&list, "games.example.com\n")?;
+    let fixture = QueryLogFixture::start(&format!("querylog\nblocklist {}", list.display()))?;
+    fixture.await_rcode(TABLET, "games.example.com", NXDomain)?;
+    fixture.await_page("/client?client=kids-tablet", &["by offline (list)"])?;
     Ok(())
 }

@@ -58,7 +58,9 @@ pub use local::networks::{ClientNetworks, HostNetworks};
 pub use local::rotation::RoundRobinCounters;
 pub use metrics::totals::QueryTotals;
 pub use metrics::{ServerBlockMetrics, ServerMetrics};
-pub use plugin::event::{BlockReason, ErrorLog, LookupLog, QueryEvent, QueryLog, Transport};
+pub use plugin::event::{
+    BlockReason, ErrorLog, LookupLog, QueryEvent, QueryLog, Transport, UnlistedCause,
+};
 pub use plugin::forward_policy::{
     BlockResponseKind, BlockedResponse, ForwardPolicy, QueryVerdict, ResponseVerdict,
 };

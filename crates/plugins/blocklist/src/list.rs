@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
+use portolan_server::UnlistedCause;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -85,6 +86,15 @@ impl SharedList {
 
     pub(crate) fn name(&self) -> Arc<str> {
         Arc::clone(&self.name.load())
+    }
+
+    /// Returns the name to which blocked queries are attributed, which no other cause has.
+    pub(crate) fn name_as_cause(&self) -> Arc<str> {
+        let name = self.name();
+        match UnlistedCause::named(&name) {
+            Some(_) => format!("{name} (list)").into(),
+            None => name,
+        }
     }
 
     pub(crate) fn set_name(&self, name: Arc<str>) {

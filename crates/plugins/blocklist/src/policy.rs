@@ -8,7 +8,7 @@ use portolan_proto::{Message, Name};
 use portolan_runtime::clock::now;
 use portolan_server::{
     BlockReason, BlockResponseKind, BlockedResponse, DnsRequest, ForwardPolicy, QueryVerdict,
-    ResponseVerdict,
+    ResponseVerdict, UnlistedCause,
 };
 use prometheus::IntCounter;
 
@@ -140,7 +140,7 @@ impl BlocklistPolicy {
         let kind = rule.response();
         let mut response = match rule.origin {
             RuleOrigin::List(list, _) => {
-                self.block(filter, list.name(), &list.metrics.blocked, kind)
+                self.block(filter, list.name_as_cause(), &list.metrics.blocked, kind)
             }
             RuleOrigin::Configured(_) => self.block_by(filter, &self.causes.configured, kind),
             RuleOrigin::Runtime(_) => self.block_by(filter, &self.causes.runtime, kind),
@@ -203,16 +203,16 @@ fn for_name(name: &CheckedName<'_>, mut blocked: BlockedResponse) -> BlockedResp
 
 impl UnlistedCauses {
     pub(crate) fn new(metrics: &BlocklistMetrics) -> Self {
-        let cause = |name: &str| BlockCause {
-            name: name.into(),
-            blocked: metrics.blocked(name),
+        let cause = |cause: UnlistedCause| BlockCause {
+            name: cause.name().into(),
+            blocked: metrics.blocked(cause.name()),
         };
         Self {
-            configured: cause("deny"),
-            runtime: cause("run-time rule"),
-            offline: cause("offline"),
-            rebinding: cause("rebind_protection"),
-            upstream: cause("upstream"),
+            configured: cause(UnlistedCause::Configured),
+            runtime: cause(UnlistedCause::Runtime),
+            offline: cause(UnlistedCause::Offline),
+            rebinding: cause(UnlistedCause::Rebinding),
+            upstream: cause(UnlistedCause::Upstream),
         }
     }
 

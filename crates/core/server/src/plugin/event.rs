@@ -61,6 +61,46 @@ pub struct BlockReason {
     pub target: Option<Name>,
 }
 
+/// A cause of blocking other than a list. Its name takes the place of [`BlockReason::list`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnlistedCause {
+    /// A `deny` line in the configuration.
+    Configured,
+    /// A rule that was added at run time.
+    Runtime,
+    /// The client's group is offline.
+    Offline,
+    /// The answer has a private address.
+    Rebinding,
+    /// An upstream has blocked the name.
+    Upstream,
+}
+
+impl UnlistedCause {
+    /// Returns the name, which is stored in query logs and is a label of a metric.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Configured => "deny",
+            Self::Runtime => "run-time rule",
+            Self::Offline => "offline",
+            Self::Rebinding => "rebind_protection",
+            Self::Upstream => "upstream",
+        }
+    }
+
+    /// Returns the cause that has this name.
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [
+            Self::Configured,
+            Self::Runtime,
+            Self::Offline,
+            Self::Rebinding,
+            Self::Upstream,
+        ];
+        all.into_iter().find(|cause| cause.name() == name)
+    }
+}
+
 /// A sink for the finished queries of a server block, used by the `log` directive.
 pub trait QueryLog: Send + Sync {
     /// Logs one query. Must not block.

@@ -10,7 +10,7 @@ use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::capitalize;
 use portolan_proto::Rtype;
-use portolan_server::QueryTraceRequest;
+use portolan_server::{QueryTraceRequest, UnlistedCause};
 
 use super::QueryLogConsole;
 use super::page::LoggedQueryLine;
@@ -72,7 +72,7 @@ impl QueryLogConsole {
         // Allowing a name that only offline time has blocked would exempt it from bedtime.
         let listed = items
             .into_iter()
-            .filter(|item| item.source.as_deref() != Some("offline"));
+            .filter(|item| item.source.as_deref() != Some(UnlistedCause::Offline.name()));
         for item in listed
             .filter(|item| seen.insert(item.name.clone()))
             .take(TOP_LINES)
