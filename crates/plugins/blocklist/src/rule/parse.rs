@@ -227,6 +227,9 @@ fn parse_target(
         };
     }
     if conditions.is_empty() {
+        if let Some(network) = wildcard_network(text, is_anchored_at_end) {
+            return Ok(RuleTarget::Network(network));
+        }
         let anchored = |scope| Some(RuleTarget::Name(host_name(text)?, scope));
         let name = match (start, is_anchored_at_end) {
             (GlobStart::Label, true) => anchored(NameScope::Subdomains),
@@ -291,4 +294,20 @@ fn parse_network(text: &str) -> Option<IpNet> {
     }
     let address: IpAddr = text.trim_matches(['[', ']']).parse().ok()?;
     Some(address.to_canonical().into())
+}
+
+/// Parses the start of an IPv4 address, such as `192.0.2.*`, `10.*.*.*` or `192.0.2.`. A pattern of
+/// only two parts, such as `10.*`, is more likely meant for names.
+fn wildcard_network(text: &str, is_anchored_at_end: bool) -> Option<IpNet> {
+    let prefix = text
+        .strip_suffix(".*")
+        .or_else(|| text.strip_suffix('.').filter(|_| !is_anchored_at_end))?;
+    let prefix = prefix.trim_end_matches(".*");
+    let rest = match (prefix.split('.').count(), text.split('.').count()) {
+        (1, 3 | 4) => "0.0.0/8",
+        (2, 3 | 4) => "0.0/16",
+        (3, 4) => "0/24",
+        _ => return None,
+    };
+    format!("{prefix}.{rest}").parse().ok()
 }
