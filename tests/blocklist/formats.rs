@@ -98,3 +98,12 @@ fn a_list_of_which_nearly_all_lines_are_skipped_is_a_problem() -> anyhow::Result
     )?;
     await_cleared(&site.server, "list_mostly_skipped")
 }
+
+#[test]
+fn a_list_with_regular_expressions_for_addresses_is_a_problem() -> anyhow::Result<()> {
+    let site = FilteringServer::with_list("example.org\n/^10\\.(?:\\d{1,3}\\.){2}[0-9]+$/\n")?;
+    await_raised(&site.server, "list_addresses_skipped", "rebind_protection")?;
+    let path = site.server.process.directory().join("ads.txt");
+    std::fs::write(path, "example.org\n10.0.0.0/8\n")?;
+    await_cleared(&site.server, "list_addresses_skipped")
+}

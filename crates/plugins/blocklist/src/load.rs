@@ -24,6 +24,8 @@ const MAX_SHOWN_CHARACTERS: usize = 200;
 pub(crate) struct ParsedList {
     pub(crate) rules: RuleSet,
     pub(crate) skipped_lines: usize,
+    /// The number of skipped lines that are regular expressions for addresses.
+    pub(crate) address_regexes: usize,
     /// The first skipped lines.
     pub(crate) examples: Vec<SkippedLine>,
     /// Whether the last line has an ending.
@@ -94,6 +96,7 @@ fn parse(
     let (mut foreign_lines, mut other_format) = (0, None);
     // Even a regular expression that is skipped takes time to compile.
     let mut skipped_regexes = 0;
+    let mut address_regexes = 0;
     let mut is_at_start = true;
     while let Some(line) = lines.next_line()? {
         if is_at_start && let Some(&first) = line.text.trim_ascii_start().first() {
@@ -106,6 +109,7 @@ fn parse(
             skipped_lines += 1;
             skipped_regexes +=
                 usize::from(matches!(reason, SkipReason::Regex | SkipReason::TooBroad));
+            address_regexes += usize::from(reason == SkipReason::AddressRegex);
             if let SkipReason::OtherFormat(format) = reason {
                 foreign_lines += 1;
                 other_format = Some(format);
@@ -131,6 +135,7 @@ fn parse(
         _ => Ok(ParsedList {
             rules,
             skipped_lines,
+            address_regexes,
             examples,
             has_whole_lines: !lines.has_partial_line,
         }),

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
+use portolan_household::catalog::CATALOG;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
 
@@ -15,6 +16,9 @@ pub(crate) const LIST_MISSING: ProblemKind = ProblemKind::warning("list_missing"
 pub(crate) const LIST_STALE: ProblemKind = ProblemKind::warning("list_stale");
 
 pub(crate) const LIST_SKIPPED: ProblemKind = ProblemKind::notice("list_mostly_skipped");
+
+pub(crate) const LIST_ADDRESSES_SKIPPED: ProblemKind =
+    ProblemKind::notice("list_addresses_skipped");
 
 pub(crate) const LIST_NOT_STORED: ProblemKind = ProblemKind::warning("list_not_stored");
 
@@ -55,6 +59,28 @@ pub(crate) fn mostly_skipped(location: &ListLocation, list: &ParsedList) -> Opti
     Some(
         problem.with_remedy("Use the publisher's version of the list for Pi-hole or AdGuard Home."),
     )
+}
+
+/// Returns the problem if a list has regular expressions that are meant for addresses in answers.
+pub(crate) fn addresses_skipped(location: &ListLocation, list: &ParsedList) -> Option<Problem> {
+    let subject = location.to_string();
+    let lines = match list.address_regexes {
+        0 => return None,
+        // A list that the server itself offers must not keep it from being healthy.
+        _ if CATALOG.iter().any(|entry| entry.url == subject) => return None,
+        1 => "1 line is".to_owned(),
+        count => format!("{count} lines are"),
+    };
+    let title =
+        format!("The regular expressions for addresses in the list {location} block nothing.");
+    let problem = Problem::new(LIST_ADDRESSES_SKIPPED, subject, title)
+        .with_plugin(BlockedResponse::PLUGIN)
+        .with_detail(format!("{lines} skipped, because regular expressions apply only to names."))
+        .with_remedy(
+            "If the list is against DNS rebinding, replace it with rebind_protection in the \
+             blocklist directive. Otherwise add the addresses to a list as ranges, such as 192.0.2.0/24.",
+        );
+    Some(problem)
 }
 
 pub(crate) fn not_stored(location: &ListLocation, path: &Path, error: &io::Error) -> Problem {

@@ -90,6 +90,9 @@ impl ListUpdater {
         }
         let problem = problems::mostly_skipped(&self.list.location, &parsed);
         self.problems.replace(problems::LIST_SKIPPED, problem);
+        let problem = problems::addresses_skipped(&self.list.location, &parsed);
+        self.problems
+            .replace(problems::LIST_ADDRESSES_SKIPPED, problem);
         self.list.publish(parsed.rules);
         let metrics = &self.list.metrics;
         metrics.rules.set(gauge_value(rules));
