@@ -89,7 +89,7 @@ fn read_name(
     let mut ids = Vec::new();
     for token in words.expect_rest()? {
         let text = &token.text;
-        let id = ClientId::parse(text).ok_or_else(|| {
+        let id = ClientId::parse_typed(text).ok_or_else(|| {
             let message = format!(
                 "'{text}' is not an address, a range or a MAC address: write it as in 192.0.2.7, \
                  192.0.2.0/24 or 02:00:00:00:00:07"

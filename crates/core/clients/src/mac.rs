@@ -1,24 +1,40 @@
 //! MAC addresses.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 /// A 48-bit link-layer address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct MacAddress(pub [u8; 6]);
 
 impl MacAddress {
-    /// Parses six pairs of hexadecimal digits that are separated by colons or by hyphens.
+    /// Parses the forms `02:00:00:00:00:07`, `2:0:0:0:0:7`, `02-00-00-00-00-07` and
+    /// `0200.0000.0007`.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut pairs = text.split(if text.contains(':') { ':' } else { '-' });
-        let mut octets = [0; 6];
-        for octet in &mut octets {
-            let pair = pairs.next()?;
-            if pair.len() != 2 || !pair.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        Self::from_groups(text, ':', 1..=2)
+            .or_else(|| Self::from_groups(text, '-', 2..=2))
+            .or_else(|| Self::from_groups(text, '.', 4..=4))
+    }
+
+    /// Parses the forms `020000000007` and `2-0-0-0-0-7`, which may also be names.
+    pub(crate) fn parse_ambiguous(text: &str) -> Option<Self> {
+        Self::from_groups(text, '-', 12..=12).or_else(|| Self::from_groups(text, '-', 1..=2))
+    }
+
+    /// Parses groups of hexadecimal digits, each of which is padded to the greatest length.
+    fn from_groups(text: &str, separator: char, lengths: RangeInclusive<usize>) -> Option<Self> {
+        let (mut number, mut digits) = (0_u64, 0);
+        for group in text.split(separator) {
+            if !lengths.contains(&group.len())
+                || !group.bytes().all(|digit| digit.is_ascii_hexdigit())
+            {
                 return None;
             }
-            *octet = u8::from_str_radix(pair, 16).ok()?;
+            number = (number << (4 * lengths.end())) | u64::from_str_radix(group, 16).ok()?;
+            digits += lengths.end();
         }
-        pairs.next().is_none().then_some(Self(octets))
+        let [_, _, octets @ ..] = number.to_be_bytes();
+        (digits == 12).then_some(Self(octets))
     }
 
     /// Reads the address of one device. Returns `None` for another length, for the zero address and
@@ -42,8 +58,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn colons_and_hyphens_are_accepted_in_any_letter_case() {
-        for text in ["02:00:00:00:0A:ff", "02-00-00-00-0a-FF"] {
+    fn colons_hyphens_and_dots_are_accepted_in_any_letter_case() {
+        for text in [
+            "02:00:00:00:0A:ff",
+            "02-00-00-00-0a-FF",
+            "2:0:0:0:a:ff",
+            "0200.0000.0AFF",
+        ] {
             let mac = MacAddress::parse(text).unwrap();
             assert_eq!(mac.to_string(), "02:00:00:00:0a:ff");
         }
@@ -56,7 +77,8 @@ mod tests {
             "02:00:00:00:00",
             "02:00:00:00:00:07:08",
             "02:00-00:00:00:07",
-            "2:0:0:0:0:7",
+            "2:0:0:0::7",
+            "200.0000.0007",
             "+2:00:00:00:00:07",
         ] {
             assert_eq!(MacAddress::parse(text), None, "{text}");

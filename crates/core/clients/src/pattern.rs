@@ -124,6 +124,12 @@ impl ClientId {
         };
         Some(Self::Network(network))
     }
+
+    /// Like [`Self::parse`], but also accepts MAC addresses such as `020000000007`. Use it only
+    /// where no name can stand, because that is also a valid name and the short ID of a container.
+    pub fn parse_typed(word: &str) -> Option<Self> {
+        Self::parse(word).or_else(|| MacAddress::parse_ambiguous(word).map(Self::Mac))
+    }
 }
 
 impl fmt::Display for ClientId {
@@ -220,6 +226,16 @@ mod tests {
         ] {
             assert!(word.parse::<ClientPattern>().is_err(), "{word}");
         }
+    }
+
+    #[test]
+    fn a_word_that_may_be_a_name_is_a_mac_address_only_as_an_id() {
+        for word in ["02000000000a", "2-0-0-0-0-a"] {
+            let id = ClientId::parse_typed(word).unwrap();
+            assert_eq!(id.to_string(), "02:00:00:00:00:0a");
+            assert_eq!(word.parse(), Ok(ClientPattern::Name(word.into())));
+        }
+        assert_eq!(ClientId::parse_typed("02000000000"), None);
     }
 
     #[test]
