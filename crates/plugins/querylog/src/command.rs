@@ -21,7 +21,8 @@ use crate::{HistoryClearReport, LoggedQuery};
 #[derive(Debug, clap::Parser)]
 #[command(name = "queries")]
 pub(crate) struct QueriesArgs {
-    /// Part of the name to search for, or `clear` to remove all entries or those of `--client`
+    /// Part of the name or a URL to search for, or `clear` to remove all entries or those of
+    /// `--client`
     text: Option<String>,
     /// Only queries from this client: a name with optional `*`, an address, a range or a MAC
     /// address

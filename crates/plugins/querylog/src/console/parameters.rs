@@ -2,17 +2,20 @@
 
 use portolan_clients::ClientPattern;
 use portolan_console::http::fields::{Fields, Parsed};
-use portolan_console::http::parameters::{Limit, PageParameters, RecordType, UrlParameterError};
+use portolan_console::http::parameters::{
+    self, Limit, PageParameters, RecordType, UrlParameterError,
+};
 use portolan_runtime::clock::unix_time;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::range::RangeParameters;
+use super::text::without_final_dot;
 use crate::{HistoryFilter, HistorySearch, MAX_SEARCH_TEXT, RecordedOutcome, SearchCursor};
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct FilterParameters {
-    /// A part of the name, in Unicode or as A-labels.
+    /// A part of the name, in Unicode or as A-labels, or a URL, which stands for its host.
     #[schemars(extend("maxLength" = MAX_SEARCH_TEXT))]
     q: Option<String>,
     /// The whole name.
@@ -101,6 +104,7 @@ fn take_filter(fields: &mut Fields) -> Result<HistoryFilter, UrlParameterError> 
         rtype,
     } = fields.take()?;
     let ClientParameter { client } = fields.take()?;
+    let q = q.map(search_text);
     if q.as_ref().is_some_and(|text| text.len() > MAX_SEARCH_TEXT) {
         let predicate = format!("is longer than {MAX_SEARCH_TEXT} bytes");
         return Err(UrlParameterError::predicate("q", predicate));
@@ -115,4 +119,29 @@ fn take_filter(fields: &mut Fields) -> Result<HistoryFilter, UrlParameterError> 
         since,
         until,
     })
+}
+
+/// Replaces a URL with its host, because people paste them from the browser.
+fn search_text(text: String) -> String {
+    match parameters::name(&text) {
+        Ok((host, _)) if text.contains("://") => without_final_dot(&host.to_string()).to_owned(),
+        _ => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_is_searched_for_by_its_host() {
+        for (text, expected) in [
+            ("https://shop.example.org:8443/cart", "shop.example.org"),
+            ("192.0.2.1", "192.0.2.1"),
+            (".example.", ".example."),
+        ] {
+            let search = list_search(&format!("q={text}"), &[]).unwrap();
+            assert_eq!(search.filter.text.as_deref(), Some(expected));
+        }
+    }
 }
