@@ -54,6 +54,19 @@ fn a_missing_or_broken_file_is_a_problem_and_loses_no_rules() -> anyhow::Result<
 }
 
 #[test]
+fn a_missing_file_with_a_name_from_the_catalog_gets_its_url() -> anyhow::Result<()> {
+    let url = "adblock/multi.txt";
+    let corefile = ". {\n blocklist hagezi-normal\n forward . 192.0.2.53\n}\n";
+    let ended = run(&["check", "Corefile"], &[("Corefile", corefile)])?;
+    let output = format!("{}{}", ended.stdout, ended.stderr);
+    ensure!(output.contains(url), "{output}");
+
+    let site = FilteringServer::start("blocklist hagezi-normal", &[])?;
+    await_raised(&site.server, "list_missing", url)?;
+    Ok(())
+}
+
+#[test]
 fn check_describes_the_directive_and_warns_about_a_missing_file() -> anyhow::Result<()> {
     let corefile = ". {\n blocklist ads.txt missing.txt {\n  except_clients 192.0.2.10\n }\n \
                     forward . 192.0.2.53\n}\n";

@@ -41,9 +41,25 @@ pub(crate) fn update_failed(
                 .with_detail(format!("The copy from {date} stays in use."))
         }
     };
+    let for_catalog = match (location, error) {
+        (ListLocation::File(path), ListLoadError::Read(error)) => catalog_remedy(path, error),
+        _ => None,
+    };
     problem
         .with_plugin(BlockedResponse::PLUGIN)
-        .with_remedy(remedy(location, error))
+        .with_remedy(for_catalog.unwrap_or_else(|| remedy(location, error).to_owned()))
+}
+
+/// Returns the remedy for a missing file that has the name of a list in the catalog.
+pub(crate) fn catalog_remedy(path: &Path, error: &io::Error) -> Option<String> {
+    let entry = CATALOG.iter().find(|entry| path.ends_with(entry.name))?;
+    (error.kind() == ErrorKind::NotFound).then(|| {
+        format!(
+            "To use this list from the catalog, write {} in place of its name, or remove the name \
+             and run portolan block list add {}.",
+            entry.url, entry.name
+        )
+    })
 }
 
 /// Returns the problem if a list has at least nine skipped lines for each rule.

@@ -10,6 +10,7 @@ use portolan_corefile::position::Located;
 
 use crate::directive::{BlocklistSettings, FORM};
 use crate::location::ListLocation;
+use crate::problems::catalog_remedy;
 
 /// Warns about `blocklist` in a block without `forward`.
 pub(crate) fn check_forward(block: &ServerBlock, sink: &mut Diagnostics) {
@@ -86,13 +87,14 @@ pub(crate) fn unreadable_lists(
             return None;
         };
         let error = portolan_text::file::open(path).err()?;
+        let cause = format!("the list {} cannot be read: {error}", path.display());
+        let message = match catalog_remedy(path, &error) {
+            Some(remedy) => format!("{cause}. {remedy}"),
+            None => format!("{cause}: create the file, or write a URL that starts with https://"),
+        };
         Some(ConfigWarning {
             position: list.position.clone(),
-            message: format!(
-                "the list {} cannot be read: {error}: create the file, or write a URL that starts \
-                 with https://",
-                path.display()
-            ),
+            message,
         })
     })
 }
