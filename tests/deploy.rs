@@ -19,3 +19,4 @@ mod release;
 mod restricted;
 mod setup;
 mod systemd;
+mod templates;
