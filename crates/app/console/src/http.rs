@@ -31,6 +31,7 @@ impl Console {
         routes.extend(self.api_routes());
         routes.extend(self.login_routes());
         routes.extend(self.backup_routes());
+        routes.extend(self.editor_routes());
         routes.extend(self.0.plugins.iter().flat_map(|plugin| plugin.routes(self)));
         routes
     }

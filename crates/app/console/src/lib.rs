@@ -13,7 +13,7 @@
 //! | `explain` | How a query is answered and why: facts, diagnosis and steps |
 //! | `backup` | The backup file, and how it is made and restored |
 //! | `clients` | The list of clients |
-//! | `records` | The list of records, their owners, and why some are not served |
+//! | `records` | The list of records, their owners, why some are not served, and their editor |
 //! | `sources` | The state of Docker engines, files, Kubernetes clusters and zones |
 //! | `status` | The summary, problems, traffic, upstreams, pools and members |
 //! | `plugin` | The trait with which plugins add their routes, pages, records and explanations |
@@ -71,7 +71,7 @@ pub use self::openapi::Operation;
 use self::page::notice::PendingNotices;
 pub use self::plugin::{
     BoxFuture, ClientSections, ConsolePlugin, ExplainContext, OverviewSection, PageLink,
-    PluginStates, RecordControls,
+    PluginStates,
 };
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};

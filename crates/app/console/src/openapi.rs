@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::http::fields::schema::fields_of;
 use crate::http::parameters::{DEFAULT_LIMIT, MAX_LIMIT};
+use crate::records::editor;
 use crate::{Console, ListPage};
 
 /// The description of one method on one path of the API.
@@ -169,6 +170,7 @@ impl Console {
         let of_plugins = self.0.plugins.iter().flat_map(|plugin| plugin.operations());
         built_in::operations()
             .into_iter()
+            .chain(editor::operations())
             .chain(of_plugins)
             .collect()
     }

@@ -18,7 +18,8 @@ use self::view::{LegendEntry, PageHeadline, PageLayout, RecordLine, link};
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
 use crate::api::RecordItem;
 use crate::http::list::ListPage;
-use crate::plugin::{OverviewSection, RecordControls};
+use crate::plugin::OverviewSection;
+use crate::records::editor::RecordControls;
 use crate::status::summary::{NO_NAMES, ServerStatus};
 use crate::text::count;
 
@@ -100,7 +101,7 @@ struct RecordsPage<'a> {
     rows: Vec<RecordLine>,
     /// The link to the next page; empty on the last page.
     next: String,
-    /// The controls of a plugin that can change records.
+    /// The controls of the editor, if any record can be changed.
     controls: Option<RecordControls>,
     /// The names that people have added or removed recently.
     changes: &'a [NameChangeLine],

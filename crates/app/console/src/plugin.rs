@@ -6,20 +6,19 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use portolan_clients::ClientIdentity;
-use portolan_proto::{Name, Rtype};
 use portolan_server::{QueryTrace, QueryTraceRequest};
 use portolan_telemetry::admin::{AdminRequest, AdminRoute, ServerSentEvent};
 use tokio::sync::mpsc;
 
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
-use crate::api::{QueryExplanation, RecordItem, RecordSourceItem};
+use crate::api::{QueryExplanation, RecordSourceItem};
 use crate::backup::{BackupPart, ConvertedBackup};
 use crate::clients::devices::{ActivityReport, Device};
 use crate::explain::facts::collect::CollectedQueryFacts;
 use crate::http::error::RequestError;
 use crate::page::view::PageLayout;
-use crate::records::filter::RecordPageBuilder;
+use crate::records::PluginRecords;
 use crate::status::summary::ServerStatus;
 use crate::{Console, Operation};
 
@@ -111,33 +110,8 @@ pub trait ConsolePlugin: Send + Sync {
         Vec::new()
     }
 
-    /// Offers the plugin's records to a page of the list. `host` is the name of this host.
-    fn list_records(
-        &self,
-        _: &ActiveConfigSnapshot,
-        _page: &mut RecordPageBuilder<'_>,
-        _host: &str,
-    ) {
-    }
-
-    /// Returns a hash that changes whenever those records do.
-    fn records_digest(&self, _config: &ActiveConfigSnapshot) -> u64 {
-        0
-    }
-
-    /// Returns whether the plugin has replaced an RRset at the apex of a zone, so that the zone's
-    /// own one is not listed.
-    fn replaces_apex_rrset(&self, _: &ActiveServerBlock, _apex: &Name, _rtype: Rtype) -> bool {
-        false
-    }
-
-    /// Returns the controls with which the list of records changes `rows`.
-    fn record_controls(
-        &self,
-        _console: &Console,
-        _request: &AdminRequest,
-        _rows: &[RecordItem],
-    ) -> Option<RecordControls> {
+    /// Returns the records that the plugin keeps outside the record table.
+    fn records(&self) -> Option<&dyn PluginRecords> {
         None
     }
 
@@ -196,14 +170,6 @@ pub struct ClientSections {
     pub activity: String,
     /// The client's settings.
     pub settings: String,
-}
-
-/// The HTML that makes the list of records editable.
-pub struct RecordControls {
-    /// The form above the list.
-    pub form: String,
-    /// The content of the last cell of each row.
-    pub cells: Vec<String>,
 }
 
 /// Everything that is known about a query that is being explained.

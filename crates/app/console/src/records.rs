@@ -1,14 +1,15 @@
 //! The paginated list of all records from all sources.
 
 pub(crate) mod changes;
+pub mod editor;
 pub mod filter;
 pub mod hidden;
 pub(crate) mod owner;
+mod plugin;
 pub(crate) mod search;
 pub(crate) mod unreachable;
 mod zones;
 
-use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_proto::{Name, Rdata};
@@ -18,6 +19,7 @@ use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use self::filter::{RecordFilter, RecordPageBuilder};
 use self::hidden::TableRecordsOfName;
 use self::owner::owner;
+pub use self::plugin::PluginRecords;
 use self::search::RecordFilterMatcher;
 use self::zones::ZoneRecords;
 use crate::active::ActiveConfigSnapshot;
@@ -25,7 +27,6 @@ use crate::api::{RecordItem, RecordProvenance};
 use crate::http::error::RequestError;
 use crate::http::list::ListPage;
 use crate::http::{json, parameters};
-use crate::plugin::ConsolePlugin;
 use crate::{Console, scan};
 
 impl Console {
@@ -59,10 +60,8 @@ impl Console {
         let started = millis(Some(self.0.started));
         let layout = self.0.active_config.load();
         let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
-        let plugins = self.0.plugins.iter();
-        let zones = plugins.fold(zones, |digest, plugin| {
-            digest ^ plugin.records_digest(&layout)
-        });
+        let plugins = self.plugin_records();
+        let zones = plugins.fold(zones, |digest, plugin| digest ^ plugin.digest(&layout));
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
@@ -74,9 +73,11 @@ impl Console {
             return RecordPageBuilder::new(&filter).finish();
         };
         let snapshot = self.0.server.table().load_full();
-        let plugins = self.0.plugins.clone();
-        let page =
-            scan::run(move || build_page(&listing, &snapshot, &filter, &layout, &plugins, &host));
+        let console = self.clone();
+        let page = scan::run(move || {
+            let plugins = Vec::from_iter(console.plugin_records());
+            build_page(&listing, &snapshot, &filter, &layout, &plugins, &host)
+        });
         // The task is not expected to fail.
         let nothing = || RecordPageBuilder::new(&RecordFilter::default()).finish();
         page.await.unwrap_or_else(|_| nothing())
@@ -89,7 +90,7 @@ fn build_page(
     snapshot: &TableSnapshot,
     filter: &RecordFilter,
     layout: &ActiveConfigSnapshot,
-    plugins: &[Arc<dyn ConsolePlugin>],
+    plugins: &[&dyn PluginRecords],
     host: &str,
 ) -> ListPage<RecordItem> {
     let (mut records, mut search) = (
@@ -136,7 +137,7 @@ fn build_page(
     {
         ZoneRecords::new(layout).offer(&mut records, plugins, host);
         for plugin in plugins {
-            plugin.list_records(layout, &mut records, host);
+            plugin.list(layout, &mut records, host);
         }
     }
     records.finish()

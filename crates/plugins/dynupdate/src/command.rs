@@ -9,11 +9,11 @@ use portolan_cli::api::{ServerConnectionArgs, parse_response, show};
 use portolan_cli::exit::EXIT_NO_RECORDS;
 use portolan_cli::{CommandGroup, PluginCommand};
 use portolan_console::escaped;
+use portolan_console::records::editor::RecordChangeReport;
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 use serde_json::json;
 
-use crate::console::items::RecordChangeReport;
 use crate::console::recover::ZoneRecoveryReport;
 
 /// Change custom records or those of a zone that has `dynupdate`, or export such a zone

@@ -1,7 +1,7 @@
 //! The `dynupdate` directive: records that people and programs change at run time.
 //!
 //! A change arrives as an RFC 2136 message at the [`DynamicZones`] of a server block, or as a
-//! [`RecordEdit`] at one [`DynamicZone`]. Both become a request in the queue of the zone's only
+//! change of the console's editor at one [`DynamicZone`]. Both become a request in the queue of the zone's only
 //! writer, which outlives reloads. The writer plans all waiting requests with the pure functions
 //! of `update`, commits them to its `store` together, publishes the records to the zone's feed,
 //! and then replies.
@@ -12,7 +12,6 @@ mod check;
 mod command;
 mod console;
 pub mod directive;
-mod edit;
 mod handler;
 mod history;
 mod limits;
@@ -37,17 +36,16 @@ mod zone;
 
 use portolan_cli::{CommandDefinition, PluginDefinition};
 
-pub use self::edit::{EditAction, EditOutcome, RecordEdit, VersionCondition};
 pub use self::handler::DynamicZones;
 pub use self::history::{DeletedRrset, RefusedUpdate};
 pub use self::limits::ZoneLimits;
 pub use self::queue::BlockSources;
-pub use self::records::{ChangeOrigin, DynamicRrset};
+use self::records::{ChangeOrigin, DynamicRrset};
 pub use self::refusal::{Refusal, RefusalKind};
 pub use self::seed::check_seed;
 pub use self::service::{DynupdatePlan, DynupdateService, PlannedZones, StartError};
 pub use self::shared::StoreLocation;
-pub use self::zone::{DynamicZone, DynamicZoneStatus};
+pub use self::zone::{DynamicZone, DynamicZoneStatus, EditOutcome};
 
 /// The name of the directive.
 pub const PLUGIN: &str = "dynupdate";

@@ -15,12 +15,12 @@ pub(crate) mod types;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portolan_console::records::editor::RecordEdit;
 use portolan_proto::{Name, Rtype, UpdateMessage};
 use portolan_zone::{OtherRrsets, newest, seconds_since_2026};
 
 use self::draft::ZoneDraft;
 use self::restore::RestoredNames;
-use crate::edit::RecordEdit;
 use crate::limits::ZoneLimits;
 use crate::records::{
     ChangeOrigin, DynamicRrset, ZoneChange, ZoneRecords, ZoneTotals, unix_seconds,

@@ -4,13 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_console::records::editor::RecordEdit;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::{Name, Rtype};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use crate::directive::DynupdateSettings;
-use crate::edit::{EditOutcome, RecordEdit};
 use crate::history::{DeletedRrset, RefusedUpdate};
 use crate::limits::{MAX_WAITING_UPDATES, UPDATE_TIMEOUT, ZoneLimits};
 use crate::queue::{BlockSources, PendingChange, WriterJob};
@@ -46,6 +46,17 @@ pub struct DynamicZoneStatus {
     pub bytes: usize,
     /// The limits of the zone.
     pub limits: ZoneLimits,
+}
+
+/// The result of a successful edit.
+#[derive(Clone, Debug)]
+pub struct EditOutcome {
+    /// Whether the edit changed anything.
+    pub has_changed: bool,
+    /// The RRset before the edit.
+    pub before: Option<DynamicRrset>,
+    /// The RRset after the edit.
+    pub after: Option<DynamicRrset>,
 }
 
 /// The interval at which a waiting change checks whether the other sources have loaded.

@@ -5,6 +5,7 @@ mod records;
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use portolan_console::records::PluginRecords;
 use portolan_console::records::filter::RecordPageBuilder;
 use portolan_console::text::format_timestamp;
 use portolan_console::{
@@ -33,16 +34,17 @@ impl ConsolePlugin for EtcdConsole {
         sources(config)
     }
 
-    fn list_records(
-        &self,
-        config: &ActiveConfigSnapshot,
-        page: &mut RecordPageBuilder<'_>,
-        host: &str,
-    ) {
+    fn records(&self) -> Option<&dyn PluginRecords> {
+        Some(self)
+    }
+}
+
+impl PluginRecords for EtcdConsole {
+    fn list(&self, config: &ActiveConfigSnapshot, page: &mut RecordPageBuilder<'_>, host: &str) {
         records::offer(config, page, host);
     }
 
-    fn records_digest(&self, config: &ActiveConfigSnapshot) -> u64 {
+    fn digest(&self, config: &ActiveConfigSnapshot) -> u64 {
         let mut hasher = DefaultHasher::new();
         for status in statuses(config) {
             (status.revision, status.keys).hash(&mut hasher);

@@ -17,6 +17,7 @@ use crate::api::RecordProvenance;
 use crate::clients::devices::Device;
 use crate::http::parameters;
 use crate::http::parameters::ExplainClientParam;
+use crate::records::editor::RecordEditor;
 use crate::records::owner::owner;
 use crate::sources::zones;
 use crate::status::members::is_member_unreachable;
@@ -151,11 +152,7 @@ impl Console {
         let text = filter.text.clone().unwrap_or_default();
         let rtype = filter.rtype.clone().unwrap_or_default();
         let list = self.records(filter).await;
-        let controls = self
-            .0
-            .plugins
-            .iter()
-            .find_map(|plugin| plugin.record_controls(self, request, &list.items));
+        let controls = RecordEditor::new(self, request).map(|editor| editor.controls(&list.items));
         let mut changes = self
             .0
             .builder

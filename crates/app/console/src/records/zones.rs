@@ -9,12 +9,11 @@ use portolan_table::is_reverse;
 use portolan_zone::{Zone, value_text};
 
 use super::filter::RecordPageBuilder;
-use super::hidden;
 use super::hidden::EARLIER_STAGE;
+use super::{PluginRecords, hidden};
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::api::{RecordItem, RecordProvenance};
-use crate::plugin::ConsolePlugin;
 use crate::text::display_name;
 
 /// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears
@@ -74,7 +73,7 @@ impl<'l> ZoneRecords<'l> {
     pub(crate) fn offer(
         &self,
         page: &mut RecordPageBuilder<'_>,
-        plugins: &[Arc<dyn ConsolePlugin>],
+        plugins: &[&dyn PluginRecords],
         host: &str,
     ) {
         for zone in &self.0 {
@@ -94,12 +93,7 @@ impl ListedZone<'_> {
     }
 
     /// Passes the zone's records that match its filter to `page`.
-    fn offer(
-        &self,
-        page: &mut RecordPageBuilder<'_>,
-        plugins: &[Arc<dyn ConsolePlugin>],
-        host: &str,
-    ) {
+    fn offer(&self, page: &mut RecordPageBuilder<'_>, plugins: &[&dyn PluginRecords], host: &str) {
         let filter = page.filter;
         let owner = RecordProvenance {
             kind: "zone".to_owned(),

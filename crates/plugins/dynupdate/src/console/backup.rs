@@ -10,13 +10,13 @@ use portolan_console::backup::{
     Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry,
 };
 use portolan_console::http::error::RequestError;
+use portolan_console::records::editor::domain_name;
 use portolan_console::text::{display_name, join_abridged};
 use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::AdminRequest;
 
 use self::parse::SavedNames;
 use super::export::write_rrset;
-use super::input::domain_name;
 use super::zones::{ListedDynamicZone, not_loaded};
 use crate::directive::StoreSettings;
 use crate::records::ZoneRecords;

@@ -4,14 +4,13 @@ use portolan_console::ExplainContext;
 use portolan_console::active::block::format_location;
 use portolan_console::api::{QueryExplanation, RecordItem, SecondaryAnswerCause};
 use portolan_console::explain::facts::BlockingZoneName;
+use portolan_console::records::editor::{describe_change, domain_name};
 use portolan_console::records::hidden::EARLIER_STAGE;
 use portolan_console::text::shell::shell_word;
 use portolan_console::text::{count, display_name};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::{Zone, type_name, value_text};
 
-use super::input::domain_name;
-use super::items::describe_change;
 use super::zones::{ListedDynamicZone, dynamic_zone};
 use crate::{DynamicRrset, PLUGIN, RefusalKind, RefusedUpdate};
 

@@ -4,36 +4,34 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use portolan_console::http::error::RequestError;
-use portolan_console::scan;
+use portolan_console::records::editor::exact_value;
+use portolan_console::{Console, scan};
 use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
-use portolan_zone::{Zone, read_rdata, type_name, value_text};
+use portolan_zone::{Zone, type_name, value_text};
 
-use super::RecordConsole;
 use super::zones::{ListedDynamicZone, not_loaded};
 use crate::records::{DynamicRrset, ZoneRecords};
 
-impl RecordConsole {
-    /// Responds with a zone file from which the `file` property of `dynupdate` can seed a zone.
-    pub(super) async fn export_zone(
-        &self,
-        request: &AdminRequest,
-    ) -> Result<AdminResponse, RequestError> {
-        let layout = Arc::clone(&self.console.handles().active_config.load());
-        let zone = ListedDynamicZone::requested(&layout, request)?;
-        let apex = zone.handle.apex().clone();
-        zone.ensure_loaded()?;
-        let mut blocks = zone.blocks.iter();
-        let served = blocks.find_map(|block| block.zones.enclosing(&apex)?.content.ok());
-        let served = served.ok_or_else(|| not_loaded(&apex))?;
-        let handle = zone.handle.clone();
-        let text = scan::run(move || zone_file(&served, &handle.snapshot()));
-        let text = text.await.map_err(|error| RequestError::Server {
-            status: 500,
-            detail: format!("the export was interrupted: {error}"),
-        })?;
-        Ok(AdminResponse::Text(text))
-    }
+/// Responds with a zone file from which the `file` property of `dynupdate` can seed a zone.
+pub(super) async fn export_zone(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<AdminResponse, RequestError> {
+    let layout = Arc::clone(&console.handles().active_config.load());
+    let zone = ListedDynamicZone::requested(&layout, request)?;
+    let apex = zone.handle.apex().clone();
+    zone.ensure_loaded()?;
+    let mut blocks = zone.blocks.iter();
+    let served = blocks.find_map(|block| block.zones.enclosing(&apex)?.content.ok());
+    let served = served.ok_or_else(|| not_loaded(&apex))?;
+    let handle = zone.handle.clone();
+    let text = scan::run(move || zone_file(&served, &handle.snapshot()));
+    let text = text.await.map_err(|error| RequestError::Server {
+        status: 500,
+        detail: format!("the export was interrupted: {error}"),
+    })?;
+    Ok(AdminResponse::Text(text))
 }
 
 /// Writes the SOA and apex NS records as they are served, and then the dynamic records. The records
@@ -61,38 +59,5 @@ pub(super) fn write_rrset(text: &mut String, owner: &Name, set: RrsetRef<'_>) {
         let value = exact_value(set.rtype(), rdata);
         // Writing to a string does not fail.
         let _ = writeln!(text, "{owner} {ttl} IN {rtype} {value}");
-    }
-}
-
-/// Formats a value so that it is parsed back to the same bytes, in the generic form (RFC 3597 §5)
-/// if necessary.
-pub(super) fn exact_value(rtype: Rtype, rdata: &[u8]) -> String {
-    let text = value_text(rtype, rdata);
-    if read_rdata(rtype, &text, &Name::root()).is_ok_and(|parsed| parsed == rdata) {
-        return text;
-    }
-    let mut text = format!("\\# {} ", rdata.len());
-    for byte in rdata {
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_value_is_parsed_back_to_the_same_bytes() {
-        for (rtype, rdata) in [
-            (Rtype::TXT, &b"\x05a\"\n;\xff\0"[..]),
-            (Rtype::CAA, b"\0\x05issuea; b"),
-            (Rtype::CAA, b"\0\x03a bc"),
-            (Rtype::HTTPS, b"\0\x01\0\0\x01\0\x04\x03a,b"),
-            (Rtype(65_280), b""),
-        ] {
-            let text = exact_value(rtype, rdata);
-            assert_eq!(read_rdata(rtype, &text, &Name::root()).unwrap(), rdata);
-        }
     }
 }

@@ -1,14 +1,14 @@
 //! The request for `/api/v1/zones/ZONE/recover`.
 
+use portolan_console::Console;
 use portolan_console::http::error::RequestError;
 use portolan_console::http::json;
+use portolan_console::records::editor::parse_body;
 use portolan_console::text::display_name;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::RecordConsole;
-use super::requests::parse_body;
 use super::zones::{ListedDynamicZone, requested_apex};
 use crate::writer::RecoveryChoice;
 
@@ -30,30 +30,27 @@ pub(crate) struct ZoneRecoveryReport {
     pub(crate) text: String,
 }
 
-impl RecordConsole {
-    pub(super) async fn recover_zone(
-        &self,
-        request: &AdminRequest,
-    ) -> Result<AdminResponse, RequestError> {
-        let config = self.console.handles().active_config.load().clone();
-        let apex = requested_apex(request)?;
-        // Of several views with separate records, this means one whose store has failed.
-        let mut zones = ListedDynamicZone::all(&config).into_iter();
-        let failed =
-            zones.find(|it| *it.handle.apex() == apex && it.handle.status().error.is_some());
-        let zone = failed.map_or_else(|| ListedDynamicZone::requested(&config, request), Ok)?;
-        let body: ZoneRecovery = parse_body(&request.body, r#"{"accept_loss":false}"#)?;
-        let choice = match body.accept_loss {
-            true => RecoveryChoice::AcceptLoss,
-            false => RecoveryChoice::PutBack,
-        };
-        let records = zone.handle.recover(choice).await;
-        let records = records.map_err(|refusal| zone.failure(refusal))?;
-        let apex = display_name(zone.handle.apex());
-        let text = format!("{apex} accepts updates again. Dynamic records: {records}.");
-        Ok(AdminResponse::Json(json(&ZoneRecoveryReport {
-            records,
-            text,
-        })))
-    }
+pub(super) async fn recover_zone(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<AdminResponse, RequestError> {
+    let config = console.handles().active_config.load().clone();
+    let apex = requested_apex(request)?;
+    // Of several views with separate records, this means one whose store has failed.
+    let mut zones = ListedDynamicZone::all(&config).into_iter();
+    let failed = zones.find(|it| *it.handle.apex() == apex && it.handle.status().error.is_some());
+    let zone = failed.map_or_else(|| ListedDynamicZone::requested(&config, request), Ok)?;
+    let body: ZoneRecovery = parse_body(&request.body, r#"{"accept_loss":false}"#)?;
+    let choice = match body.accept_loss {
+        true => RecoveryChoice::AcceptLoss,
+        false => RecoveryChoice::PutBack,
+    };
+    let records = zone.handle.recover(choice).await;
+    let records = records.map_err(|refusal| zone.failure(refusal))?;
+    let apex = display_name(zone.handle.apex());
+    let text = format!("{apex} accepts updates again. Dynamic records: {records}.");
+    Ok(AdminResponse::Json(json(&ZoneRecoveryReport {
+        records,
+        text,
+    })))
 }

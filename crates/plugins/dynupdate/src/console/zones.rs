@@ -8,18 +8,16 @@ use portolan_console::api::{RecordItem, RecordProvenance};
 use portolan_console::explain::facts::ZoneState;
 use portolan_console::http::error::RequestError;
 use portolan_console::http::parameters::{UrlParameterError, expect_none};
+use portolan_console::records::editor::{domain_name, no_zone, path_segment, value_texts};
 use portolan_console::records::filter::{RecordFilter, RecordPageBuilder};
 use portolan_console::records::hidden::{EARLIER_STAGE, of_zone_record};
 use portolan_console::sources::zones::state_at;
-use portolan_console::text::{display_name, format_timestamp, join_abridged};
+use portolan_console::text::display_name;
 use portolan_proto::{Name, Rtype};
 use portolan_table::is_reverse;
 use portolan_telemetry::admin::AdminRequest;
 use portolan_zone::type_name;
 
-use super::input::domain_name;
-use super::items::{DynamicRrsetItem, value_texts};
-use super::requests::path_segment;
 use crate::{DynamicRrset, DynamicZone, PLUGIN};
 
 /// A dynamic zone and the server blocks that serve it.
@@ -27,9 +25,6 @@ pub(crate) struct ListedDynamicZone<'l> {
     pub(crate) handle: &'l DynamicZone,
     pub(super) blocks: Vec<&'l ActiveServerBlock>,
 }
-
-/// The maximum number of zones that an error message lists.
-const MAX_LISTED_ZONES: usize = 5;
 
 /// Returns the name in the path of a request for `/api/v1/zones/ZONE/...`.
 pub(super) fn requested_apex(request: &AdminRequest) -> Result<Name, RequestError> {
@@ -53,6 +48,14 @@ impl<'l> ListedDynamicZone<'l> {
             }
         }
         all.into_iter().map(|(_, zone)| zone).collect()
+    }
+
+    /// Returns the names of all dynamic zones.
+    pub(super) fn apexes(layout: &'l ActiveConfigSnapshot) -> Vec<Name> {
+        Self::all(layout)
+            .iter()
+            .map(|zone| zone.handle.apex().clone())
+            .collect()
     }
 
     /// Returns the closest dynamic zone that contains a name, if there is one. Fails if that zone
@@ -88,7 +91,7 @@ impl<'l> ListedDynamicZone<'l> {
         let apex = requested_apex(request)?;
         let zone = Self::enclosing(layout, &apex)?;
         let zone = zone.filter(|zone| *zone.handle.apex() == apex);
-        zone.ok_or_else(|| no_zone(layout, &apex, "is not"))
+        zone.ok_or_else(|| no_zone(&Self::apexes(layout), &apex, "is not"))
     }
 
     /// Fails while the records are unknown, so that the zone does not appear to be empty.
@@ -97,30 +100,6 @@ impl<'l> ListedDynamicZone<'l> {
             return Ok(());
         }
         Err(not_loaded(self.handle.apex()))
-    }
-
-    /// Converts a dynamic RRset to its form in the API.
-    pub(super) fn item(
-        &self,
-        name: &Name,
-        set: &DynamicRrset,
-        is_authorized: bool,
-    ) -> DynamicRrsetItem {
-        let reason = self.hidden_reason(name, set.rtype());
-        let client = set.origin.client.filter(|_| is_authorized);
-        DynamicRrsetItem {
-            name: name.to_string(),
-            rtype: type_name(set.rtype()),
-            ttl: set.rrset.ttl(),
-            values: value_texts(&set.rrset),
-            version: set.version(),
-            zone: self.handle.apex().to_string(),
-            state: if reason.is_some() { "hidden" } else { "served" }.to_owned(),
-            reason: reason.map(str::to_owned),
-            author: set.origin.author.clone(),
-            time: format_timestamp(set.origin.time),
-            client: client.map(|address| address.to_string()),
-        }
     }
 
     /// Returns why no block answers with a dynamic RRset, or `None` if one does.
@@ -225,28 +204,6 @@ impl<'l> ListedDynamicZone<'l> {
             here: true,
             ..RecordProvenance::default()
         }
-    }
-}
-
-/// Returns the failure for a name that `relation`, such as "is not in", a dynamic zone.
-pub(super) fn no_zone(layout: &ActiveConfigSnapshot, name: &Name, relation: &str) -> RequestError {
-    let zones = ListedDynamicZone::all(layout);
-    let zones = Vec::from_iter(zones.iter().map(|zone| display_name(zone.handle.apex())));
-    let advice = match zones.is_empty() {
-        true => {
-            "add custom-records to the server block, add dynupdate to its zone, or use the primary \
-             if this server is a secondary"
-                .to_owned()
-        }
-        false => format!(
-            "give the full name; dynupdate is configured for {}",
-            join_abridged(&zones, MAX_LISTED_ZONES)
-        ),
-    };
-    let name = display_name(name);
-    RequestError::Server {
-        status: 404,
-        detail: format!("{name} {relation} a dynamic zone: {advice}"),
     }
 }
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use portolan_console::records::editor::{DEFAULT_TTL, EditAction, MAX_TTL, RecordEdit};
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, Rtype};
 use portolan_zone::{OtherRrsets, canonical_rdata, is_newer};
 
-use super::prescan::{MAX_TTL, describe, rrset_too_large};
+use super::prescan::{describe, rrset_too_large};
 use super::types::{is_allowed_with_cname, is_singleton};
 use super::{BatchPlanner, RequestContext, RrsetChange};
-use crate::edit::{EditAction, RecordEdit};
 use crate::records::{DynamicRrset, encode_rrset, soa_serial, with_serial};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::rights::relative;
@@ -50,9 +50,6 @@ struct RrsetDraft {
     /// The values as they were written, by their canonical form.
     values: BTreeMap<Vec<u8>, Vec<u8>>,
 }
-
-/// The TTL of an RRset that an edit creates without giving one, in seconds.
-const DEFAULT_TTL: u32 = 300;
 
 impl<'a> ZoneDraft<'a> {
     pub(super) fn new(batch: &'a BatchPlanner<'a>, context: &'a RequestContext<'a>) -> Self {

@@ -1,17 +1,14 @@
 //! The checks of a request that need no records. They run before it is queued, so a request that
 //! fails them never occupies the writer.
 
+use portolan_console::records::editor::{EditAction, MAX_TTL, RecordEdit};
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, Rtype, UpdateMessage};
 use portolan_zone::{is_valid_rdata, type_name};
 
 use super::types::{is_dnssec, is_meta, is_singleton};
-use crate::edit::{EditAction, RecordEdit};
 use crate::limits::ZoneLimits;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::rights::{KeyRights, relative};
-
-/// The highest TTL (RFC 2181 section 8).
-pub(super) const MAX_TTL: u32 = 0x7fff_ffff;
 
 /// Checks the format and size of an update, and the permissions of its key.
 pub(crate) fn check_update(

@@ -1,9 +1,9 @@
+use portolan_console::records::editor::{EditAction, VersionCondition};
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::Rcode;
 use portolan_zone::{InputFile, MergedZone, OverlayRrsets, Zone};
 
 use super::*;
-use crate::edit::{EditAction, VersionCondition};
 use crate::rights::{AllowRule, AllowedNames, KeyRights};
 use crate::testing::{SEED, apex, message, name, record, text};
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use portolan_console::backup::invalid_entry;
 use portolan_console::http::error::RequestError;
+use portolan_console::records::editor::MAX_TTL;
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, Rtype, Section};
 use portolan_zone::{canonical_rdata, is_valid_rdata, read_record};
 
-use crate::console::input::MAX_TTL;
 use crate::records::encode_rrset;
 use crate::store::format::{RECORD_OVERHEAD, validate};
 use crate::update::prescan::describe;

@@ -1,20 +1,27 @@
 //! The form for a dynamic record, and the controls that the list of records has for it.
 
 use askama::Template;
-use portolan_console::http::url::form_field;
-use portolan_console::page::login::PageRights;
-use portolan_console::page::render;
-use portolan_console::page::view::link;
-use portolan_console::{Console, RecordControls, RecordItem};
 use portolan_telemetry::admin::AdminRequest;
 
 use super::items::value_id;
 use super::shorthand::obvious_domain;
-use super::zones::ListedDynamicZone;
+use crate::http::url::form_field;
+use crate::page::login::PageRights;
+use crate::page::render;
+use crate::page::view::link;
+use crate::{Console, RecordItem};
+
+/// The HTML that makes the list of records editable.
+pub(crate) struct RecordControls {
+    /// The form above the list.
+    pub(crate) form: String,
+    /// The content of the last cell of each row.
+    pub(crate) cells: Vec<String>,
+}
 
 /// The controls that the list of records has if the server has a dynamic zone or custom records.
 #[derive(Template)]
-#[template(path = "editor.html")]
+#[template(path = "record_editor.html")]
 pub(crate) struct RecordEditor {
     pub(crate) rights: PageRights,
     /// The empty form for a new record.
@@ -25,7 +32,7 @@ pub(crate) struct RecordEditor {
 
 /// The last cell of a row in that list.
 #[derive(Template)]
-#[template(path = "cell.html")]
+#[template(path = "record_cell.html")]
 struct RecordCell<'a> {
     editor: &'a RecordEditor,
     row: &'a RecordItem,
@@ -60,7 +67,7 @@ impl RecordEditor {
     /// Returns the controls for the list that `request` asks for, if any record can be changed.
     pub(crate) fn new(console: &Console, request: &AdminRequest) -> Option<Self> {
         let config = console.handles().active_config.load();
-        if ListedDynamicZone::all(&config).is_empty() {
+        if console.editable_zones(&config).is_empty() {
             config.custom_records().next()?;
         }
         let next = match &*request.query {
@@ -78,7 +85,7 @@ impl RecordEditor {
         })
     }
 
-    pub(super) fn controls(&self, rows: &[RecordItem]) -> RecordControls {
+    pub(crate) fn controls(&self, rows: &[RecordItem]) -> RecordControls {
         let cells = rows.iter().map(|row| {
             let id = match &*row.owner.kind {
                 "dynamic" => value_id(&row.value),

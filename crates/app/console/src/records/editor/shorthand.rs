@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_console::Console;
-use portolan_console::http::parameters::UrlParameterError;
-use portolan_console::text::{display_name, is_forward_name};
 use portolan_household::record::usual_domain;
 use portolan_runtime::clock::now;
 
 use super::form::RecordForm;
-use super::zones::ListedDynamicZone;
+use crate::Console;
+use crate::http::parameters::UrlParameterError;
+use crate::text::{display_name, is_forward_name};
 
 /// The domain of home networks (RFC 8375).
 const HOME_DOMAIN: &str = "home.arpa";
@@ -18,9 +17,8 @@ const HOME_DOMAIN: &str = "home.arpa";
 /// Returns the domain of short names: the only dynamic zone, or else that of the custom records.
 pub(super) fn obvious_domain(console: &Console) -> Option<String> {
     let config = console.handles().active_config.load();
-    let zones = ListedDynamicZone::all(&config);
-    let apexes = zones.iter().map(|zone| zone.handle.apex());
-    let apexes = BTreeSet::from_iter(apexes.filter(|apex| is_forward_name(apex)));
+    let zones = console.editable_zones(&config);
+    let apexes = BTreeSet::from_iter(zones.iter().filter(|apex| is_forward_name(apex)));
     if let Some(apex) = apexes.first() {
         return (apexes.len() == 1).then(|| display_name(apex));
     }

@@ -4,11 +4,6 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use portolan_console::Console;
-use portolan_console::active::ActiveConfigSnapshot;
-use portolan_console::http::error::RequestError;
-use portolan_console::records::hidden::EARLIER_STAGE;
-use portolan_console::text::format_timestamp;
 use portolan_custom_records::directive::PLUGIN;
 use portolan_household::record::CustomRrset;
 use portolan_proto::{Name, Rdata, Rrset, Rtype, address_from_rdata};
@@ -18,7 +13,12 @@ use portolan_zone::type_name;
 
 use super::input::DEFAULT_TTL;
 use super::items::{DynamicRrsetItem, RecordChangeReport, value_texts};
-use crate::{ChangeOrigin, DynamicRrset, EditAction, RecordEdit};
+use super::{ChangeOrigin, DynamicRrset, EditAction, RecordEdit};
+use crate::Console;
+use crate::active::ActiveConfigSnapshot;
+use crate::http::error::RequestError;
+use crate::records::hidden::EARLIER_STAGE;
+use crate::text::format_timestamp;
 
 /// The custom records of a configuration that has `custom-records`.
 pub(super) struct CustomRecords<'l> {

@@ -2,15 +2,16 @@
 
 use std::net::IpAddr;
 
-use portolan_console::http::parameters::UrlParameterError;
 use portolan_proto::{Name, Rtype};
 use portolan_zone::{read_rdata, rtype_of, type_name};
 
+use crate::http::parameters::UrlParameterError;
+
 /// The TTL of a new RRset for which the user gives none, in seconds.
-pub(super) const DEFAULT_TTL: u32 = 300;
+pub const DEFAULT_TTL: u32 = 300;
 
 /// The largest TTL (RFC 2181 §8).
-pub(super) const MAX_TTL: u32 = 0x7fff_ffff;
+pub const MAX_TTL: u32 = 0x7fff_ffff;
 
 /// The maximum length of one string of a TXT record, in bytes (RFC 1035 §3.3).
 const MAX_STRING_LENGTH: usize = 255;
@@ -33,7 +34,7 @@ pub(super) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), Ur
 }
 
 /// Parses an absolute name, which may contain the escapes with which names are displayed.
-pub(super) fn domain_name(text: &str) -> Result<Name, String> {
+pub fn domain_name(text: &str) -> Result<Name, String> {
     let text = text.trim();
     if !text.contains('\\') {
         return Name::from_ascii_or_idn(text).map_err(|error| error.to_string());

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use portolan_proto::{Name, Rtype};
 
-use crate::records::DynamicRrset;
+use super::DynamicRrset;
 
 /// A change to one RRset. The caller has checked the author's rights.
 ///
@@ -62,19 +62,9 @@ pub enum VersionCondition {
     OneOf(Vec<String>),
 }
 
-/// The result of a successful edit.
-#[derive(Clone, Debug)]
-pub struct EditOutcome {
-    /// Whether the edit changed anything.
-    pub has_changed: bool,
-    /// The RRset before the edit.
-    pub before: Option<DynamicRrset>,
-    /// The RRset after the edit.
-    pub after: Option<DynamicRrset>,
-}
-
 impl VersionCondition {
-    pub(crate) fn holds(&self, current: Option<&DynamicRrset>) -> bool {
+    /// Returns whether the condition is true of the `current` RRset.
+    pub fn holds(&self, current: Option<&DynamicRrset>) -> bool {
         match self {
             Self::None => true,
             Self::Exists => current.is_some(),

@@ -1,10 +1,5 @@
 //! The requests for `/api/v1/records/NAME/TYPE`.
 
-use portolan_console::http::error::RequestError;
-use portolan_console::http::json;
-use portolan_console::http::parameters::{UrlParameterError, expect_none};
-use portolan_console::http::url::unescaped;
-use portolan_console::text::display_name;
 use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, RouteMethod};
 use portolan_zone::type_name;
@@ -14,8 +9,13 @@ use serde::de::DeserializeOwned;
 
 use super::change::RrsetTarget;
 use super::items::DynamicRrsetItem;
-use super::{RecordConsole, input};
-use crate::{EditAction, VersionCondition};
+use super::{EditAction, VersionCondition, input};
+use crate::Console;
+use crate::http::error::RequestError;
+use crate::http::json;
+use crate::http::parameters::{UrlParameterError, expect_none};
+use crate::http::url::unescaped;
+use crate::text::display_name;
 
 /// The body of a PUT request. Other fields are ignored, so that a client can send back the result
 /// of a GET request.
@@ -41,11 +41,11 @@ pub(super) struct ModifyRequest {
     remove: Vec<String>,
 }
 
-impl RecordConsole {
+impl Console {
     /// Responds with a dynamic RRset and its entity tag.
     pub(super) fn get_rrset(&self, request: &AdminRequest) -> Result<AdminResponse, RequestError> {
-        let layout = self.console.handles().active_config.load();
-        let target = RrsetTarget::find(&self.console, &layout, requested(request)?)?;
+        let layout = self.handles().active_config.load();
+        let target = RrsetTarget::find(self, &layout, requested(request)?)?;
         let Some(set) = target.rrset()? else {
             let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
             let detail = format!("{name} has no dynamic {rtype} records");
@@ -66,8 +66,8 @@ impl RecordConsole {
         method: RouteMethod,
         request: &AdminRequest,
     ) -> Result<AdminResponse, RequestError> {
-        let layout = self.console.handles().active_config.load().clone();
-        let target = RrsetTarget::find(&self.console, &layout, requested(request)?)?;
+        let layout = self.handles().active_config.load().clone();
+        let target = RrsetTarget::find(self, &layout, requested(request)?)?;
         let action = match method {
             RouteMethod::Put => replacement(&target, &request.body)?,
             RouteMethod::Patch => modification(target.rtype, &request.body)?,
@@ -89,7 +89,7 @@ impl RecordConsole {
 }
 
 /// Returns the decoded segment of the request's path that is `index` places before the last one.
-pub(super) fn path_segment(
+pub fn path_segment(
     request: &AdminRequest,
     index: usize,
     parameter: &str,
@@ -127,10 +127,8 @@ fn modification(rtype: Rtype, body: &str) -> Result<EditAction, UrlParameterErro
     })
 }
 
-pub(super) fn parse_body<T: DeserializeOwned>(
-    body: &str,
-    example: &str,
-) -> Result<T, UrlParameterError> {
+/// Parses a JSON body. The message of an error shows `example`.
+pub fn parse_body<T: DeserializeOwned>(body: &str, example: &str) -> Result<T, UrlParameterError> {
     serde_json::from_str(body).map_err(|error| {
         let error = error.to_string();
         invalid(&format!(

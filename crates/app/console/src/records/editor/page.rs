@@ -1,27 +1,25 @@
 //! The page `/record`, which edits one dynamic record and receives all forms for them.
 
 use askama::Template;
-use portolan_console::Console;
-use portolan_console::active::ActiveConfigSnapshot;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::parameters::UrlParameterError;
-use portolan_console::http::url::form_field;
-use portolan_console::page::login::PageRights;
-use portolan_console::page::notice::{Notice, UndoForm};
-use portolan_console::page::render;
-use portolan_console::page::view::{PageLayout, link};
-use portolan_console::text::display_name;
-use portolan_console::text::shell::shell_word;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use portolan_zone::{type_name, value_text};
 
 use super::change::RrsetTarget;
-use super::export::exact_value;
 use super::form::RecordForm;
-use super::items::{describe_change, value_id};
+use super::items::{describe_change, exact_value, value_id};
 use super::shorthand::obvious_domain;
-use super::{RecordConsole, input};
-use crate::{DynamicRrset, EditAction, VersionCondition};
+use super::{DynamicRrset, EditAction, VersionCondition, input};
+use crate::Console;
+use crate::active::ActiveConfigSnapshot;
+use crate::http::error::RequestError;
+use crate::http::parameters::UrlParameterError;
+use crate::http::url::form_field;
+use crate::page::login::PageRights;
+use crate::page::notice::{Notice, UndoForm};
+use crate::page::render;
+use crate::page::view::{PageLayout, link};
+use crate::text::display_name;
+use crate::text::shell::shell_word;
 
 #[derive(Template)]
 #[template(path = "record.html")]
@@ -38,28 +36,28 @@ struct RecordPage {
     back: String,
 }
 
-impl RecordConsole {
+impl Console {
     /// Shows the form that edits a record or, without a token, the commands to run instead.
     pub(super) fn record_page(&self, request: &AdminRequest) -> AdminResponse {
         let rights = PageRights::of(request);
         if rights.can_log_in() {
-            return self.console.require_login("/record", request);
+            return self.require_login("/record", request);
         }
         let wanted = RecordForm::parse(&request.query);
-        match self.edit_page(&wanted, request) {
+        match self.record_edit_page(&wanted, request) {
             Ok(page) => AdminResponse::Page(render(&page)),
-            Err(failure) => self.failure_page(failure, None, request),
+            Err(failure) => self.record_failure_page(failure, None, request),
         }
     }
 
-    fn edit_page(
+    fn record_edit_page(
         &self,
         wanted: &RecordForm,
         request: &AdminRequest,
     ) -> Result<RecordPage, RequestError> {
         let rights = PageRights::of(request);
-        let layout = self.console.handles().active_config.load();
-        let target = wanted.target(&self.console, &layout)?;
+        let layout = self.handles().active_config.load();
+        let target = wanted.target(self, &layout)?;
         let (set, rdata) = target.find_value(&wanted.id)?;
         let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
         let back = link("records", &[("q", &name)]);
@@ -83,7 +81,6 @@ impl RecordConsole {
         let title = format!("Edit {name} {rtype}");
         Ok(RecordPage {
             frame: self
-                .console
                 .page_layout(request)
                 .below("records")
                 .with_title(&title),
@@ -100,15 +97,15 @@ impl RecordConsole {
 
     /// Applies the change in a form, and returns to the list of records.
     pub(super) async fn submit_record_form(&self, request: &AdminRequest) -> AdminResponse {
-        let layout = self.console.handles().active_config.load().clone();
+        let layout = self.handles().active_config.load().clone();
         let form = RecordForm {
-            domain: obvious_domain(&self.console),
+            domain: obvious_domain(self),
             ..RecordForm::parse(&request.body)
         };
         let action = form_field(&request.body, "action").unwrap_or_default();
         let change = async {
             let form = form.clone().completed(form.domain.as_deref())?;
-            let target = form.target(&self.console, &layout)?;
+            let target = form.target(self, &layout)?;
             let (edit, condition) = form.edit(&action, &target)?;
             let undo = (action == "delete")
                 .then(|| target.restoring_form(&form.id))
@@ -137,15 +134,15 @@ impl RecordConsole {
             ))
         };
         match change.await {
-            Ok((next, notice)) => self.console.redirect_with(request, &next, notice),
+            Ok((next, notice)) => self.redirect_with(request, &next, notice),
             Err(failure) => {
-                self.failure_page(failure, (action != "delete").then_some(form), request)
+                self.record_failure_page(failure, (action != "delete").then_some(form), request)
             }
         }
     }
 
     /// Reports a failure, and shows the form again with the text that the user has typed.
-    fn failure_page(
+    fn record_failure_page(
         &self,
         failure: RequestError,
         form: Option<RecordForm>,
@@ -159,11 +156,7 @@ impl RecordConsole {
         let edited = form.as_ref().filter(|form| form.is_edit());
         let summary = edited.map(|form| format!("Edit {} {}", form.name, form.rtype));
         let html = render(&RecordPage {
-            frame: self
-                .console
-                .page_layout(request)
-                .below("records")
-                .with_title(title),
+            frame: self.page_layout(request).below("records").with_title(title),
             summary: summary.unwrap_or_default(),
             notice: detail,
             // A form with an old version would only fail again.

@@ -1,19 +1,20 @@
 //! The JSON types for dynamic records, and sentences about them.
 
+use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use portolan_console::text::{capitalize, display_name, format_timestamp, join_abridged};
 use portolan_proto::{Name, Rrset, Rtype};
-use portolan_zone::{type_name, value_text};
+use portolan_zone::{read_rdata, type_name, value_text};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::ChangeOrigin;
+use super::ChangeOrigin;
+use crate::text::{capitalize, display_name, format_timestamp, join_abridged};
 
 /// The dynamic records of one name and type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "DynamicRrset")]
-pub(crate) struct DynamicRrsetItem {
+pub struct DynamicRrsetItem {
     /// The name of the records.
     pub name: String,
     /// The record type.
@@ -43,7 +44,7 @@ pub(crate) struct DynamicRrsetItem {
 /// The result of a request that changes dynamic records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "RecordChange")]
-pub(crate) struct RecordChangeReport {
+pub struct RecordChangeReport {
     /// Whether the request changed anything.
     pub changed: bool,
     /// A description of the result.
@@ -56,12 +57,8 @@ pub(crate) struct RecordChangeReport {
 const MAX_LISTED_VALUES: usize = 4;
 
 impl RecordChangeReport {
-    pub(super) fn new(
-        name: &Name,
-        rtype: Rtype,
-        changed: bool,
-        rrset: Option<DynamicRrsetItem>,
-    ) -> Self {
+    /// Describes the result of a request. `rrset` is what the name has afterwards.
+    pub fn new(name: &Name, rtype: Rtype, changed: bool, rrset: Option<DynamicRrsetItem>) -> Self {
         let (name, rtype) = (display_name(name), type_name(rtype));
         let start = if changed { "" } else { "Nothing was changed: " };
         let text = match &rrset {
@@ -86,21 +83,35 @@ impl RecordChangeReport {
 }
 
 /// Returns a short identifier of a value, which may be too long for a URL or a form.
-pub(crate) fn value_id(value: &str) -> String {
+pub(super) fn value_id(value: &str) -> String {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     format!("{:016x}", hasher.finish())
 }
 
 /// Returns the values of an RRset in zone file syntax.
-pub(super) fn value_texts(set: &Rrset) -> Vec<String> {
+pub fn value_texts(set: &Rrset) -> Vec<String> {
     let values = set.borrowed().rdata();
     values.map(|rdata| value_text(set.rtype(), rdata)).collect()
 }
 
+/// Formats a value so that it is parsed back to the same bytes, in the generic form (RFC 3597 §5)
+/// if necessary.
+pub fn exact_value(rtype: Rtype, rdata: &[u8]) -> String {
+    let text = value_text(rtype, rdata);
+    if read_rdata(rtype, &text, &Name::root()).is_ok_and(|parsed| parsed == rdata) {
+        return text;
+    }
+    let mut text = format!("\\# {} ", rdata.len());
+    for byte in rdata {
+        let _ = write!(text, "{byte:02x}");
+    }
+    text
+}
+
 /// Describes a change in a sentence without its full stop, such as "Key dhcp set it at 14:02 UTC on
 /// 2026-11-20 from 192.0.2.1". Only authorized readers learn the client's address.
-pub(super) fn describe_change(origin: &ChangeOrigin, action: &str, is_authorized: bool) -> String {
+pub fn describe_change(origin: &ChangeOrigin, action: &str, is_authorized: bool) -> String {
     let author = match &*origin.author {
         "token" => "A client of the API".to_owned(),
         "console login" => "A user of the console".to_owned(),
@@ -119,6 +130,20 @@ mod tests {
     use std::time::{Duration, UNIX_EPOCH};
 
     use super::*;
+
+    #[test]
+    fn every_value_is_parsed_back_to_the_same_bytes() {
+        for (rtype, rdata) in [
+            (Rtype::TXT, &b"\x05a\"\n;\xff\0"[..]),
+            (Rtype::CAA, b"\0\x05issuea; b"),
+            (Rtype::CAA, b"\0\x03a bc"),
+            (Rtype::HTTPS, b"\0\x01\0\0\x01\0\x04\x03a,b"),
+            (Rtype(65_280), b""),
+        ] {
+            let text = exact_value(rtype, rdata);
+            assert_eq!(read_rdata(rtype, &text, &Name::root()).unwrap(), rdata);
+        }
+    }
 
     #[test]
     fn only_authorized_readers_learn_the_client_of_a_change() {

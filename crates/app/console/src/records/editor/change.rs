@@ -1,0 +1,91 @@
+//! Changes to dynamic and custom records, for the API and for the forms of the console.
+
+use portolan_proto::{Name, Rtype};
+use portolan_telemetry::admin::AdminRequest;
+
+use super::custom::CustomRecords;
+use super::zone::{EditableZone, no_zone};
+use super::{
+    DynamicRrset, DynamicRrsetItem, EditAction, RecordChangeReport, RecordEdit, VersionCondition,
+};
+use crate::Console;
+use crate::active::ActiveConfigSnapshot;
+use crate::http::error::RequestError;
+
+/// One RRset that can be changed at run time. It need not exist.
+pub(super) struct RrsetTarget<'l> {
+    console: &'l Console,
+    store: RrsetStore<'l>,
+    pub(super) name: Name,
+    pub(super) rtype: Rtype,
+}
+
+/// The place in which an RRset is stored.
+enum RrsetStore<'l> {
+    Zone(Box<dyn EditableZone + 'l>),
+    Custom(CustomRecords<'l>),
+}
+
+impl<'l> RrsetTarget<'l> {
+    /// Chooses the dynamic zone of a name, or else the custom records. A custom record that is
+    /// older than its zone stays where it is, so that it can be deleted.
+    pub(super) fn find(
+        console: &'l Console,
+        layout: &'l ActiveConfigSnapshot,
+        (name, rtype): (Name, Rtype),
+    ) -> Result<Self, RequestError> {
+        let zone = console.editable_zone(layout, &name)?;
+        let store = match (zone, CustomRecords::new(console, layout)) {
+            (_, Some(custom)) if custom.rrset(&name, rtype).is_some() => RrsetStore::Custom(custom),
+            (Some(zone), _) => RrsetStore::Zone(zone),
+            (None, Some(custom)) => RrsetStore::Custom(custom.for_type(rtype)?),
+            (None, None) => {
+                return Err(no_zone(&console.editable_zones(layout), &name, "is not in"));
+            }
+        };
+        Ok(Self {
+            console,
+            store,
+            name,
+            rtype,
+        })
+    }
+
+    /// Returns the stored RRset. Fails while the records are unknown.
+    pub(super) fn rrset(&self) -> Result<Option<DynamicRrset>, RequestError> {
+        match &self.store {
+            RrsetStore::Zone(zone) => zone.rrset(&self.name, self.rtype),
+            RrsetStore::Custom(custom) => Ok(custom.rrset(&self.name, self.rtype)),
+        }
+    }
+
+    /// Converts the stored RRset to its form in the API.
+    pub(super) fn item(&self, set: &DynamicRrset, is_authorized: bool) -> DynamicRrsetItem {
+        match &self.store {
+            RrsetStore::Zone(zone) => zone.item(&self.name, set, is_authorized),
+            RrsetStore::Custom(custom) => custom.item(&self.name, set).0,
+        }
+    }
+
+    /// Changes the RRset on behalf of the sender of `request`, and logs the change.
+    pub(super) async fn change(
+        &self,
+        action: EditAction,
+        condition: VersionCondition,
+        request: &AdminRequest,
+    ) -> Result<RecordChangeReport, RequestError> {
+        let author = request.identity.author().map(|author| author.to_string());
+        let edit = RecordEdit {
+            name: self.name.clone(),
+            rtype: self.rtype,
+            action,
+            condition,
+            author: author.unwrap_or_default(),
+            client: request.client,
+        };
+        match &self.store {
+            RrsetStore::Zone(zone) => zone.change(self.console, edit).await,
+            RrsetStore::Custom(custom) => custom.change(edit).await,
+        }
+    }
+}

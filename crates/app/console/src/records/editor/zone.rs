@@ -1,0 +1,68 @@
+//! The zones in which plugins store the editor's RRsets.
+
+use portolan_proto::{Name, Rtype};
+
+use super::{DynamicRrset, DynamicRrsetItem, RecordChangeReport, RecordEdit};
+use crate::http::error::RequestError;
+use crate::text::{display_name, join_abridged};
+use crate::{ActiveConfigSnapshot, BoxFuture, Console};
+
+/// A zone whose RRsets can be changed at run time.
+pub trait EditableZone: Send + Sync {
+    /// Returns a stored RRset. Fails while the records are unknown.
+    fn rrset(&self, name: &Name, rtype: Rtype) -> Result<Option<DynamicRrset>, RequestError>;
+
+    /// Converts a stored RRset to its form in the API.
+    fn item(&self, name: &Name, set: &DynamicRrset, is_authorized: bool) -> DynamicRrsetItem;
+
+    /// Stores and logs an edit, and waits until queries see it.
+    fn change<'a>(
+        &'a self,
+        console: &'a Console,
+        edit: RecordEdit,
+    ) -> BoxFuture<'a, Result<RecordChangeReport, RequestError>>;
+}
+
+/// The maximum number of zones that an error message lists.
+const MAX_LISTED_ZONES: usize = 5;
+
+impl Console {
+    /// Returns the names of the editable zones of all plugins.
+    pub(super) fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
+        self.plugin_records()
+            .flat_map(|records| records.editable_zones(config))
+            .collect()
+    }
+
+    /// Returns the editable zone that contains a name, if a plugin has one.
+    pub(super) fn editable_zone<'c>(
+        &self,
+        config: &'c ActiveConfigSnapshot,
+        name: &Name,
+    ) -> Result<Option<Box<dyn EditableZone + 'c>>, RequestError> {
+        self.plugin_records()
+            .find_map(|records| records.editable_zone(config, name).transpose())
+            .transpose()
+    }
+}
+
+/// Returns the failure for a name that `relation`, such as "is not in", one of the dynamic `zones`.
+pub fn no_zone(zones: &[Name], name: &Name, relation: &str) -> RequestError {
+    let zones = Vec::from_iter(zones.iter().map(display_name));
+    let advice = match zones.is_empty() {
+        true => {
+            "add custom-records to the server block, add dynupdate to its zone, or use the primary \
+             if this server is a secondary"
+                .to_owned()
+        }
+        false => format!(
+            "give the full name; dynupdate is configured for {}",
+            join_abridged(&zones, MAX_LISTED_ZONES)
+        ),
+    };
+    let name = display_name(name);
+    RequestError::Server {
+        status: 404,
+        detail: format!("{name} {relation} a dynamic zone: {advice}"),
+    }
+}
