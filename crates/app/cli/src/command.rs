@@ -13,6 +13,7 @@ mod import;
 mod members;
 mod password;
 mod pools;
+mod record;
 mod records;
 mod restore;
 mod status;
@@ -69,6 +70,8 @@ enum Command {
     Explain(explain::ExplainQueryArgs),
     /// List local records and where they come from (exit code 5 if there are none)
     Records(records::RecordsArgs),
+    /// Change custom records or those of a zone that has `dynupdate`, or export such a zone
+    Record(record::RecordArgs),
     /// List the clients that have sent queries, with their names and addresses
     Clients(clients::ClientsArgs),
     /// Set the console's password, which is read from the terminal or from standard input
@@ -222,6 +225,7 @@ impl Cli {
             Command::Flush(args) => report(flush::run(options, args)),
             Command::Explain(args) => finish(explain::run(options, args)),
             Command::Records(args) => finish(records::run(options, args)),
+            Command::Record(args) => finish(record::run(options, args)),
             Command::Clients(args) => report(clients::run(options, args)),
             Command::Password(args) => report(password::run(options, args)),
             Command::Backup(args) => finish(backup::run(options, args).map(|()| 0)),

@@ -35,6 +35,10 @@ const EXAMPLES: &[(CommandGroup, &str)] = &[
     (CommandGroup::Change, "backup home.json"),
     (CommandGroup::Change, "restore home.json --dry-run"),
     (CommandGroup::Change, "flush www.example.org"),
+    (
+        CommandGroup::Change,
+        "record set nas.home.arpa A 192.168.1.20",
+    ),
     (CommandGroup::SetUp, "serve --conf Corefile"),
     (CommandGroup::SetUp, "check Corefile"),
     (CommandGroup::SetUp, "convert Corefile"),

@@ -52,5 +52,6 @@ pub const PLUGIN: &str = "dynupdate";
 
 /// The entry for the list of plugins.
 pub const DEFINITION: PluginDefinition = PluginDefinition::of::<plugin::DynupdatePlugin>(&[
-    CommandDefinition::of::<command::RecordArgs>(),
+    CommandDefinition::of::<command::ExportArgs>(),
+    CommandDefinition::of::<command::RecoverArgs>(),
 ]);

@@ -1,0 +1,93 @@
+//! `portolan record`: changes custom and dynamic records. Plugins may add subcommands.
+
+use clap::Subcommand;
+use portolan_console::escaped;
+use portolan_console::records::editor::RecordChangeReport;
+use portolan_daemon::ServerOptions;
+use portolan_telemetry::admin::RouteMethod;
+use serde_json::json;
+
+use crate::admin_client::AdminApiAddress;
+use crate::api::{ServerConnectionArgs, parse_response, show};
+use crate::exit::EXIT_NO_RECORDS;
+
+/// The arguments of `portolan record`.
+#[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("at", |arg| arg.global(true)),
+    mut_arg("json", |arg| arg.global(true))
+)]
+pub(crate) struct RecordArgs {
+    #[command(subcommand)]
+    action: RecordCommand,
+    #[command(flatten)]
+    server: ServerConnectionArgs,
+}
+
+/// The subcommands of `portolan record`.
+#[derive(Debug, Subcommand)]
+enum RecordCommand {
+    /// Replace all records of a name and type
+    Set(NewRecordArgs),
+    /// Add records, and keep the others of the name and type
+    Add(NewRecordArgs),
+    /// Delete the given records, or all of the name and type (exit code 5 if there are none)
+    Delete {
+        #[command(flatten)]
+        rrset: RrsetArgs,
+        /// Values of the records to delete [default: all]
+        #[arg(value_name = "VALUE")]
+        values: Vec<String>,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct RrsetArgs {
+    /// Full domain name, or an IP address for a PTR record
+    name: String,
+    /// Record type, such as `A` or `TXT`
+    #[arg(value_name = "TYPE")]
+    rtype: String,
+}
+
+#[derive(Debug, clap::Args)]
+struct NewRecordArgs {
+    #[command(flatten)]
+    rrset: RrsetArgs,
+    /// One argument for each record, such as `192.0.2.9` or `'10 mail.example.org'`
+    #[arg(value_name = "VALUE", required = true)]
+    values: Vec<String>,
+    /// TTL of all records of the name and type [default: their current TTL, otherwise 300]
+    #[arg(long, value_name = "SECONDS")]
+    ttl: Option<u32>,
+}
+
+/// Sends the change to the server, and returns the exit code.
+pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<u8> {
+    let server = AdminApiAddress::find(options, args.server.at.as_deref())?;
+    let (method, rrset, request) = match &args.action {
+        RecordCommand::Set(new) => {
+            let request = json!({"ttl": new.ttl, "values": new.values});
+            (RouteMethod::Put, &new.rrset, request.to_string())
+        }
+        RecordCommand::Add(new) => {
+            let request = json!({"ttl": new.ttl, "add": new.values});
+            (RouteMethod::Patch, &new.rrset, request.to_string())
+        }
+        RecordCommand::Delete { rrset, values } if values.is_empty() => {
+            (RouteMethod::Delete, rrset, String::new())
+        }
+        RecordCommand::Delete { rrset, values } => {
+            let request = json!({"remove": values});
+            (RouteMethod::Patch, rrset, request.to_string())
+        }
+    };
+    let (name, rtype) = (escaped(&rrset.name), escaped(&rrset.rtype));
+    let path = format!("/api/v1/records/{name}/{rtype}");
+    let body = server.request_with_body(method, &path, &request)?;
+    let report: RecordChangeReport = parse_response(&body)?;
+    show(&args.server, &body, vec![report.text]);
+    // A mistyped name or value must not look like success.
+    let is_missing = !report.changed && matches!(args.action, RecordCommand::Delete { .. });
+    Ok(if is_missing { EXIT_NO_RECORDS } else { 0 })
+}
