@@ -71,7 +71,7 @@ pub use self::openapi::Operation;
 use self::page::notice::PendingNotices;
 pub use self::plugin::{
     BoxFuture, ClientSections, ConsolePlugin, ExplainContext, OverviewSection, PageLink,
-    PluginStates,
+    PluginEvents, PluginStates,
 };
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};

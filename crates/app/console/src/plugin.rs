@@ -126,20 +126,23 @@ pub trait ConsolePlugin: Send + Sync {
         None
     }
 
-    /// Returns the kind of event that the plugin adds to the event stream on request.
-    fn event_kind(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Accepts or refuses a subscriber to those events. The returned task sends them until the
-    /// subscriber disconnects.
-    fn follow_events<'a>(
+    /// Offers a subscriber of the event stream the plugin's kind of event, to be sent to `events`.
+    fn events<'a>(
         &'a self,
         _request: &'a AdminRequest,
-        _events: mpsc::Sender<ServerSentEvent>,
-    ) -> BoxFuture<'a, Result<BoxFuture<'static, ()>, RequestError>> {
-        Box::pin(async { Ok(Box::pin(ready(())) as _) })
+        _events: &'a mpsc::Sender<ServerSentEvent>,
+    ) -> Option<PluginEvents<'a>> {
+        None
     }
+}
+
+/// A kind of event that a plugin adds to the event stream on request.
+pub struct PluginEvents<'a> {
+    /// The name of the kind.
+    pub kind: &'static str,
+    /// Accepts or refuses the subscriber, and is awaited only if it has asked for this kind. The
+    /// resulting task sends the events until the subscriber disconnects.
+    pub subscribe: BoxFuture<'a, Result<BoxFuture<'static, ()>, RequestError>>,
 }
 
 /// A link in the header of all pages.

@@ -21,7 +21,7 @@ use portolan_console::page::view::PageLayout;
 use portolan_console::text::age::age;
 use portolan_console::{
     BoxFuture, ClientSections, Console, ConsolePlugin, ExplainContext, Operation, OverviewSection,
-    PageLink, QueryExplanation,
+    PageLink, PluginEvents, QueryExplanation,
 };
 use portolan_telemetry::admin::{AdminRequest, AdminRoute, RouteMethod, ServerSentEvent};
 use tokio::sync::mpsc;
@@ -31,6 +31,9 @@ use self::parameters::TopField;
 use crate::{
     HistoryClearReport, HistoryFollower, HistorySearch, HistorySearchError, QueryHistoryService,
 };
+
+/// The name of the events that carry new entries.
+const EVENT_KIND: &str = "query";
 
 /// The handler of the requests about the query log.
 #[derive(Clone)]
@@ -143,16 +146,12 @@ impl ConsolePlugin for QueryHistoryService {
         })
     }
 
-    fn event_kind(&self) -> Option<&'static str> {
-        Some("query")
-    }
-
-    fn follow_events<'a>(
+    fn events<'a>(
         &'a self,
         request: &'a AdminRequest,
-        events: mpsc::Sender<ServerSentEvent>,
-    ) -> BoxFuture<'a, Result<BoxFuture<'static, ()>, RequestError>> {
-        Box::pin(async {
+        events: &'a mpsc::Sender<ServerSentEvent>,
+    ) -> Option<PluginEvents<'a>> {
+        let subscribe = Box::pin(async {
             if request.identity.author().is_none() {
                 let detail = "query events need the token in the console's token_file".to_owned();
                 return Err(RequestError::Server {
@@ -160,7 +159,11 @@ impl ConsolePlugin for QueryHistoryService {
                     detail,
                 });
             }
-            Ok(Box::pin(send_entries(self.follow().await?, events)) as _)
+            Ok(Box::pin(send_entries(self.follow().await?, events.clone())) as _)
+        });
+        Some(PluginEvents {
+            kind: EVENT_KIND,
+            subscribe,
         })
     }
 }
@@ -174,7 +177,7 @@ async fn send_entries(mut follower: HistoryFollower, events: mpsc::Sender<Server
         };
         for data in entries.iter().map(json) {
             let event = ServerSentEvent {
-                kind: "query",
+                kind: EVENT_KIND,
                 id: None,
                 data,
             };

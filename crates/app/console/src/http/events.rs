@@ -38,14 +38,15 @@ impl Console {
         &self,
         request: &AdminRequest,
     ) -> Result<AdminResponse, RequestError> {
-        let plugins = self.0.plugins.iter();
-        let plugin_kinds: Vec<_> = plugins.clone().filter_map(|it| it.event_kind()).collect();
-        let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;
         let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
+        let plugins = self.0.plugins.iter();
+        let offers = Vec::from_iter(plugins.filter_map(|plugin| plugin.events(request, &events)));
+        let plugin_kinds = Vec::from_iter(offers.iter().map(|offer| offer.kind));
+        let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;
         let mut streams = Vec::new();
-        for plugin in plugins {
-            if plugin.event_kind().is_some_and(|kind| kinds.contains(kind)) {
-                streams.push(plugin.follow_events(request, events.clone()).await?);
+        for offer in offers {
+            if kinds.contains(offer.kind) {
+                streams.push(offer.subscribe.await?);
             }
         }
         let count = *self.0.builder.change_log().count().borrow();
