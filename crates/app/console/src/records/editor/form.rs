@@ -2,10 +2,11 @@
 
 use askama::Template;
 use portolan_telemetry::admin::AdminRequest;
+use serde::Deserialize;
 
 use super::items::value_id;
 use super::shorthand::obvious_domain;
-use crate::http::url::form_field;
+use crate::http::fields::read_or_default;
 use crate::page::login::PageRights;
 use crate::page::render;
 use crate::page::view::link;
@@ -46,10 +47,13 @@ struct RecordCell<'a> {
     place: &'static str,
 }
 
-/// The fields of the form that adds or edits a record, as text.
-#[derive(Clone, Debug, Default)]
+/// The fields of the form that adds or edits a record.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
 pub(crate) struct RecordForm {
+    pub(super) action: RecordFormAction,
     pub(crate) name: String,
+    #[serde(rename = "type")]
     pub(crate) rtype: String,
     pub(crate) value: String,
     pub(crate) ttl: String,
@@ -60,7 +64,20 @@ pub(crate) struct RecordForm {
     /// The page to return to.
     pub(crate) next: String,
     /// The domain of short names, if it is obvious.
+    #[serde(skip)]
     pub(crate) domain: Option<String>,
+}
+
+/// The button with which a form was submitted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum RecordFormAction {
+    Add,
+    Save,
+    Delete,
+    #[default]
+    #[serde(other)]
+    Unknown,
 }
 
 impl RecordEditor {
@@ -115,17 +132,8 @@ impl RecordEditor {
 impl RecordForm {
     /// Reads the fields of a form or a query string.
     pub(super) fn parse(fields: &str) -> Self {
-        let field = |name| form_field(fields, name).unwrap_or_default();
-        Self {
-            name: field("name"),
-            rtype: field("type"),
-            value: field("value"),
-            ttl: field("ttl"),
-            id: field("id"),
-            version: field("version"),
-            next: field("next"),
-            domain: None,
-        }
+        // Unlike a parameter of the API, the value of a TXT record may be very long.
+        read_or_default(fields)
     }
 
     /// Returns whether the form changes an existing record.

@@ -5,7 +5,7 @@ use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use portolan_zone::{type_name, value_text};
 
 use super::change::RrsetTarget;
-use super::form::RecordForm;
+use super::form::{RecordForm, RecordFormAction};
 use super::items::{describe_change, exact_value, value_id};
 use super::shorthand::obvious_domain;
 use super::{DynamicRrset, EditAction, VersionCondition, input};
@@ -13,7 +13,6 @@ use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::http::error::RequestError;
 use crate::http::parameters::UrlParameterError;
-use crate::http::url::form_field;
 use crate::page::login::PageRights;
 use crate::page::notice::{Notice, UndoForm};
 use crate::page::render;
@@ -102,18 +101,18 @@ impl Console {
             domain: obvious_domain(self),
             ..RecordForm::parse(&request.body)
         };
-        let action = form_field(&request.body, "action").unwrap_or_default();
+        let action = form.action;
         let change = async {
             let form = form.clone().completed(form.domain.as_deref())?;
             let target = form.target(self, &layout)?;
-            let (edit, condition) = form.edit(&action, &target)?;
-            let undo = (action == "delete")
+            let (edit, condition) = form.edit(&target)?;
+            let undo = (action == RecordFormAction::Delete)
                 .then(|| target.restoring_form(&form.id))
                 .transpose()?;
             let report = target.change(edit, condition, request).await?;
             let is_problem = report.rrset.is_some_and(|rrset| rrset.reason.is_some());
             // The current page of the list may not contain a new name.
-            let next = if action == "add" {
+            let next = if action == RecordFormAction::Add {
                 link(
                     "records",
                     &[
@@ -135,9 +134,11 @@ impl Console {
         };
         match change.await {
             Ok((next, notice)) => self.redirect_with(request, &next, notice),
-            Err(failure) => {
-                self.record_failure_page(failure, (action != "delete").then_some(form), request)
-            }
+            Err(failure) => self.record_failure_page(
+                failure,
+                (action != RecordFormAction::Delete).then_some(form),
+                request,
+            ),
         }
     }
 
@@ -182,10 +183,9 @@ impl RecordForm {
         )
     }
 
-    /// Returns the change that the button `action` makes.
+    /// Returns the change that the pressed button makes.
     fn edit(
         &self,
-        action: &str,
         target: &RrsetTarget<'_>,
     ) -> Result<(EditAction, VersionCondition), RequestError> {
         let ttl = Some(self.ttl.trim()).filter(|text| !text.is_empty());
@@ -193,14 +193,14 @@ impl RecordForm {
         let ttl = input::ttl(ttl.map_err(|_| input::invalid_ttl())?)?;
         let new = || input::values("value", target.rtype, std::slice::from_ref(&self.value));
         let old = || target.find_value(&self.id).map(|(_, rdata)| vec![rdata]);
-        let (add, remove, condition) = match action {
-            "add" => (new()?, Vec::new(), VersionCondition::None),
-            "save" => {
+        let (add, remove, condition) = match self.action {
+            RecordFormAction::Add => (new()?, Vec::new(), VersionCondition::None),
+            RecordFormAction::Save => {
                 let unchanged = VersionCondition::OneOf(vec![self.version.clone()]);
                 (new()?, old()?, unchanged)
             }
-            "delete" => (Vec::new(), old()?, VersionCondition::None),
-            _ => {
+            RecordFormAction::Delete => (Vec::new(), old()?, VersionCondition::None),
+            RecordFormAction::Unknown => {
                 return Err(
                     UrlParameterError::predicate("action", "must be add, save or delete").into(),
                 );
