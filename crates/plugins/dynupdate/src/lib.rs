@@ -1,7 +1,7 @@
 //! The `dynupdate` directive: records that people and programs change at run time.
 //!
-//! A change arrives as an RFC 2136 message at the [`DynamicZones`] of a server block, or as a
-//! change of the console's editor at one [`DynamicZone`]. Both become a request in the queue of the zone's only
+//! A change arrives as an RFC 2136 message at the [`DynamicZones`] of a server block, or from the
+//! console's editor at one [`DynamicZone`]. Both become a request in the queue of the zone's only
 //! writer, which outlives reloads. The writer plans all waiting requests with the pure functions
 //! of `update`, commits them to its `store` together, publishes the records to the zone's feed,
 //! and then replies.
