@@ -8,17 +8,16 @@ use std::ops::RangeInclusive;
 pub struct MacAddress(pub [u8; 6]);
 
 impl MacAddress {
-    /// Parses the forms `02:00:00:00:00:07`, `2:0:0:0:0:7`, `02-00-00-00-00-07` and
-    /// `0200.0000.0007`.
+    /// Parses the forms `02:00:00:00:00:07`, `2:0:0:0:0:7` and `02-00-00-00-00-07`.
     pub fn parse(text: &str) -> Option<Self> {
-        Self::from_groups(text, ':', 1..=2)
-            .or_else(|| Self::from_groups(text, '-', 2..=2))
-            .or_else(|| Self::from_groups(text, '.', 4..=4))
+        Self::from_groups(text, ':', 1..=2).or_else(|| Self::from_groups(text, '-', 2..=2))
     }
 
-    /// Parses the forms `020000000007` and `2-0-0-0-0-7`, which may also be names.
+    /// Parses the forms `020000000007`, `0200.0000.0007` and `2-0-0-0-0-7`, which may also be names.
     pub(crate) fn parse_ambiguous(text: &str) -> Option<Self> {
-        Self::from_groups(text, '-', 12..=12).or_else(|| Self::from_groups(text, '-', 1..=2))
+        Self::from_groups(text, '-', 12..=12)
+            .or_else(|| Self::from_groups(text, '.', 4..=4))
+            .or_else(|| Self::from_groups(text, '-', 1..=2))
     }
 
     /// Parses groups of hexadecimal digits, each of which is padded to the greatest length.
@@ -59,12 +58,7 @@ mod tests {
 
     #[test]
     fn colons_hyphens_and_dots_are_accepted_in_any_letter_case() {
-        for text in [
-            "02:00:00:00:0A:ff",
-            "02-00-00-00-0a-FF",
-            "2:0:0:0:a:ff",
-            "0200.0000.0AFF",
-        ] {
+        for text in ["02:00:00:00:0A:ff", "02-00-00-00-0a-FF", "2:0:0:0:a:ff"] {
             let mac = MacAddress::parse(text).unwrap();
             assert_eq!(mac.to_string(), "02:00:00:00:0a:ff");
         }

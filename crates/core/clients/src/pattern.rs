@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn a_word_that_may_be_a_name_is_a_mac_address_only_as_an_id() {
-        for word in ["02000000000a", "2-0-0-0-0-a"] {
+        for word in ["02000000000a", "0200.0000.000a", "2-0-0-0-0-a"] {
             let id = ClientId::parse_typed(word).unwrap();
             assert_eq!(id.to_string(), "02:00:00:00:00:0a");
             assert_eq!(word.parse(), Ok(ClientPattern::Name(word.into())));
