@@ -93,6 +93,22 @@ impl ConfiguredClients {
         &self.rules
     }
 
+    /// Returns an address for each ID. For a range, it is the first that no narrower range has named.
+    pub(crate) fn sample_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let ids = self
+            .rules
+            .iter()
+            .flat_map(|(rule, _)| rule.ids.iter().map(|id| (rule.name, id)));
+        let addresses = ids.filter_map(|(name, id)| match id {
+            ClientId::Network(network) => {
+                let mut addresses = network.hosts().take(MAX_SAMPLE_ADDRESSES);
+                addresses.find(|address| self.identify(*address, None).name == Some(name))
+            }
+            ClientId::Mac(_) => None,
+        });
+        addresses.chain(self.placeholders.keys().copied())
+    }
+
     /// Returns an address that gets `name` from the configuration: a configured address if there is
     /// one, otherwise a placeholder.
     pub(crate) fn sample_address(&self, name: ClientName) -> Option<IpAddr> {

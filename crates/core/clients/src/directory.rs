@@ -116,6 +116,22 @@ impl ClientDirectory {
         self.0.tracker().table.summaries(now())
     }
 
+    /// Returns an identity for each address that has been seen, for each container, and for each ID of
+    /// a configured client. Those that have been seen come first.
+    pub fn identities(&self) -> Vec<ClientIdentity> {
+        let snapshot = self.0.snapshot.load();
+        let mut seen = Vec::from_iter(snapshot.clients.values().copied());
+        seen.sort_unstable_by_key(|client| client.address);
+        let others = snapshot
+            .containers
+            .keys()
+            .copied()
+            .chain(snapshot.configured.sample_addresses());
+        let others = others.filter(|address| !snapshot.clients.contains_key(address));
+        seen.extend(others.map(|address| snapshot.identify(ClientOrigin { address, mac: None })));
+        seen
+    }
+
     /// Returns whether a directive uses the directory, so that clients are being recorded.
     pub fn is_maintained(&self) -> bool {
         self.0.snapshot.load().is_maintained

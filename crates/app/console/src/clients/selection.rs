@@ -33,18 +33,11 @@ pub fn durable_selection(directory: &ClientDirectory, word: &str) -> String {
 
 /// Returns the clients that a pattern selects, of those that are configured or have been seen.
 pub fn known_clients(directory: &ClientDirectory, pattern: &ClientPattern) -> Vec<ClientIdentity> {
-    // Containers and configured ranges are known before their first query.
-    let mut known = Vec::from_iter(client_named(directory, &pattern.to_string()));
+    let mut known = directory.identities();
+    // An address in a configured range has a name before its first query.
     if let ClientPattern::Id(ClientId::Network(network)) = pattern {
         let first = directory.by_address(network.addr());
         known.extend(first.name.map(|_| first));
-    }
-    for summary in directory.list() {
-        let addresses = summary.addresses.iter();
-        known.extend(addresses.map(|address| directory.by_address(*address)));
-        let unseen = summary.name.filter(|_| summary.addresses.is_empty());
-        let unseen = unseen.and_then(|name| directory.by_name(name));
-        known.extend(unseen.map(|client| client.identity));
     }
     known.retain(|client| pattern.matches(client));
     known
