@@ -5,6 +5,7 @@ mod check;
 mod clients;
 pub(crate) mod completions;
 mod convert;
+mod dismiss;
 mod dnssec;
 mod explain;
 mod flush;
@@ -80,6 +81,8 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Replace the settings and the dynamic zones with those of a backup
     Restore(restore::RestoreArgs),
+    /// Dismiss the changes of the settings that have lost to those of another member
+    Dismiss(ServerConnectionArgs),
     /// List the upstream servers and their state (exit code 4 if one is down)
     Upstreams(ServerConnectionArgs),
     /// List the pool targets and their health (exit code 4 if one is down)
@@ -230,6 +233,7 @@ impl Cli {
             Command::Password(args) => report(password::run(options, args)),
             Command::Backup(args) => finish(backup::run(options, args).map(|()| 0)),
             Command::Restore(args) => finish(restore::run(options, args).map(|()| 0)),
+            Command::Dismiss(args) => report(dismiss::run(options, args)),
             Command::Upstreams(args) => finish(upstreams::run(options, args)),
             Command::Pools(args) => finish(pools::run(options, args)),
             Command::Wan(args) => finish(wan::run(options, args)),

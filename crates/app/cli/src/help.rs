@@ -34,6 +34,7 @@ const EXAMPLES: &[(CommandGroup, &str)] = &[
     (CommandGroup::Change, "password"),
     (CommandGroup::Change, "backup home.json"),
     (CommandGroup::Change, "restore home.json --dry-run"),
+    (CommandGroup::Change, "dismiss"),
     (CommandGroup::Change, "flush www.example.org"),
     (
         CommandGroup::Change,

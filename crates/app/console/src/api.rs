@@ -59,6 +59,9 @@ pub struct BlockingDetails {
     /// The client for an allow rule that applies only to the simulated one: its trusted name, MAC
     /// address or address. Readers without rights always get the address.
     pub allow_client: Option<String>,
+    /// What a page with buttons shows in place of the remedy's commands. It may be empty.
+    #[serde(skip)]
+    pub page_remedy: Option<String>,
 }
 
 /// The description of a name's state at one publisher, for the output of `portolan explain`.

@@ -1,7 +1,7 @@
 //! Backups of the settings and the dynamic zones.
 //!
-//! `file` defines the format, and `restore` checks and applies a file. A feature contributes its
-//! settings and zones through a [`BackupPart`].
+//! `file` defines the format, and `restore` checks and applies a file. The household crate checks the
+//! settings, and a feature contributes its zones through a [`BackupPart`].
 
 mod custom_records;
 mod file;
@@ -19,7 +19,7 @@ use tokio::sync::Mutex;
 
 use self::custom_records::CustomRecordsPart;
 pub use self::file::{Backup, BackupError, BackupSetting, BackupZone, MAX_FILE_BYTES};
-pub use self::part::{BackupPart, ConvertedBackup, RestoreStep, SettingKind};
+pub use self::part::{BackupPart, ConvertedBackup, RestoreStep};
 pub use self::report::{RestoreChange, RestoreReport};
 use crate::http::error::RequestError;
 use crate::text::format_timestamp;
@@ -50,7 +50,7 @@ impl Console {
         let console = self.clone();
         blocking(move || {
             let _turn = turn;
-            let mut backup = Backup::from_settings([]);
+            let mut backup = Backup::from_settings(&[]);
             backup.created = Some(format_timestamp(wall_time()));
             let settings = console.0.settings.snapshot();
             for part in console.backup_parts() {
@@ -75,7 +75,7 @@ let file = backup.to_json();
     }
 
     /// Fails unless this server knows all settings, from its own file and from other members.
-    async fn wait_for_settings(&self) -> Result<(), RequestError> {
+    pub(crate) async fn wait_for_settings(&self) -> Result<(), RequestError> {
         let settings = &self.0.settings;
         settings
             .ensure_loaded()

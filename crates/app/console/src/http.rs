@@ -19,10 +19,10 @@ use portolan_telemetry::admin::{
 use serde::Serialize;
 
 use self::error::RequestError;
-use crate::Console;
 use crate::clients::ClientListParams;
 use crate::page::{HEALTHY_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 use crate::status::wan;
+use crate::{Console, ServerStatus};
 
 impl Console {
     /// Returns the routes of the pages and of the API under `/api/v1/`.
@@ -31,6 +31,7 @@ impl Console {
         routes.extend(self.api_routes());
         routes.extend(self.login_routes());
         routes.extend(self.backup_routes());
+        routes.extend(self.household_routes());
         routes.extend(self.editor_routes());
         routes.extend(self.0.plugins.iter().flat_map(|plugin| plugin.routes(self)));
         routes
@@ -81,7 +82,10 @@ impl Console {
             }),
             get("/api/v1/status", self, async |console, request| {
                 respond(match parameters::expect_none(&request.query) {
-                    Ok(()) => Ok(console.status().await),
+                    Ok(()) => Ok(ServerStatus {
+                        lost_changes: console.lost_changes(&request).await,
+                        ..console.status().await
+                    }),
                     Err(error) => Err(error),
                 })
             }),

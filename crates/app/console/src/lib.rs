@@ -12,6 +12,7 @@
 //! | `active` | The active configuration, which the daemon replaces on each reload |
 //! | `explain` | How a query is answered and why: facts, diagnosis and steps |
 //! | `backup` | The backup file, and how it is made and restored |
+//! | `household` | Storing a change of the settings, and the changes that have lost |
 //! | `clients` | The list of clients |
 //! | `records` | The list of records, their owners, why some are not served, and their editor |
 //! | `sources` | The state of Docker engines, files, Kubernetes clusters and zones |
@@ -28,6 +29,7 @@ pub mod api;
 pub mod backup;
 pub mod clients;
 pub mod explain;
+mod household;
 pub mod http;
 mod openapi;
 pub mod page;
@@ -63,6 +65,7 @@ pub use self::api::{
     RecordProvenance, RecordSourceItem, SecondaryAnswerCause, TopQueriedName, UpstreamItem,
 };
 pub use self::clients::{ClientItem, show_clients};
+pub use self::household::DismissalReport;
 pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path, flush_route};
 pub use self::http::list::ListPage;
@@ -142,6 +145,7 @@ impl Console {
             handles.access.clone(),
             handles.settings.clone(),
         ));
+        tasks.spawn(household::report_lost_changes(handles.settings.clone()));
         page::members::announce_version(&handles);
         Self(handles)
     }

@@ -102,7 +102,7 @@ impl Console {
         })?;
         let (settings, author) = (&self.0.settings, author.to_string());
         settings.open().await;
-        let update = settings.update(&author, |current, edits| {
+        let update = settings.update(&author, move |current, edits| {
             edits.set(PASSWORD_KEY.to_owned(), hash, None);
             for (_, login) in current.below(LOGIN_PREFIX, now()) {
                 edits.delete(login.key.to_owned());
@@ -138,7 +138,7 @@ impl Console {
         }
         let (digest, cookie) = identity.log_in_with_password(hash);
         let author = ChangeAuthor::Login.to_string();
-        let update = settings.update(&author, |current, edits| {
+        let update = settings.update(&author, move |current, edits| {
             let mut logins = Vec::from_iter(current.below(LOGIN_PREFIX, now()).map(|(_, it)| it));
             logins.sort_by_key(|login| std::cmp::Reverse(login.expires));
             for oldest in logins.iter().skip(MAX_LOGINS - 1) {

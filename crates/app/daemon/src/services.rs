@@ -15,7 +15,7 @@ use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_server::{ClientLimits, InheritedSockets, RefusedClientLog, Server};
-use portolan_state::{MemberRequests, SharedSettings, StateDirectory};
+use portolan_state::{MemberRequests, MergePolicy, SharedSettings, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordTable, TableBuilder};
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -133,8 +133,11 @@ impl SharedServices {
         let caches = ActiveCaches::default();
 
         let secrets = plugins.iter().flat_map(|plugin| plugin.secret_settings);
-        let secrets = secrets.copied().chain([PRIVATE_PREFIX]).collect();
-        let settings = SharedSettings::with_secrets(state_directory.clone(), secrets);
+        let policy = MergePolicy {
+            secret_prefixes: secrets.copied().chain([PRIVATE_PREFIX]).collect(),
+            review: Some(portolan_household::merge::review),
+        };
+        let settings = SharedSettings::with_policy(state_directory.clone(), policy);
         let clients = ClientDirectory::default();
         let member_requests = MemberRequests::default();
         let for_plugins = PluginServices {

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
-
 use crate::entry::{SettingRecord, milliseconds};
 
 /// The changes that one [update](crate::SharedSettings::update) makes together.
@@ -32,12 +30,6 @@ impl SettingEdits {
             remaining_ms: lifetime_ms,
             ..self.template.clone()
         });
-    }
-
-    /// Sets a lasting value in JSON.
-    pub fn set_json(&mut self, key: String, value: &impl Serialize) {
-        // Settings consist of strings, numbers and lists, whose serialization cannot fail.
-        self.set(key, serde_json::to_string(value).unwrap_or_default(), None);
     }
 
     /// Deletes a value, if there is one.

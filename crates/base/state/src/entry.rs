@@ -218,7 +218,7 @@ impl SettingEntry {
         Some(is_earlier || history.contains(&other.checksum) || history.contains(&first))
     }
 
-    fn first_version(&self) -> u64 {
+    pub(crate) fn first_version(&self) -> u64 {
         self.record.first_version.unwrap_or(self.record.version)
     }
 

@@ -18,6 +18,7 @@ mod edits;
 mod entry;
 mod error;
 mod location;
+mod merge;
 mod ownership;
 mod replacement;
 mod requests;
@@ -31,6 +32,7 @@ pub use self::directory::StateDirectory;
 pub use self::edits::SettingEdits;
 pub use self::entry::{MAX_KEY_BYTES, MAX_LIFETIME, MAX_VALUE_BYTES, SettingRecord};
 pub use self::error::SettingsError;
+pub use self::merge::{LostChange, MergeOutcome, MergePolicy};
 pub use self::replacement::{FileReplacement, write_private_file};
 pub use self::requests::{
     MAX_REPLY_BYTES, MAX_REQUEST_BYTES, MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason,

@@ -13,6 +13,7 @@ use crate::directory::StateDirectory;
 use crate::edits::SettingEdits;
 use crate::entry::{MAX_NAME_BYTES, SettingEntry, SettingRecord};
 use crate::error::SettingsError;
+use crate::merge::MergePolicy;
 use crate::snapshot::SettingsSnapshot;
 use crate::store::{FILE_NAME, SettingsStore};
 
@@ -26,7 +27,7 @@ pub struct SharedSettings(Arc<SharedSettingsInner>);
 #[derive(Debug)]
 struct SharedSettingsInner {
     directory: StateDirectory,
-    secret_prefixes: Vec<&'static str>,
+    policy: MergePolicy,
     snapshot: watch::Sender<Arc<SettingsSnapshot>>,
     /// The writer, or `None` until the settings are opened.
     store: Arc<Mutex<Option<SettingsStore>>>,
@@ -48,17 +49,20 @@ pub struct SettingChange {
     pub author: String,
 }
 
+/// The author of the edits that follow from a merge.
+const MERGE_AUTHOR: &str = "merge";
+
 impl SharedSettings {
     /// Creates the settings of `directory`, without opening them.
     pub fn new(directory: StateDirectory) -> Self {
-        Self::with_secrets(directory, Vec::new())
+        Self::with_policy(directory, MergePolicy::default())
     }
 
-    /// Creates settings that never log the value of a key with one of the `secret_prefixes`.
-    pub fn with_secrets(directory: StateDirectory, secret_prefixes: Vec<&'static str>) -> Self {
+    /// Creates settings whose merges follow a policy.
+    pub fn with_policy(directory: StateDirectory, policy: MergePolicy) -> Self {
         Self(Arc::new(SharedSettingsInner {
             directory,
-            secret_prefixes,
+            policy,
             snapshot: watch::Sender::default(),
             store: Arc::default(),
             is_open: watch::Sender::new(false),
@@ -141,7 +145,7 @@ impl SharedSettings {
     ///
     /// Fails without any effect if the change exceeds a limit or cannot be stored.
     pub async fn set(&self, change: SettingChange) -> Result<(), SettingsError> {
-        self.update(&change.author, |_, edits| {
+        self.update(&change.author, move |_, edits| {
             edits.set(change.key, change.value, change.lifetime);
             Ok(())
         })
@@ -149,26 +153,27 @@ impl SharedSettings {
     }
 
     /// Makes the changes that `decide` derives from the current settings, with no other change in
-    /// between. On success, all of them are on the disk and in the current snapshot.
+    /// between. On success, all of them are on the disk and in the current snapshot. `decide` runs on
+    /// a blocking thread.
     ///
     /// # Errors
     ///
     /// Fails without any effect if `decide` does, or if a change exceeds a limit or cannot be
     /// stored.
-    pub async fn update<T, E: From<SettingsError>>(
+    pub async fn update<T: Send + 'static, E: From<SettingsError> + Send + 'static>(
         &self,
         author: &str,
-        decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E>,
+        decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E> {
-        // A file that was restored may add entries, which the decision must see.
-        self.with_store(SettingsStore::connect).await??;
-        let mut store = Arc::clone(&self.0.store).lock_owned().await;
-        let mut edits = SettingEdits::new(self.tombstone("", author));
-        let result = decide(&self.snapshot(), &mut edits)?;
-        let change = move || store.as_mut().map(|store| store.change(edits.records));
-        let stored = tokio::task::spawn_blocking(change).await;
-        stored.ok().flatten().ok_or(SettingsError::NotOpen)??;
-        Ok(result)
+        let (settings, mut edits) = (self.clone(), SettingEdits::new(self.tombstone("", author)));
+        let updated = self.with_store(move |store| {
+            // A file that was restored may add entries, which the decision must see.
+            store.connect()?;
+            let result = decide(&settings.snapshot(), &mut edits)?;
+            store.change(edits.records)?;
+            Ok(result)
+        });
+        updated.await?
     }
 
     /// Deletes a value, and returns whether there was one. On success, the change is on the disk
@@ -178,9 +183,11 @@ impl SharedSettings {
     ///
     /// Fails without any effect if the change cannot be stored.
     pub async fn delete(&self, key: &str, author: &str) -> Result<bool, SettingsError> {
-        self.update(author, |settings, edits| {
-            edits.delete(key.to_owned());
-            Ok(settings.get(key, now()).is_some())
+        let key = key.to_owned();
+        self.update(author, move |settings, edits| {
+            let existed = settings.get(&key, now()).is_some();
+            edits.delete(key);
+            Ok(existed)
         })
         .await
     }
@@ -193,10 +200,11 @@ impl SharedSettings {
     /// Fails if the settings are not open.
     pub async fn merge(&self, records: Vec<SettingRecord>) -> Result<usize, SettingsError> {
         let (received_at, inner) = (now(), Arc::clone(&self.0));
+        let edits = SettingEdits::new(self.tombstone("", MERGE_AUTHOR));
         self.with_store(move |store| {
             let valid = records.into_iter().filter(|it| it.validate().is_ok());
             let entries = valid.map(|record| SettingEntry::new(record, false, received_at));
-            store.merge(entries.collect(), &inner.secret_prefixes)
+            store.merge(entries.collect(), &inner.policy, edits)
         })
         .await
     }

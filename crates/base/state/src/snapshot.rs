@@ -1,10 +1,12 @@
 //! The last-writer-wins map of settings, without clocks or I/O.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{SettingEntry, SettingRecord};
@@ -30,7 +32,12 @@ pub struct SettingsSnapshot {
     /// The highest logical version that this process has seen.
     version: u64,
     checksums: SettingsChecksums,
+    derived: DerivedValue,
 }
+
+/// The value that was last derived from a snapshot. A copy starts without it.
+#[derive(Debug, Default)]
+struct DerivedValue(Mutex<Option<Arc<dyn Any + Send + Sync>>>);
 
 /// A setting that is in effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +52,8 @@ pub struct ActiveSetting<'a> {
     pub member: &'a str,
     /// The time at which the setting ends, if it does.
     pub expires: Option<Instant>,
+    /// A number that is higher for a later change, also of another key. All members agree on it.
+    pub version: u64,
 }
 
 /// A checksum for each group of keys. Members compare them to find the entries that differ.
@@ -69,10 +78,41 @@ impl SettingsSnapshot {
         prefix: &'a str,
         now: Instant,
     ) -> impl Iterator<Item = (&'a str, ActiveSetting<'a>)> {
+        let entries = self.entries_below(prefix);
+        entries.filter_map(move |(rest, entry)| Some((rest, active(entry, now)?)))
+    }
+
+    /// Returns the rest of each deleted key that starts with `prefix`, with the
+    /// [version](ActiveSetting::version) of its deletion.
+    pub fn deleted_below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, u64)> {
+        let deleted = self
+            .entries_below(prefix)
+            .filter(|(_, entry)| entry.record.value.is_none());
+        deleted.map(|(rest, entry)| (rest, entry.first_version()))
+    }
+
+    fn entries_below<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a SettingEntry)> {
         let later = (self.entries).range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-        later
-            .map_while(move |(key, entry)| Some((key.strip_prefix(prefix)?, entry)))
-            .filter_map(move |(rest, entry)| Some((rest, active(entry, now)?)))
+        later.map_while(move |(key, entry)| Some((key.strip_prefix(prefix)?, &**entry)))
+    }
+
+    /// Returns the result of `derive`, which all callers share for as long as it `is_current`. The
+    /// snapshot keeps one such value. This blocks while another caller derives it.
+    pub fn derived<T: Any + Send + Sync>(
+        &self,
+        is_current: impl FnOnce(&T) -> bool,
+        derive: impl FnOnce() -> T,
+    ) -> Arc<T> {
+        let mut slot = self.derived.0.lock();
+        let kept = slot.take().and_then(|value| value.downcast::<T>().ok());
+        let value = kept
+            .filter(|value| is_current(value))
+            .unwrap_or_else(|| Arc::new(derive()));
+        *slot = Some(Arc::<T>::clone(&value));
+        value
     }
 
     /// Returns the next time after `now` at which a setting expires. An expiry does not produce a
@@ -162,6 +202,7 @@ impl SettingsSnapshot {
             Some(known) => known.merged_with(entry, now)?,
             None => entry,
         };
+        self.derived = DerivedValue::default();
         self.version = self.version.max(entry.record.version);
         let key = Arc::<str>::from(&*entry.record.key);
         self.remove(&key);
@@ -196,6 +237,12 @@ impl SettingsSnapshot {
     }
 }
 
+impl Clone for DerivedValue {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
 fn active(entry: &SettingEntry, now: Instant) -> Option<ActiveSetting<'_>> {
     let setting = ActiveSetting {
         key: &entry.record.key,
@@ -203,6 +250,7 @@ fn active(entry: &SettingEntry, now: Instant) -> Option<ActiveSetting<'_>> {
         author: &entry.record.author,
         member: &entry.record.member,
         expires: entry.expires,
+        version: entry.first_version(),
     };
     entry.is_active(now).then_some(setting)
 }

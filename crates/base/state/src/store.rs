@@ -9,8 +9,10 @@ use tokio::sync::watch;
 
 use crate::database::DatabaseError;
 use crate::directory::create_writable;
+use crate::edits::SettingEdits;
 use crate::entry::{SettingEntry, SettingRecord, milliseconds};
 use crate::error::SettingsError;
+use crate::merge::{LostChange, MergeOutcome, MergePolicy};
 use crate::ownership;
 use crate::settings_file::SettingsDatabase;
 use crate::snapshot::{MAX_SETTINGS, SettingsSnapshot};
@@ -88,8 +90,13 @@ impl SettingsStore {
     }
 
     /// Merges the entries of another member, and returns the number of keys that have changed.
-    /// The values of keys that start with one of `secrets` are not logged.
-    pub(crate) fn merge(&mut self, mut entries: Vec<SettingEntry>, secrets: &[&str]) -> usize {
+    /// The `edits` that the policy adds are made afterwards.
+    pub(crate) fn merge(
+        &mut self,
+        mut entries: Vec<SettingEntry>,
+        policy: &MergePolicy,
+        mut edits: SettingEdits,
+    ) -> usize {
         let before = Arc::clone(&self.published.borrow());
         // Most entries of a repair are known, and are not worth a copy of the map.
         entries.retain(|entry| {
@@ -100,20 +107,33 @@ impl SettingsStore {
             return 0;
         }
         let mut next = SettingsSnapshot::clone(&before);
-        let is_conflict = |entry: &&SettingEntry| {
-            let known = before.entry(&entry.record.key);
-            known.is_some_and(|known| known.conflicts_with(entry))
-        };
-        let conflicts = entries.iter().filter(is_conflict);
-        let conflicts: Vec<_> = conflicts.map(|entry| entry.record.clone()).collect();
+        let conflict =
+            |entry: &SettingEntry| LostChange::candidates(before.entry(&entry.record.key)?, entry);
+        let conflicts = Vec::from_iter(entries.iter().filter_map(conflict));
         let mut changed = next.merge(entries, now());
-        for received in &conflicts {
-            log_loser(received, &before, &next, secrets);
-        }
+        let lost = Vec::from_iter(conflicts.into_iter().filter_map(|[known, received]| {
+            let has_won = next.entry(&received.key)?.record.value == received.value;
+            Some(if has_won { known } else { received })
+        }));
+        lost.iter().for_each(|change| change.log(policy));
         // An entry may have been evicted as soon as it was added.
         changed.retain(|key| before.entry(key).is_some() || next.entry(key).is_some());
         if changed.is_empty() {
             return 0;
+        }
+        if let Some(review) = policy.review {
+            let outcome = MergeOutcome {
+                before: &before,
+                after: &next,
+                lost,
+                now: now(),
+            };
+            review(&outcome, &mut edits);
+        }
+        // Queries must not see the merge without the edits that complete it.
+        for record in edits.records {
+            let record = next.stamp(record, wall_clock_ms());
+            changed.extend(next.insert(SettingEntry::new(record, true, now()), now()));
         }
         self.close_if_detached();
         // The cluster has accepted these changes, so they apply even if this member cannot store
@@ -208,31 +228,6 @@ impl SettingsStore {
         let cause = error.to_string();
         SettingsError::Storage { path, cause }
     }
-}
-
-/// Logs the one of two concurrent changes that is not in effect.
-fn log_loser(
-    received: &SettingRecord,
-    before: &SettingsSnapshot,
-    after: &SettingsSnapshot,
-    secrets: &[&str],
-) {
-    let key = received.key.as_str();
-    let (Some(known), Some(winner)) = (before.entry(key), after.entry(key)) else {
-        return;
-    };
-    let loser = match winner.record.value == received.value {
-        true => &known.record,
-        false => received,
-    };
-    let value = loser.value.as_deref().unwrap_or("deleted");
-    tracing::info!(
-        key,
-        value = (!secrets.iter().any(|it| key.starts_with(it))).then_some(value),
-        member = loser.member,
-        author = loser.author,
-        "a change lost to a concurrent one"
-    );
 }
 
 fn not_stored(path: &Path, error: &DatabaseError) -> Problem {

@@ -1,11 +1,13 @@
-//! The `custom-records` directive: A, AAAA and CNAME records in the shared settings.
+//! The `custom-records` directive, which serves the household's A, AAAA and CNAME records.
 //!
-//! `stored` defines their form in the settings, and `source` copies them to the record table. The
-//! API and `portolan record` belong to `dynupdate`, which uses these records outside its zones.
+//! The household crate defines them, and `source` copies them to the record table. Their editor is a
+//! part of the console.
 
 #![forbid(unsafe_code)]
 
 pub mod directive;
+mod rows;
 mod source;
 
+pub use self::rows::usual_domain;
 pub use self::source::CustomRecordSource;

@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use portolan_household::record::rows;
+use portolan_household::Household;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::now;
 use portolan_state::SharedSettings;
 use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::sleep_until;
+
+use crate::rows::rows;
 
 /// The handle to the running source of one `custom-records` directive.
 #[derive(Clone, Debug)]
@@ -44,7 +47,14 @@ impl CustomRecordSource {
             loop {
                 let is_open = *opened.borrow_and_update();
                 let snapshot = Arc::clone(&snapshots.borrow_and_update());
-                let rows = rows(&snapshot, now());
+                let version = snapshot.version();
+                let read = tokio::task::spawn_blocking(move || {
+                    let household = Household::of(&snapshot, now());
+                    (rows(&household), household.next_end())
+                });
+                let Ok((rows, next_end)) = read.await else {
+                    return;
+                };
                 if rows != current {
                     current.clone_from(&rows);
                     let source = RecordSource::Custom;
@@ -58,12 +68,13 @@ impl CustomRecordSource {
                     )
                     .await;
                 }
-                served.send_replace(snapshot.version());
+                served.send_replace(version);
                 loaded.send_replace(true);
                 complete.send_replace(is_open);
                 tokio::select! {
                     Ok(()) = snapshots.changed() => {}
                     Ok(()) = opened.changed() => {}
+                    () = sleep_until(next_end.unwrap_or_else(now).into()), if next_end.is_some() => {}
                     else => return,
                 }
             }

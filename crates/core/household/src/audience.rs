@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientPattern};
+use portolan_clients::{ClientIdentity, ClientName, ClientPattern};
 
 /// The clients to which a rule or a pause applies, from the widest kind to the narrowest.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Audience {
     /// All clients.
     All,
@@ -15,32 +15,28 @@ pub enum Audience {
     Clients(ClientPattern),
 }
 
-/// The information about a client that is needed to match some patterns, in increasing order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ClientSelection {
-    #[default]
-    Nothing,
-    Address,
-    /// The name or the MAC address, which are found in the background.
-    Lookup,
-}
-
 /// The start of a group's name in a key. No client pattern starts with it, so a release without
 /// groups ignores such keys.
 const GROUP_PREFIX: &str = "group:";
 
 impl Audience {
+    /// Returns the audience that consists of the client with a name.
+    pub fn client(name: ClientName) -> Self {
+        Self::Clients(ClientPattern::Name(name.as_str().into()))
+    }
+
     /// Parses the result of [`Self::key`].
-    pub fn from_key(text: &str) -> Option<Self> {
-        match text.strip_prefix(GROUP_PREFIX) {
+    pub(crate) fn from_key(text: &str) -> Result<Self, String> {
+        let audience = match text.strip_prefix(GROUP_PREFIX) {
             Some(name) => ClientName::parse(name).map(Self::Group),
             None if text.is_empty() => Some(Self::All),
             None => text.parse().ok().map(Self::Clients),
-        }
+        };
+        audience.ok_or_else(|| format!("{text:?} is not a client or a group"))
     }
 
     /// Returns the audience as a part of a key, which is empty for all clients.
-    pub fn key(&self) -> String {
+    pub(crate) fn key(&self) -> String {
         match self {
             Self::All => String::new(),
             Self::Group(name) => format!("{GROUP_PREFIX}{name}"),
@@ -48,6 +44,7 @@ impl Audience {
         }
     }
 
+    /// Returns the pattern, unless the audience is a group or all clients.
     pub fn pattern(&self) -> Option<&ClientPattern> {
         match self {
             Self::Clients(pattern) => Some(pattern),
@@ -55,6 +52,7 @@ impl Audience {
         }
     }
 
+    /// Returns the group, if the audience is one.
     pub fn group(&self) -> Option<ClientName> {
         match self {
             Self::Group(name) => Some(*name),
@@ -99,15 +97,5 @@ impl fmt::Display for Audience {
             Self::Group(name) => write!(f, "the group {name}"),
             Self::Clients(pattern) => pattern.fmt(f),
         }
-    }
-}
-
-impl ClientSelection {
-    pub fn of<'a>(patterns: impl Iterator<Item = &'a ClientPattern>) -> Self {
-        let needs = patterns.map(|pattern| match pattern {
-            ClientPattern::Id(ClientId::Network(_)) => Self::Address,
-            ClientPattern::Id(ClientId::Mac(_)) | ClientPattern::Name(_) => Self::Lookup,
-        });
-        needs.max().unwrap_or_default()
     }
 }

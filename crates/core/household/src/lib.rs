@@ -1,16 +1,58 @@
 //! The settings of a household: rules, pauses, lists, clients, groups and custom records.
+//!
+//! This is the only crate that knows what a setting means and how it is stored. It does no I/O.
+//!
+//! ```text
+//! stored settings --> Household --+--> queries, pages and backups
+//!                                 +--> change --> edits --> stored settings
+//! ```
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `rule`, `pause`, `list`, `client`, `group`, `record` | One type for each kind of setting, with its encoding and its limits |
+//! | `audience`, `expression`, `location`, `schedule`, `time_zone` | The parts of those types |
+//! | `catalog` | The lists that can be added by name |
+//! | `setting` | The kinds of keys, and a setting of any kind |
+//! | `household` | All settings together |
+//! | `check`, `conflict` | The check of a whole household, and what it finds |
+//! | `change`, `error` | The changes that people ask for, and why one is refused |
+//! | `backup`, `merge` | Settings that arrive from a file or from another member |
+//! | `offline` | The periods in which a group is offline |
 
 #![forbid(unsafe_code)]
 
-pub mod audience;
+mod audience;
+pub mod backup;
 pub mod catalog;
+pub mod change;
+mod check;
 pub mod client;
+mod conflict;
+mod error;
 pub mod expression;
+pub mod group;
+mod household;
+pub mod list;
+mod location;
+pub mod merge;
+pub mod offline;
 pub mod pause;
 pub mod record;
+#[cfg(test)]
+mod round_trip;
 pub mod rule;
-pub mod schedule;
+mod schedule;
+mod setting;
+#[cfg(test)]
+mod testing;
 mod time_zone;
 
 pub use self::audience::Audience;
+pub use self::conflict::Conflict;
+pub use self::error::{ChangeError, ChangeErrorKind, Remedy};
+pub use self::household::Household;
+pub use self::location::{ListLocation, ListUrl, ListUrlError};
+pub use self::offline::Moment;
+pub use self::schedule::Schedule;
+pub use self::setting::{Edit, Setting, SettingKind, Stored};
 pub use self::time_zone::time_zone;

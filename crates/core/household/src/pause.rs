@@ -2,44 +2,38 @@
 
 use std::time::{Duration, Instant};
 
-use portolan_state::{SettingEdits, SettingsSnapshot};
-
-use super::Audience;
+use crate::{Audience, SettingKind};
 
 /// A period in which lists and rules block nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pause {
+    /// The clients to which it applies.
     pub audience: Audience,
-    pub ends: Instant,
-    pub author: String,
+    /// The time at which blocking resumes.
+    pub until: Instant,
 }
 
-const PREFIX: &str = "block/pause/";
-
-const VALUE: &str = "pause";
+/// The longest pause, which is also the longest time for which a group can be taken offline.
+pub(crate) const MAX_DURATION: Duration = Duration::from_hours(720);
 
 impl Pause {
-    pub fn all(settings: &SettingsSnapshot, now: Instant) -> impl Iterator<Item = Self> {
-        settings
-            .below(PREFIX, now)
-            .filter_map(|(audience, setting)| {
-                Some(Self {
-                    audience: Audience::from_key(audience)?,
-                    ends: setting.expires.filter(|_| setting.value == VALUE)?,
-                    author: setting.author.to_owned(),
-                })
-            })
+    pub(crate) const VALUE: &str = "pause";
+
+    pub(crate) fn parse(
+        audience: &str,
+        value: &str,
+        ends: Option<Instant>,
+    ) -> Result<Self, String> {
+        if value != Self::VALUE {
+            return Err(format!("the value must be {}", Self::VALUE));
+        }
+        Ok(Self {
+            audience: Audience::from_key(audience)?,
+            until: ends.ok_or("a pause needs the field 'ends'")?,
+        })
     }
 
-    pub fn store(audience: &Audience, duration: Duration, edits: &mut SettingEdits) {
-        edits.set(key(audience), VALUE, Some(duration));
+    pub(crate) fn key(audience: &Audience) -> String {
+        SettingKind::Pause.key(audience.key())
     }
-
-    pub fn delete(audience: &Audience, edits: &mut SettingEdits) {
-        edits.delete(key(audience));
-    }
-}
-
-fn key(audience: &Audience) -> String {
-    format!("{PREFIX}{}", audience.key())
 }

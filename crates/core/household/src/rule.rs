@@ -10,16 +10,16 @@
 //! The comment has its own key, because earlier releases skip a rule with any other value.
 
 use std::fmt;
-use std::time::Instant;
+use std::net::IpAddr;
 
 use portolan_proto::Name;
-use portolan_state::{SettingEdits, SettingsSnapshot};
 
-use super::Audience;
+use crate::expression::Expression;
+use crate::{Audience, SettingKind};
 
-/// An allow or deny rule that was added while the server was running.
+/// An allow or deny rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RuntimeRule {
+pub struct Rule {
     /// Whether the rule allows or blocks.
     pub action: RuleAction,
     /// The names that it matches.
@@ -28,8 +28,6 @@ pub struct RuntimeRule {
     pub audience: Audience,
     /// A note for people, which may be empty.
     pub comment: String,
-    /// The author of the rule.
-    pub author: String,
 }
 
 /// The effect of a rule.
@@ -42,83 +40,61 @@ pub enum RuleAction {
 }
 
 /// The names that a rule matches.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum NamePattern {
     /// A name and its subdomains.
     Subdomains(Name),
     /// Only this name.
     Exact(Name),
-    /// The names that match a regular expression, which contains no white space.
-    Regex(String),
+    /// The names that match a regular expression.
+    Regex(Expression),
 }
 
+/// The maximum number of rules.
 pub const MAX_RULES: usize = 50_000;
 
+/// The maximum number of regular expressions among them.
 pub const MAX_REGEXES: usize = 2_000;
 
-const REGEX_PREFIX: &str = "block/regex/";
+/// The maximum number of characters in a new comment.
+pub const MAX_COMMENT_LENGTH: usize = 200;
 
-const SUBDOMAINS_PREFIX: &str = "block/rule/";
+/// The start that the keys of rules and of their comments share.
+const COMMON_PREFIX: &str = "block/";
 
-const EXACT_PREFIX: &str = "block/exact/";
-
-const PREFIXES: [&str; 3] = [REGEX_PREFIX, SUBDOMAINS_PREFIX, EXACT_PREFIX];
-
-impl RuntimeRule {
-    /// Iterates over the stored rules, with those for regular expressions first.
-    pub fn all(settings: &SettingsSnapshot, now: Instant) -> impl Iterator<Item = Self> {
-        PREFIXES.into_iter().flat_map(move |prefix| {
-            settings
-                .below(prefix, now)
-                .filter_map(move |(rest, setting)| {
-                    let (names, audience) = rest.split_once(' ').unwrap_or((rest, ""));
-                    let mut actions = [RuleAction::Allow, RuleAction::Deny].into_iter();
-                    let comment = settings.get(&comment_key(setting.key), now);
-                    Some(Self {
-                        action: actions.find(|action| action.as_str() == setting.value)?,
-                        names: match prefix {
-                            REGEX_PREFIX => NamePattern::Regex(names.to_owned()),
-                            EXACT_PREFIX => NamePattern::Exact(Name::from_host(names).ok()?),
-                            _ => NamePattern::Subdomains(Name::from_host(names).ok()?),
-                        },
-                        audience: Audience::from_key(audience)?,
-                        comment: comment.map_or("", |it| it.value).to_owned(),
-                        author: setting.author.to_owned(),
-                    })
-                })
+impl Rule {
+    pub(crate) fn parse(kind: SettingKind, rest: &str, value: &str) -> Result<Self, String> {
+        let (names, audience) = rest.split_once(' ').unwrap_or((rest, ""));
+        let name = || {
+            let name = Name::from_host(names)
+                .ok()
+                .filter(|name| !name.is_wildcard());
+            name.ok_or_else(|| format!("{names:?} is not a domain name"))
+        };
+        let mut actions = [RuleAction::Allow, RuleAction::Deny].into_iter();
+        let action = actions.find(|action| action.as_str() == value);
+        Ok(Self {
+            action: action.ok_or("the value must be allow or deny")?,
+            names: match kind {
+                SettingKind::RegexRule if names.is_empty() => {
+                    return Err("the regular expression is empty".to_owned());
+                }
+                SettingKind::RegexRule => NamePattern::Regex(Expression::unchecked(names)),
+                SettingKind::ExactRule => NamePattern::Exact(name()?),
+                _ => NamePattern::Subdomains(name()?),
+            },
+            audience: Audience::from_key(audience)?,
+            comment: String::new(),
         })
     }
 
-    /// Returns the number of stored rules, and the number of regular expressions among them.
-    pub fn count(settings: &SettingsSnapshot, now: Instant) -> (usize, usize) {
-        let counts = PREFIXES.map(|prefix| settings.below(prefix, now).count());
-        (counts.iter().sum(), counts[0])
+    pub(crate) fn key(&self) -> String {
+        self.names.key(&self.audience)
     }
 
-    /// Returns whether there is a rule for exactly these names and clients.
-    pub fn exists(
-        settings: &SettingsSnapshot,
-        names: &NamePattern,
-        audience: &Audience,
-        now: Instant,
-    ) -> bool {
-        settings.get(&key(names, audience), now).is_some()
-    }
-
-    /// Stores the rule in place of any other for the same names and clients.
-    pub fn store(&self, edits: &mut SettingEdits) {
-        let key = key(&self.names, &self.audience);
-        match self.comment.is_empty() {
-            true => edits.delete(comment_key(&key)),
-            false => edits.set(comment_key(&key), &self.comment, None),
-        }
-        edits.set(key, self.action.as_str(), None);
-    }
-
-    pub fn delete(names: &NamePattern, audience: &Audience, edits: &mut SettingEdits) {
-        let key = key(names, audience);
-        edits.delete(comment_key(&key));
-        edits.delete(key);
+    /// Returns whether this is the rule for exactly these names and clients.
+    pub fn is_for(&self, names: &NamePattern, audience: &Audience) -> bool {
+        self.names == *names && self.audience == *audience
     }
 }
 
@@ -138,14 +114,45 @@ impl RuleAction {
             Self::Deny => "blocked",
         }
     }
+
+    /// Returns the other action.
+    #[must_use]
+    pub const fn opposite(self) -> Self {
+        match self {
+            Self::Allow => Self::Deny,
+            Self::Deny => Self::Allow,
+        }
+    }
 }
 
 impl NamePattern {
     /// Returns the name, unless this is a regular expression.
+    #[inline]
     pub fn name(&self) -> Option<&Name> {
         match self {
             Self::Subdomains(name) | Self::Exact(name) => Some(name),
             Self::Regex(_) => None,
+        }
+    }
+
+    /// Returns the regular expression, if this is one.
+    pub fn expression(&self) -> Option<&Expression> {
+        match self {
+            Self::Subdomains(_) | Self::Exact(_) => None,
+            Self::Regex(expression) => Some(expression),
+        }
+    }
+
+    /// Returns the key of the rule for these names and an audience.
+    pub fn key(&self, audience: &Audience) -> String {
+        let key = match self {
+            Self::Subdomains(name) => SettingKind::Rule.key(name),
+            Self::Exact(name) => SettingKind::ExactRule.key(name),
+            Self::Regex(expression) => SettingKind::RegexRule.key(expression.as_str()),
+        };
+        match audience {
+            Audience::All => key,
+            _ => format!("{key} {}", audience.key()),
         }
     }
 }
@@ -154,26 +161,41 @@ impl NamePattern {
 impl fmt::Display for NamePattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Subdomains(name) | Self::Exact(name) => {
-                f.write_str(name.to_string().trim_end_matches('.'))
-            }
-            Self::Regex(text) => write!(f, "/{text}/"),
+            Self::Subdomains(name) | Self::Exact(name) => f.write_str(&dotted(name)),
+            Self::Regex(expression) => write!(f, "/{}/", expression.as_str()),
         }
     }
 }
 
-pub fn key(names: &NamePattern, audience: &Audience) -> String {
-    let key = match names {
-        NamePattern::Subdomains(name) => format!("{SUBDOMAINS_PREFIX}{name}"),
-        NamePattern::Exact(name) => format!("{EXACT_PREFIX}{name}"),
-        NamePattern::Regex(text) => format!("{REGEX_PREFIX}{text}"),
-    };
-    match audience {
-        Audience::All => key,
-        _ => format!("{key} {}", audience.key()),
+/// Parses the name of a new rule. The error is a complete message.
+pub fn rule_name(text: &str) -> Result<Name, String> {
+    let shown: String = text.chars().take(100).collect();
+    if text.parse::<IpAddr>().is_ok() {
+        return Err(format!(
+            "{shown:?} is an address: write a domain name, or put the address into a list"
+        ));
     }
+    // A rule includes the subdomains anyway.
+    let name = Name::from_host(text.strip_prefix("*.").unwrap_or(text));
+    name.ok().filter(|name| !name.is_wildcard()).ok_or_else(|| {
+        format!(
+            "{shown:?} is not a domain name: write a name such as example.org, and put patterns \
+             into a list"
+        )
+    })
 }
 
-pub fn comment_key(rule_key: &str) -> String {
-    rule_key.replacen("block/", "block/comment/", 1)
+/// Returns a host name without its final dot, as regular expressions and people see it.
+pub fn dotted(name: &Name) -> String {
+    name.to_string().trim_end_matches('.').to_owned()
+}
+
+/// Returns the key of the comment on the rule with a key.
+pub(crate) fn comment_key(rule_key: &str) -> String {
+    SettingKind::Comment.key(rule_key.strip_prefix(COMMON_PREFIX).unwrap_or(rule_key))
+}
+
+/// Returns the key of a rule, given the rest of the key of its comment.
+pub(crate) fn commented_key(rest: &str) -> String {
+    format!("{COMMON_PREFIX}{rest}")
 }

@@ -9,8 +9,6 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
-pub use crate::time_zone;
-
 /// A time of day on some days of the week. If it passes midnight, the days are those of its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Schedule {
@@ -40,7 +38,7 @@ const PLANNED_DAYS: usize = 11;
 impl Schedule {
     /// Returns the periods around the Unix time `now`, in seconds since 1970. A time that daylight
     /// saving skips moves forward by the gap, and one that it repeats means its first occurrence.
-    pub fn periods(self, zone: &TimeZone, now: Duration) -> Vec<Range<i64>> {
+    pub(crate) fn periods(self, zone: &TimeZone, now: Duration) -> Vec<Range<i64>> {
         let now = Timestamp::from_second(now.as_secs().cast_signed()).unwrap_or_default();
         let today = zone.to_datetime(now).date();
         let at = |date: Date, minutes: u16| {
@@ -124,7 +122,12 @@ fn read_days(text: &str) -> Option<[bool; 7]> {
     };
     let mut days = [text.is_empty(); 7];
     for range in text.split(',').filter(|_| !text.is_empty()) {
-        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        let (first, last) = match range.trim() {
+            "daily" | "every day" | "everyday" => ("mon", "sun"),
+            "weekdays" => ("mon", "fri"),
+            "weekend" | "weekends" => ("sat", "sun"),
+            range => range.split_once('-').unwrap_or((range, range)),
+        };
         let (first, last) = (day(first)?, day(last)?);
         for offset in 0..=(last + 7 - first) % 7 {
             days[(first + offset) % 7] = true;
@@ -133,13 +136,22 @@ fn read_days(text: &str) -> Option<[bool; 7]> {
     Some(days)
 }
 
-/// Parses `HH:MM`, up to `24:00`, as minutes since midnight.
+/// Parses `HH:MM` up to `24:00`, or a time such as `9pm` or `9:30 pm`, as minutes since midnight.
 fn read_time(text: &str) -> Option<u16> {
-    let (hours, minutes) = text
-        .trim()
-        .split_once(':')
-        .filter(|(_, it)| it.len() == 2)?;
-    let (hours, minutes): (u8, u8) = (hours.parse().ok()?, minutes.parse().ok()?);
+    let text = text.trim();
+    let mut halves = [("am", 0), ("pm", 12)].into_iter();
+    let half =
+        halves.find_map(|(suffix, start)| Some((text.strip_suffix(suffix)?.trim_end(), start)));
+    let (hours, minutes) = match half {
+        Some((time, _)) => time.split_once(':').unwrap_or((time, "00")),
+        None => text.split_once(':')?,
+    };
+    let minutes: u8 = minutes.parse().ok().filter(|_| minutes.len() == 2)?;
+    let hours: u8 = match (hours.parse().ok()?, half) {
+        (hours, None) => hours,
+        (hours @ 1..=12, Some((_, start))) => hours % 12 + start,
+        _ => return None,
+    };
     let time = u16::from(hours) * 60 + u16::from(minutes);
     (minutes < 60 && time <= MINUTES_PER_DAY).then_some(time)
 }
@@ -147,6 +159,7 @@ fn read_time(text: &str) -> Option<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time_zone;
 
     #[test]
     fn a_schedule_is_read_as_people_type_it_and_written_in_one_form() {
@@ -155,6 +168,9 @@ mod tests {
             (" Saturday, Sunday  9:30 – 12:00 ", "sat-sun 09:30-12:00"),
             ("mon,wed,fri-sat 00:00-24:00", "mon,wed,fri-sat 00:00-24:00"),
             ("mon-sun 22:00-00:00", "22:00-00:00"),
+            ("weekdays 9pm-7am", "mon-fri 21:00-07:00"),
+            ("Daily 12:30 AM - 12 PM", "00:30-12:00"),
+            ("fri,weekends 10pm-08:00", "fri-sun 22:00-08:00"),
         ] {
             let schedule: Schedule = text.parse().unwrap();
             assert_eq!(schedule.to_string(), expected);
@@ -167,7 +183,8 @@ mod tests {
         for (text, cause) in [
             ("son-thu 21:00-07:00", "a day"),
             ("s 21:00-07:00", "a day"),
-            ("9pm-7am", "no valid times"),
+            ("13pm-7am", "no valid times"),
+            ("9-7", "no valid times"),
             ("21:00", "no valid times"),
             ("21:60-07:00", "no valid times"),
             ("24:00-07:00", "no valid times"),

@@ -17,7 +17,7 @@ pub(crate) use self::block::BlockArgs;
 pub(crate) use self::client::ClientArgs;
 pub(crate) use self::group::GroupArgs;
 use crate::console::items::BlockChangeReport;
-use crate::console::parameters::duration;
+use crate::console::requests::TypedDuration;
 
 /// Requests a change, prints the result, and returns the exit code.
 fn change(
@@ -71,7 +71,7 @@ fn all_pages<T: DeserializeOwned>(
 
 /// Checks a duration before it is sent, so that a mistake is a usage error.
 fn checked_duration(text: &str) -> Result<String, String> {
-    duration(text).map(|_| text.to_owned())
+    text.parse::<TypedDuration>().map(|_| text.to_owned())
 }
 
 /// Returns the value of a parameter that has several, or `None` if there are none.

@@ -8,7 +8,8 @@ mod form;
 pub(crate) mod items;
 mod operations;
 mod page;
-pub(crate) mod parameters;
+mod report;
+pub(crate) mod requests;
 pub(crate) mod text;
 
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use askama::Template;
 use portolan_clients::ClientIdentity;
 use portolan_console::backup::BackupPart;
 use portolan_console::clients::devices::Device;
+use portolan_console::http::fields::Fields;
 use portolan_console::http::parameters::paginated;
 use portolan_console::http::{get, handler, respond};
 use portolan_console::page::render;
@@ -25,14 +27,17 @@ use portolan_console::{
     ActiveConfigSnapshot, BoxFuture, ClientSections, Console, ConsolePlugin, ExplainContext,
     Operation, PageLink, QueryExplanation, ServerStatus,
 };
+use portolan_household::catalog::CATALOG;
 use portolan_runtime::clock::now;
 use portolan_telemetry::admin::{AdminRequest, AdminRoute, RouteMethod};
 
 use self::actions::ROUTES;
 use self::allow::AllowControls;
-use self::items::{BlockListItem, BlockPauseItem, BlockRuleItem, GroupItem, NamedClientItem};
+use self::items::{
+    BlockChangeReport, BlockListItem, BlockPauseItem, BlockRuleItem, GroupItem, NamedClientItem,
+};
+use self::report::Reader;
 use crate::BlocklistService;
-use crate::catalog::CATALOG;
 
 /// The handler of the requests about blocking.
 #[derive(Clone)]
@@ -69,16 +74,14 @@ impl ConsolePlugin for BlocklistService {
         });
         let clients = handler(state, async |state, request| {
             let configured = state.console.handles().clients.configured_names();
-            let clients = NamedClientItem::all(&state.service.household(), &configured);
+            let clients = NamedClientItem::all(&state.service.index(), &configured);
             respond(paginated(&request.query, clients, |client| {
                 client.name.clone()
             }))
         });
         let groups = handler(state, async |state, request| {
-            let household = state.service.household();
-            let groups = household
-                .groups()
-                .map(|group| GroupItem::new(&household, group));
+            let index = state.service.index();
+            let groups = index.groups().map(|group| GroupItem::new(&index, group));
             respond(paginated(&request.query, groups.collect(), |group| {
                 group.name.clone()
             }))
@@ -103,12 +106,14 @@ impl ConsolePlugin for BlocklistService {
         for route in ROUTES {
             let change = handler(&(state.clone(), route), async |(state, route), request| {
                 // Ignoring the body could turn a pause for one client into a pause for all.
-                let fields = format!("{}&{}", request.query, request.body);
-                respond(
+                let change = async {
+                    let fields = Fields::parse(&format!("{}&{}", request.query, request.body))?;
                     state
-                        .change_blocking(route, &fields, &[], &request.identity)
-                        .await,
-                )
+                        .change_blocking(route, fields, &request.identity)
+                        .await
+                };
+                let result = change.await.map(BlockChangeReport::from);
+                respond(result.map_err(|failure| failure.worded_for(Reader::CommandLine)))
             });
             routes.push(console.authorized_route(RouteMethod::Post, route.path, change));
         }
@@ -134,12 +139,12 @@ impl ConsolePlugin for BlocklistService {
 
     fn client_group(&self, client: &ClientIdentity) -> Option<String> {
         self.is_configured()
-            .then(|| page::client::group_label(&self.household(), client))
+            .then(|| page::client::group_label(&self.index(), client))
     }
 
     fn clients_section(&self, frame: &PageLayout) -> Option<String> {
         self.is_configured()
-            .then(|| page::groups::cards(&self.household(), frame))
+            .then(|| page::groups::cards(&self.index(), frame))
     }
 
     fn client_sections<'a>(
@@ -151,7 +156,7 @@ impl ConsolePlugin for BlocklistService {
     ) -> BoxFuture<'a, ()> {
         Box::pin(async {
             if self.is_configured() {
-                page::client::add_sections(&self.household(), frame, device, sections);
+                page::client::add_sections(&self.index(), frame, device, sections);
             }
         })
     }
@@ -205,12 +210,12 @@ impl BlockingConsole {
     }
 
     fn block_rules(&self) -> Vec<BlockRuleItem> {
-        let household = self.service.household();
-        let mut rules: Vec<_> = household
-            .rules
-            .all()
+        let index = self.service.index();
+        let mut rules: Vec<_> = index
+            .household
+            .rules()
             .iter()
-            .map(BlockRuleItem::from)
+            .map(|rule| BlockRuleItem::new(rule, &rule.author))
             .collect();
         rules.sort_unstable();
         rules
@@ -220,8 +225,12 @@ impl BlockingConsole {
 impl BlocklistService {
     /// Returns the pauses that have not ended.
     fn pause_items(&self) -> Vec<BlockPauseItem> {
-        let household = self.household();
-        let current = household.pauses.iter().filter(|pause| now() < pause.ends);
+        let index = self.index();
+        let current = index
+            .household
+            .pauses()
+            .iter()
+            .filter(|pause| now() < pause.until);
         let mut pauses: Vec<_> = current.map(BlockPauseItem::from).collect();
         pauses.sort_unstable();
         pauses

@@ -1,7 +1,7 @@
 //! `blocklist`: blocks forwarded names that are on lists or match rules.
 
-use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use portolan_clients::ClientPattern;
@@ -16,10 +16,12 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
+use portolan_household::rule::rule_name;
+use portolan_household::{ListLocation, ListUrl};
 use portolan_proto::Name;
 use portolan_server::BlockResponseKind;
+use url::{ParseError, Url};
 
-use crate::location::{ListLocation, ListUrl};
 use crate::validate;
 
 /// The syntax of the `blocklist` directive.
@@ -281,14 +283,20 @@ fn read_lists(
 ) -> Result<Vec<Located<ListLocation>>, ConfigError> {
     let read = |token: &Token| {
         refuse_property(words, token)?;
-        let location = match token.text.as_str() {
-            "" => Err("the source is empty: write a path or a URL"),
-            // Pi-hole writes a local list as a URL.
-            url if url.starts_with("file:///") => {
-                Ok(ListLocation::File(url.trim_start_matches("file://").into()))
+        let location = match (token.text.as_str(), Url::parse(&token.text)) {
+            ("", _) => Err("the source is empty: write a path or a URL".to_owned()),
+            // Pi-hole writes a local list as a URL, without encoding its path.
+            (text, _) if let Some(path) = text.strip_prefix("file:///") => {
+                Ok(ListLocation::File(Path::new("/").join(path)))
             }
-            url if url.contains("://") => ListUrl::parse(url).map(ListLocation::Url),
-            path => Ok(ListLocation::File(scope.path(path))),
+            (path, Err(ParseError::RelativeUrlWithoutBase)) => {
+                Ok(ListLocation::File(scope.path(path)))
+            }
+            // The name of a file may contain a colon.
+            (path, Ok(url)) if !url.has_authority() => Ok(ListLocation::File(scope.path(path))),
+            (url, _) => ListUrl::parse(url)
+                .map(ListLocation::Url)
+                .map_err(|error| error.to_string()),
         };
         let location = location.map_err(|remedy| words.error_at(token, remedy))?;
         Ok(Located::new(location, &token.position))
@@ -309,24 +317,6 @@ fn read_clients(words: &mut ArgumentCursor<'_>) -> Result<Vec<ClientPattern>, Co
 fn read_name(words: &ArgumentCursor<'_>, token: &Token) -> Result<Name, ConfigError> {
     refuse_property(words, token)?;
     rule_name(&token.text).map_err(|message| words.error_at(token, message))
-}
-
-/// Parses the name of an allow or deny rule. The error is a complete message.
-pub(crate) fn rule_name(text: &str) -> Result<Name, String> {
-    let shown: String = text.chars().take(100).collect();
-    if text.parse::<IpAddr>().is_ok() {
-        return Err(format!(
-            "{shown:?} is an address: write a domain name, or put the address into a list"
-        ));
-    }
-    // A rule includes the subdomains anyway.
-    let name = Name::from_host(text.strip_prefix("*.").unwrap_or(text));
-    name.ok().filter(|it| !it.is_wildcard()).ok_or_else(|| {
-        format!(
-            "{shown:?} is not a domain name: write a name such as example.org, and put patterns \
-             into a list"
-        )
-    })
 }
 
 /// Refuses a property among arguments, where it would silently become a name or a path.

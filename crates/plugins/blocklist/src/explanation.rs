@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use portolan_clients::ClientName;
 use portolan_corefile::position::SourcePosition;
+use portolan_household::Audience;
+use portolan_household::rule::Rule;
 use portolan_proto::{Name, Rtype};
-
-use crate::household::Audience;
-use crate::household::rules::RuntimeRule;
 
 /// A traced query that reached `forward` or `cache`, or was blocked.
 #[derive(Clone, Debug)]
@@ -91,7 +90,7 @@ pub(crate) enum MatchedRule {
         position: SourcePosition,
     },
     /// A rule that was added at run time.
-    Runtime(RuntimeRule),
+    Runtime(Rule),
     /// `rebind_protection` rejects a private address. Allow rules and pauses do not lift this.
     RebindProtection {
         /// The position of the directive.

@@ -12,18 +12,18 @@ use std::time::{Duration, Instant};
 
 use portolan_clients::{ClientIdentity, ClientPattern};
 use portolan_corefile::position::{Located, SourcePosition};
+use portolan_household::ListLocation;
+use portolan_household::offline::GroupState;
+use portolan_household::pause::Pause;
+use portolan_household::rule::RuleAction;
 use portolan_proto::{Name, SuffixMap};
 use portolan_server::BlockResponseKind;
 
 pub(crate) use self::answer::AnswerFinding;
 pub(crate) use self::verdict::{RuleOrigin, RuleVerdict, StrongestRules};
 use crate::directive::BlocklistSettings;
-use crate::household::groups::{Group, GroupState};
-use crate::household::pauses::Pause;
-use crate::household::rules::RuleAction;
-use crate::household::{ClientSelection, Household};
+use crate::index::{ClientSelection, HouseholdIndex, IndexedGroup};
 use crate::list::SharedList;
-use crate::location::ListLocation;
 use crate::safe_search;
 use crate::subject::CheckedName;
 
@@ -68,10 +68,10 @@ pub(crate) struct ConfiguredRule {
 /// The directives and settings that apply to one client at one moment.
 pub(crate) struct ClientFilter<'a> {
     filter: &'a BlockFilter,
-    household: &'a Household,
+    index: &'a HouseholdIndex,
     /// The client, or `None` if nothing depends on it.
     client: Option<ClientIdentity>,
-    pub(crate) group: &'a Group,
+    pub(crate) group: &'a IndexedGroup,
     pub(crate) group_state: GroupState,
     /// The pause that lifts lists and rules. Of several, it is the one that ends last.
     pub(crate) pause: Option<&'a Pause>,
@@ -117,11 +117,11 @@ impl BlockFilter {
     #[inline]
     pub(crate) fn for_client<'a>(
         &'a self,
-        household: &'a Household,
+        index: &'a HouseholdIndex,
         identify: impl FnOnce() -> ClientIdentity,
         clock: impl FnOnce() -> Instant,
     ) -> ClientFilter<'a> {
-        let selection = self.selection.max(household.selection);
+        let selection = self.selection.max(index.selection);
         let client = (selection != ClientSelection::Nothing).then(identify);
         let (mut applying, mut is_excepted) = (u64::MAX, false);
         if let Some(client) = &client {
@@ -143,8 +143,8 @@ impl BlockFilter {
             |it: &ClientIdentity| selection == ClientSelection::Lookup || it.address.is_ipv6();
         let mut filter = ClientFilter {
             filter: self,
-            household,
-            group: household.group_of(client.as_ref()),
+            index,
+            group: index.group_of(client.as_ref()),
             group_state: GroupState::default(),
             pause: None,
             unchanged_for: None,
@@ -155,7 +155,7 @@ impl BlockFilter {
                 .is_some_and(|it| it.is_pending && needs_lookup(it)),
             client,
         };
-        if household.is_timed {
+        if index.is_timed {
             filter.set_time(clock());
         }
         filter
@@ -241,13 +241,19 @@ impl<'a> ClientFilter<'a> {
 
     #[inline]
     fn set_time(&mut self, now: Instant) {
-        let (client, group) = (self.client.as_ref(), &self.group.name);
-        let pauses = self.household.pauses.iter();
-        let pauses = pauses.filter(|it| now < it.ends && it.audience.includes(client, group, true));
-        self.pause = pauses.max_by_key(|pause| pause.ends);
-        self.group_state = self.group.state(now);
+        let (client, group) = (self.client.as_ref(), &self.group.settings.name);
+        let pauses = self
+            .index
+            .household
+            .pauses()
+            .iter()
+            .map(|pause| &pause.value);
+        let pauses =
+            pauses.filter(|it| now < it.until && it.audience.includes(client, group, true));
+        self.pause = pauses.max_by_key(|pause| pause.until);
+        self.group_state = self.group.offline.state(now);
         // A TTL of 0 would keep nothing in any cache during the last second of a pause.
-        let resumes = self.pause.map(|pause| pause.ends + Duration::from_secs(1));
+        let resumes = self.pause.map(|pause| pause.until + Duration::from_secs(1));
         let change = resumes.into_iter().chain(self.group_state.until).min();
         self.unchanged_for = change.map(|change| change.saturating_duration_since(now));
     }

@@ -3,7 +3,7 @@
 //! ```text
 //! file or URL --> update --> load --> rule_set --+
 //!                                                +--> filter --> policy --> the server
-//! shared settings --> household -----------------+
+//! shared settings --> household --> index -------+
 //! ```
 //!
 //! Each list has one task, which reads it as a stream and publishes an immutable set of rules.
@@ -11,13 +11,13 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `directive`, `location` | The `blocklist` directive and the sources that it names |
+//! | `directive`, `validate` | The `blocklist` directive |
 //! | `plugin`, `service` | The life cycle, and the switch on reload |
 //! | `console`, `command` | The API, the page, explanations and the commands |
 //! | `status`, `explanation` | What the service reports |
 //! | `policy`, `filter` | The decision about a query or an answer |
-//! | `household` | The settings: rules, pauses, lists, clients and groups |
-//! | `catalog`, `safe_search` | The built-in lists and aliases |
+//! | `index` | The household's settings in the form that queries search |
+//! | `safe_search` | The built-in aliases |
 //! | `list`, `update`, `store` | The state of a list, its task, and its stored copy |
 //! | `budget`, `read_queue`, `upstreams` | The limits and services that the tasks share |
 //! | `lines`, `rule`, `load` | The formats of lists |
@@ -33,11 +33,10 @@ mod explanation;
 mod filter;
 #[cfg(any(test, fuzzing))]
 mod fuzz;
-mod household;
+mod index;
 mod lines;
 mod list;
 mod load;
-mod location;
 mod metrics;
 mod plugin;
 mod policy;
@@ -55,14 +54,10 @@ mod upstreams;
 mod validate;
 
 use portolan_cli::{CommandDefinition, PluginDefinition};
-use portolan_household::catalog;
 
 #[cfg(any(test, fuzzing))]
 pub use self::fuzz::check as fuzz_list;
-pub use self::household::groups::{DEFAULT_GROUP, GroupSettings, MAX_GROUPS, default_name};
-pub use self::household::lists::{ListSettings, MAX_LISTS};
 pub use self::lines::MAX_LINE_BYTES;
-pub use self::location::{ListLocation, ListUrl};
 pub use self::rule::{GlobPattern, NameScope, RuleTarget, SkipReason};
 pub use self::service::{BlocklistDependencies, BlocklistPlan, BlocklistService};
 pub use self::upstreams::BlockUpstreams;

@@ -9,13 +9,13 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
+use portolan_household::ListLocation;
 use portolan_server::UnlistedCause;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::pool::{ListPool, RunningList};
 use crate::load::SkippedLine;
-use crate::location::ListLocation;
 use crate::metrics::{BlocklistMetrics, ListMetrics};
 use crate::rule_set::{RuleId, RuleSet};
 use crate::status::ListStatus;

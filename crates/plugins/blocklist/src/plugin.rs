@@ -5,10 +5,12 @@ use std::sync::Arc;
 use portolan_config::Located;
 use portolan_console::ConsolePlugin;
 use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
+use portolan_household::SettingKind;
 use portolan_runtime::Tasks;
 use tokio::runtime::Handle;
 
 use crate::directive::BlocklistSettings;
+use crate::update::DEFAULT_STORE;
 use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
 
 pub(crate) struct BlocklistPlugin {
@@ -20,10 +22,10 @@ impl Plugin for BlocklistPlugin {
     type Directive = BlocklistSettings;
     type Plan = BlocklistPlan;
 
-    const STATE_SUBDIRECTORY: Option<&'static str> = Some("lists");
+    const STATE_SUBDIRECTORY: Option<&'static str> = Some(DEFAULT_STORE);
 
     /// The URL of a list may contain a token.
-    const SECRET_SETTINGS: &'static [&'static str] = &["block/list/"];
+    const SECRET_SETTINGS: &'static [&'static str] = &[SettingKind::List.prefix()];
 
     fn new(services: &PluginServices) -> anyhow::Result<Self> {
         let dependencies = BlocklistDependencies {

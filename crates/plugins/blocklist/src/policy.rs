@@ -4,7 +4,8 @@ mod explain;
 
 use std::sync::Arc;
 
-use portolan_proto::{Message, Name};
+use portolan_clients::ClientIdentity;
+use portolan_proto::{Message, Name, Rtype};
 use portolan_runtime::clock::now;
 use portolan_server::{
     BlockReason, BlockResponseKind, BlockedResponse, DnsRequest, ForwardPolicy, QueryVerdict,
@@ -15,7 +16,7 @@ use prometheus::IntCounter;
 use crate::filter::{
     AnswerFinding, BlockFilter, ClientFilter, QueryDecision, RuleOrigin, RuleVerdict,
 };
-use crate::household::{Household, HouseholdStore};
+use crate::index::{HouseholdIndex, IndexStore};
 use crate::metrics::BlocklistMetrics;
 use crate::subject::CheckedName;
 use crate::upstreams::BlockUpstreams;
@@ -24,7 +25,7 @@ use crate::upstreams::BlockUpstreams;
 #[derive(Clone, Debug)]
 pub(crate) struct BlocklistPolicy {
     pub(crate) filter: Arc<BlockFilter>,
-    pub(crate) household: Arc<HouseholdStore>,
+    pub(crate) store: Arc<IndexStore>,
     pub(crate) upstreams: BlockUpstreams,
     pub(crate) causes: Arc<UnlistedCauses>,
     pub(crate) counts_queries: bool,
@@ -67,8 +68,8 @@ const CANARY_NAMES: [&[u8]; 3] = [
 
 impl ForwardPolicy for BlocklistPolicy {
     fn check_query(&self, request: &DnsRequest<'_>) -> QueryVerdict {
-        let household = self.household.current.load();
-        let filter = self.filter_for(&household, request);
+        let index = self.store.current.load();
+        let filter = self.filter_for(&index, request);
         let name = CheckedName::new(request.query.qname.as_wire(), request.query.qtype);
         let blocked = match filter.decide(&name, &filter.check_name(&name)) {
             QueryDecision::Pass => return QueryVerdict::Pass,
@@ -90,8 +91,8 @@ impl ForwardPolicy for BlocklistPolicy {
     }
 
     fn check_response(&self, request: &DnsRequest<'_>, response: &Message) -> ResponseVerdict {
-        let household = self.household.current.load();
-        let filter = self.filter_for(&household, request);
+        let index = self.store.current.load();
+        let filter = self.filter_for(&index, request);
         let name = CheckedName::new(request.query.qname.as_wire(), request.query.qtype);
         let Some(finding) = filter.check_answer(&name, response) else {
             return match self.max_ttl(&filter) {
@@ -121,14 +122,29 @@ impl ForwardPolicy for BlocklistPolicy {
 }
 
 impl BlocklistPolicy {
+    /// Returns whether a client's query for a name is blocked under the settings in `index`.
+    pub(crate) fn blocks(
+        &self,
+        index: &HouseholdIndex,
+        client: ClientIdentity,
+        name: &Name,
+    ) -> bool {
+        let filter = self.filter.for_client(index, || client, now);
+        let name = CheckedName::new(name.as_wire(), Rtype::A);
+        matches!(
+            filter.decide(&name, &filter.check_name(&name)),
+            QueryDecision::Blocked(_) | QueryDecision::Offline
+        )
+    }
+
     #[inline]
     fn filter_for<'a>(
         &'a self,
-        household: &'a Household,
+        index: &'a HouseholdIndex,
         request: &DnsRequest<'_>,
     ) -> ClientFilter<'a> {
-        let identify = || self.household.clients.identify(request);
-        self.filter.for_client(household, identify, now)
+        let identify = || self.store.clients.identify(request);
+        self.filter.for_client(index, identify, now)
     }
 
     fn block_by_rule(
@@ -181,7 +197,7 @@ impl BlocklistPolicy {
     fn max_ttl(&self, filter: &ClientFilter<'_>) -> u32 {
         let unsettled = if filter.is_pending {
             PENDING_TTL
-        } else if self.household.settings.is_incomplete() || filter.is_loading() {
+        } else if self.store.settings.is_incomplete() || filter.is_loading() {
             BLOCKED_TTL
         } else {
             u32::MAX

@@ -4,12 +4,12 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
+use portolan_household::ListLocation;
 use portolan_household::catalog::CATALOG;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
 
 use crate::load::{ListLoadError, ParsedList};
-use crate::location::ListLocation;
 
 pub(crate) const LIST_MISSING: ProblemKind = ProblemKind::warning("list_missing");
 

@@ -8,7 +8,7 @@ use std::hash::{Hash as _, Hasher as _};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-pub(crate) use portolan_household::expression as regexes;
+use portolan_household::expression::compile_one;
 use portolan_proto::MAX_NAME;
 
 use self::entries::{BYTES_PER_ENTRY, EntrySet, SetEntry};
@@ -175,7 +175,7 @@ impl RuleSetBuilder {
             }
             RuleTarget::Glob(glob) => set.patterns.add_glob(glob, effect),
             RuleTarget::Regex(text) => {
-                let regex = regexes::check(&text).map_err(|_| SkipReason::Regex)?;
+                let regex = compile_one(&text).ok_or(SkipReason::Regex)?;
                 if regex.is_match(b"") && !may_be_broad {
                     return Err(SkipReason::TooBroad);
                 }

@@ -1,13 +1,14 @@
 //! The process-wide handle to the lists and the household's settings.
 
 mod backup;
-pub(crate) mod changes;
 mod plan;
 
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portolan_clients::ClientDirectory;
+use portolan_corefile::position::SourcePosition;
+use portolan_household::ListLocation;
 use portolan_runtime::Tasks;
 use portolan_state::{SharedSettings, StateDirectory};
 use prometheus::Registry;
@@ -15,10 +16,10 @@ use prometheus::Registry;
 pub use self::plan::BlocklistPlan;
 use crate::budget::ListBudget;
 use crate::explanation::{BlockExplainQuery, BlockExplanation};
-use crate::household::lists::AddedList;
-use crate::household::{Household, HouseholdStore};
+use crate::index::{AddedList, HouseholdIndex, IndexStore};
 use crate::list::{ListPool, SharedList};
 use crate::metrics::BlocklistMetrics;
+use crate::policy::BlocklistPolicy;
 use crate::read_queue::ListReadQueue;
 use crate::status::ListStatus;
 use crate::update::ListUpdateContext;
@@ -47,7 +48,7 @@ pub struct BlocklistDependencies {
 #[derive(Debug)]
 struct BlocklistServiceState {
     active: ArcSwap<BlocklistPlan>,
-    household: Arc<HouseholdStore>,
+    store: Arc<IndexStore>,
 }
 
 impl BlocklistService {
@@ -68,10 +69,10 @@ impl BlocklistService {
             tasks: dependencies.tasks,
         };
         let lists = ListPool::new(BlocklistMetrics::register(registry)?, context);
-        let household = HouseholdStore::new(dependencies.settings, dependencies.clients, lists);
+        let index = IndexStore::new(dependencies.settings, dependencies.clients, lists);
         Ok(Self(Arc::new(BlocklistServiceState {
             active: ArcSwap::default(),
-            household: Arc::new(household),
+            store: Arc::new(index),
         })))
     }
 
@@ -80,26 +81,43 @@ impl BlocklistService {
         !self.0.active.load().policies.is_empty()
     }
 
-    /// Returns whether the server block with this index filters queries.
-    pub(crate) fn filters_block(&self, block: usize) -> bool {
-        self.0.active.load().policies.contains_key(&block)
+    /// Returns the policy of the server block with this index, if it filters queries.
+    pub(crate) fn policy(&self, block: usize) -> Option<BlocklistPolicy> {
+        self.0.active.load().policies.get(&block).cloned()
+    }
+
+    /// Waits until queries use the current settings.
+    pub(crate) async fn refresh_index(&self) {
+        self.0.store.refresh().await;
+    }
+
+    /// Returns the name, the location and the position of each list in the configuration.
+    pub(crate) fn configured_lists(&self) -> Vec<(String, ListLocation, SourcePosition)> {
+        let active = self.0.active.load();
+        let lists = active
+            .lists
+            .iter()
+            .map(|planned| (planned.list(), planned.position.clone()));
+        lists
+            .map(|(list, position)| (list.name().to_string(), list.location.clone(), position))
+            .collect()
     }
 
     /// Returns the settings that queries use.
-    pub(crate) fn household(&self) -> Arc<Household> {
-        self.0.household.current.load_full()
+    pub(crate) fn index(&self) -> Arc<HouseholdIndex> {
+        self.0.store.current.load_full()
     }
 
     /// Returns the state of each list: those of the configuration, then those of the settings.
     pub(crate) fn lists(&self) -> Vec<ListStatus> {
-        let (active, household) = (self.0.active.load(), self.household());
+        let (active, index) = (self.0.active.load(), self.index());
         let configured = active.lists.iter().map(|planned| ListStatus {
             position: Some(planned.position.clone()),
             is_allowlist: !planned.blocks,
             ..planned.list().status()
         });
         configured
-            .chain(household.lists.iter().map(added_status))
+            .chain(index.lists.iter().map(|added| added_status(added, &index)))
             .collect()
     }
 
@@ -133,20 +151,20 @@ impl BlocklistService {
         query: &BlockExplainQuery,
         find_lines: bool,
     ) -> Option<BlockExplanation> {
-        let policy = self.0.active.load().policies.get(&query.block)?.clone();
-        let reads = find_lines.then_some(&self.0.household.lists.context.reads);
+        let policy = self.policy(query.block)?;
+        let reads = find_lines.then_some(&self.0.store.lists.context.reads);
         Box::pin(policy.explain(query, reads)).await
     }
 
     /// Returns each list that is in use once.
     fn running_lists(&self) -> Vec<Arc<SharedList>> {
-        let (active, household) = (self.0.active.load(), self.household());
+        let (active, index) = (self.0.active.load(), self.index());
         let mut lists: Vec<_> = active
             .lists
             .iter()
             .map(|it| Arc::clone(it.list()))
             .collect();
-        for added in household.lists.iter().filter_map(|it| it.running.as_ref()) {
+        for added in index.running_lists() {
             if !lists.iter().any(|list| Arc::ptr_eq(list, &added.list)) {
                 lists.push(Arc::clone(&added.list));
             }
@@ -155,11 +173,19 @@ impl BlocklistService {
     }
 }
 
-fn added_status(added: &AddedList) -> ListStatus {
+fn added_status(added: &AddedList, index: &HouseholdIndex) -> ListStatus {
+    let selection = &added.settings.groups;
+    let groups = index.household.groups().map(|group| group.name);
+    let users = groups.filter(|group| !selection.names().is_empty() && selection.includes(*group));
+    let exceptions = selection
+        .names()
+        .iter()
+        .filter(|group| !selection.includes(**group));
     ListStatus {
-        name: added.name.to_string(),
-        source: added.location.to_string(),
-        groups: added.settings.groups.clone(),
+        name: added.settings.name.clone(),
+        source: added.settings.location().to_string(),
+        groups: users.map(|group| group.to_string()).collect(),
+        except_groups: exceptions.map(ToString::to_string).collect(),
         is_disabled: added.settings.is_disabled,
         is_allowlist: added.settings.is_allowlist,
         ..added

@@ -17,6 +17,8 @@ pub(crate) struct ListStatus {
     pub(crate) position: Option<SourcePosition>,
     /// The groups to which the list applies; empty for all that filter.
     pub(crate) groups: Vec<String>,
+    /// The exceptions of a list for all groups.
+    pub(crate) except_groups: Vec<String>,
     /// Whether the list is switched off.
     pub(crate) is_disabled: bool,
     /// Whether the list is used only as an `allowlist`.

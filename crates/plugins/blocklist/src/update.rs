@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portolan_household::ListLocation;
 use portolan_metrics::gauge_value;
 use portolan_problems::ProblemReporter;
 use portolan_runtime::{Backoff, Tasks};
@@ -18,7 +19,6 @@ use tokio::sync::Mutex;
 use crate::budget::{ListBudget, ListBudgetShare};
 use crate::list::SharedList;
 use crate::load::{ListLoadError, ParsedList};
-use crate::location::ListLocation;
 use crate::problems::{self, LIST_MISSING, LIST_STALE};
 use crate::read_queue::ListReadQueue;
 use crate::store::ListText;
@@ -44,7 +44,7 @@ struct ListUpdater {
 }
 
 /// The directory of the stored copies within the state directory.
-const DEFAULT_STORE: &str = "lists";
+pub(crate) const DEFAULT_STORE: &str = "lists";
 
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(10);
 

@@ -7,9 +7,9 @@ use portolan_clients::{ClientNameRule, ClientPattern};
 use portolan_config::{ConfigWarning, ServerBlock};
 use portolan_corefile::diagnostic::{Diagnostics, IgnoredDirectiveExtent};
 use portolan_corefile::position::Located;
+use portolan_household::ListLocation;
 
 use crate::directive::{BlocklistSettings, FORM};
-use crate::location::ListLocation;
 use crate::problems::catalog_remedy;
 
 /// Warns about `blocklist` in a block without `forward`.

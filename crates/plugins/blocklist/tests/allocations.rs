@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_blocklist::directive::BlocklistSettings;
-use portolan_blocklist::{
-    BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService, ListLocation,
-};
+use portolan_blocklist::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
 use portolan_clients::ClientDirectory;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_forward::{ForwardContext, ForwardMetrics, Resolver};
+use portolan_household::ListLocation;
 use portolan_proto::{Message, Name, Query};
 use portolan_runtime::Tasks;
 use portolan_server::{DnsRequest, ForwardPolicy, QueryVerdict, ResponseVerdict, Transport};

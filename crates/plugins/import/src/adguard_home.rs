@@ -9,11 +9,11 @@ mod syntax;
 mod user_rules;
 
 use anyhow::{Context as _, ensure};
-use portolan_blocklist::ListSettings;
 use portolan_config::decode_config_text;
+use portolan_household::list::GroupSelection;
 
 use super::ImportedSetup;
-use super::draft::SetupDraft;
+use super::draft::{SetupDraft, SourceList};
 use super::node::{ConfigNode, parse_yaml};
 
 const MAX_FILE_BYTES: usize = 4 << 20;
@@ -56,13 +56,13 @@ pub(super) fn import(file: &[u8]) -> anyhow::Result<ImportedSetup> {
     user_rules::import(config, &mut draft)?;
     for (key, is_allowlist) in [("filters", false), ("whitelist_filters", true)] {
         for list in config.get(key).items() {
-            let settings = ListSettings {
+            draft.add_list(SourceList {
+                name: list.get("name").text(),
                 url: list.get("url").or(list).text(),
                 is_allowlist,
-                groups: Vec::new(),
+                groups: GroupSelection::default(),
                 is_disabled: !list.get("enabled").is_set(),
-            };
-            draft.add_list(&list.get("name").text(), settings);
+            });
         }
     }
     Ok(draft.finish())

@@ -68,7 +68,7 @@ fn run(
             output != "-" && !output.canonicalize().is_ok_and(is_input),
             "the settings need a file of their own: write --settings settings.json"
         );
-        write_private_file(output, &Backup::from_settings(setup.settings).to_json())
+        write_private_file(output, &Backup::from_settings(&setup.settings).to_json())
             .with_context(|| format!("cannot write {}", output.display()))?;
     }
     print_verbatim(&setup.corefile);

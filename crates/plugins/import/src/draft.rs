@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{anyhow, ensure};
-use portolan_blocklist::{
-    GroupSettings, ListLocation, ListSettings, ListUrl, MAX_GROUPS, MAX_LISTS,
-};
-use portolan_clients::{ClientId, ClientName, ClientPattern};
-use portolan_household::Audience;
-use portolan_household::client::{MAX_CLIENTS, MAX_IDS, NamedClient};
-use portolan_state::{MAX_SETTINGS, MAX_VALUE_BYTES};
-use serde_json::json;
+use portolan_clients::{ClientId, ClientName};
+use portolan_household::client::{Client, MAX_CLIENTS, MAX_IDS, check_new_name};
+use portolan_household::group::{Group, MAX_GROUPS};
+use portolan_household::list::{GroupSelection, List, MAX_LISTS};
+use portolan_household::{Audience, ListUrl, ListUrlError, Setting};
+use portolan_state::MAX_SETTINGS;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
@@ -27,29 +25,33 @@ pub(super) struct SetupDraft {
     pub(super) rules: ImportedRules,
     pub(super) records: ImportedRecords,
     pub(super) notes: ImportNotes,
-    pub(super) groups: BTreeMap<ClientName, GroupSettings>,
-    pub(super) clients: BTreeMap<ClientName, NamedClient>,
+    pub(super) groups: BTreeMap<ClientName, Group>,
+    pub(super) clients: BTreeMap<ClientName, Client>,
     used_ids: BTreeSet<ClientId>,
-    lists: Vec<ImportedList>,
+    /// The lists, whose names are empty unless the user has chosen them.
+    lists: Vec<List>,
 }
 
-struct ImportedList {
-    /// The name that the user has chosen, which may be empty.
-    name: String,
-    location: ListLocation,
-    settings: ListSettings,
+/// A list as the other program has it.
+pub(super) struct SourceList {
+    pub(super) name: String,
+    pub(super) url: String,
+    pub(super) is_allowlist: bool,
+    pub(super) groups: GroupSelection,
+    pub(super) is_disabled: bool,
 }
 
 /// The lengths of names, which leave room for a number that makes them unique.
 pub(super) const MAX_NAME_LENGTH: usize = 50;
-const MAX_LIST_NAME_LENGTH: usize = 90;
+const MAX_LIST_NAME_LENGTH: usize = portolan_household::list::MAX_NAME_LENGTH - 10;
 
 impl SetupDraft {
     /// Adds a group, and returns the name that it gets.
     pub(super) fn add_group(
         &mut self,
         label: &str,
-        settings: GroupSettings,
+        filtering: bool,
+        safe_search: bool,
     ) -> anyhow::Result<ClientName> {
         ensure!(
             self.groups.len() < MAX_GROUPS,
@@ -57,7 +59,14 @@ impl SetupDraft {
         );
         let name = unique_name(label, "group", &self.groups);
         self.report_lost_letters(label, name);
-        self.groups.insert(name, settings);
+        self.groups.insert(
+            name,
+            Group {
+                filtering,
+                safe_search,
+                ..Group::new(name)
+            },
+        );
         Ok(name)
     }
 
@@ -70,7 +79,7 @@ impl SetupDraft {
     ) -> ClientName {
         let name = unique_name(label, "client", &self.clients);
         self.report_lost_letters(label, name);
-        let mut client = NamedClient {
+        let mut client = Client {
             name,
             ids: Vec::new(),
             group,
@@ -115,53 +124,52 @@ impl SetupDraft {
     }
 
     /// Adds a list. The rules must have been added.
-    pub(super) fn add_list(&mut self, name: &str, settings: ListSettings) {
-        let subject = format!("list {}", without_secrets(&settings.url));
-        let location = match self.check_list(&settings) {
-            Ok(location) => location,
+    pub(super) fn add_list(&mut self, source: SourceList) {
+        let subject = format!("list {}", without_secrets(&source.url));
+        let list = match self.convert_list(source) {
+            Ok(list) => list,
             Err(advice) => return self.notes.skipped(subject, advice),
         };
-        if settings.is_allowlist && !settings.is_disabled && self.rules.has_denials() {
+        if list.is_allowlist && !list.is_disabled && self.rules.has_denials() {
             self.notes.differs(subject, "your own deny rules now win over this allow list; where that matters, run portolan block allow NAME");
         }
-        let name = one_line(name, MAX_LIST_NAME_LENGTH);
-        match self.lists.iter_mut().find(|list| list.location == location) {
-            Some(disabled) => disabled.settings = settings,
-            None => self.lists.push(ImportedList {
-                name,
-                location,
-                settings,
-            }),
+        match self.lists.iter_mut().find(|other| other.url == list.url) {
+            Some(disabled) => {
+                let name = std::mem::replace(disabled, list).name;
+                disabled.name = name;
+            }
+            None => self.lists.push(list),
         }
     }
 
-    fn check_list(&self, settings: &ListSettings) -> anyhow::Result<ListLocation> {
-        let directive = if settings.is_allowlist {
+    fn convert_list(&self, source: SourceList) -> anyhow::Result<List> {
+        let directive = if source.is_allowlist {
             "allowlist"
         } else {
             "blocklist"
         };
-        ensure!(
-            settings.url.contains("://") && !settings.url.starts_with("file:"),
-            "only the Corefile can name a file; copy it next to the Corefile, and name it after '{directive}'"
-        );
-        let location =
-            ListLocation::Url(ListUrl::parse(&settings.url).map_err(|error| anyhow!(error))?);
+        let url = ListUrl::parse(&source.url).map_err(|error| match error {
+            ListUrlError::NotHttp => anyhow!(
+                "only the Corefile can name a file; copy it next to the Corefile, and name it after '{directive}'"
+            ),
+            error => error.into(),
+        })?;
         ensure!(
             self.lists
                 .iter()
-                .all(|list| list.location != location || list.settings.is_disabled),
+                .all(|list| list.url != url || list.is_disabled),
             "an earlier list has the same URL; check it with portolan block"
         );
         ensure!(
             self.lists.len() < MAX_LISTS,
             "the limit of {MAX_LISTS} lists is reached; use fewer, larger lists"
         );
-        ensure!(
-            json!(settings).to_string().len() <= MAX_VALUE_BYTES,
-            "the URL and the names of its groups are too long; name it after '{directive}' in the Corefile"
-        );
-        Ok(location)
+        let mut list = List::new(one_line(&source.name, MAX_LIST_NAME_LENGTH), url);
+        (list.is_allowlist, list.groups, list.is_disabled) =
+            (source.is_allowlist, source.groups, source.is_disabled);
+        list.check()
+            .map_err(|cause| anyhow!("{cause}; name it after '{directive}' in the Corefile"))?;
+        Ok(list)
     }
 
     pub(super) fn finish(mut self) -> ImportedSetup {
@@ -177,15 +185,9 @@ impl SetupDraft {
             self.groups.len(),
             self.records.len()
         );
-        let mut settings = Vec::from_iter(self.list_settings());
-        for (name, group) in &self.groups {
-            settings.push((format!("group/{name}"), json!(group).to_string()));
-        }
-        for (name, client) in &self.clients {
-            let ids = Vec::from_iter(client.ids.iter().map(ToString::to_string));
-            let stored = json!({"ids": ids, "group": client.group.as_str()});
-            settings.push((format!("client/{name}"), stored.to_string()));
-        }
+        let mut settings = Vec::from_iter(self.named_lists().map(Setting::List));
+        settings.extend(self.groups.into_values().map(Setting::Group));
+        settings.extend(self.clients.into_values().map(Setting::Client));
         settings.extend(self.records.settings().chain(self.rules.settings()));
         match settings.len() + self.rules.comments().count() <= MAX_SETTINGS {
             true => settings.extend(self.rules.comments()),
@@ -219,22 +221,21 @@ impl SetupDraft {
         }
     }
 
-    fn list_settings(&self) -> BTreeMap<String, String> {
-        let locations = Vec::from_iter(self.lists.iter().map(|list| &list.location));
-        let mut settings = BTreeMap::new();
-        for list in &self.lists {
-            let name = match list.name.as_str() {
+    /// Iterates over the lists, each with a name of its own.
+    fn named_lists(&self) -> impl Iterator<Item = List> {
+        let locations = Vec::from_iter(self.lists.iter().map(List::location));
+        let mut taken = BTreeSet::new();
+        self.lists.iter().cloned().filter_map(move |mut list| {
+            let name = match list.name.trim() {
                 "" => one_line(
-                    &list.location.distinct_name(&locations),
+                    &list.location().distinct_name(&Vec::from_iter(&locations)),
                     MAX_LIST_NAME_LENGTH,
                 ),
-                name => name.trim().to_owned(),
+                name => name.to_owned(),
             };
-            let key =
-                numbered(format!("block/list/{name}")).find(|key| !settings.contains_key(key));
-            settings.extend(key.map(|key| (key, json!(list.settings).to_string())));
-        }
-        settings
+            list.name = numbered(name).find(|name| taken.insert(name.clone()))?;
+            Some(list)
+        })
     }
 }
 
@@ -253,7 +254,8 @@ fn unique_name<T>(label: &str, kind: &str, taken: &BTreeMap<ClientName, T>) -> C
     let label = String::from_iter(label.nfkd().filter(is_kept).take(MAX_NAME_LENGTH));
     let words = label.split(|it: char| !it.is_ascii_alphanumeric());
     let mut words = Vec::from_iter(words.filter(|word| !word.is_empty()));
-    let is_name = matches!(words.join("-").parse(), Ok(ClientPattern::Name(_)));
+    let is_name =
+        ClientName::parse(&words.join("-")).is_some_and(|name| check_new_name(name).is_ok());
     if !is_name || !label.contains(|it: char| it.is_ascii_alphabetic()) {
         words.insert(0, kind);
     }

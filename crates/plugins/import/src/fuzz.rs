@@ -1,9 +1,10 @@
-//! The fuzz targets `adguard_home` and `pi_hole`: the settings of an import are within their limits,
+//! The fuzz targets `adguard_home` and `pi_hole`: a restore accepts the settings of an import,
 //! and no input adds a directive to the Corefile.
 
-use std::collections::BTreeSet;
-
+use portolan_console::backup::Backup;
 use portolan_household::Audience;
+use portolan_household::backup::{self, SavedSetting};
+use portolan_runtime::clock::now;
 use portolan_state::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 use super::draft::SetupDraft;
@@ -52,14 +53,23 @@ pub fn fuzz_pi_hole(input: &[u8]) -> bool {
 }
 
 fn check(setup: &ImportedSetup) {
-    let mut keys = BTreeSet::new();
-    for (key, value) in &setup.settings {
+    let backup = Backup::from_settings(&setup.settings);
+    assert_eq!(backup.settings.len(), setup.settings.len());
+    let saved = Vec::from_iter(backup.settings.iter().map(|setting| {
+        let (key, value) = (&*setting.key, &*setting.value);
         assert!(
             key.len() <= MAX_KEY_BYTES && value.len() <= MAX_VALUE_BYTES,
             "{key}"
         );
-        assert!(keys.insert(key) && !key.contains(char::is_control), "{key}");
-    }
+        assert!(!key.contains(char::is_control), "{key}");
+        SavedSetting {
+            key,
+            value,
+            ends: None,
+        }
+    }));
+    let checked = backup::check(&saved, now()).expect("a restore accepts an import");
+    assert_eq!(checked.notes, [""; 0]);
     for note in &setup.notes {
         assert!(!note.contains(char::is_control), "{note}");
     }

@@ -26,6 +26,7 @@ mod rules;
 use portolan_cli::{CommandDefinition, PluginDefinition};
 use portolan_console::ConsolePlugin;
 use portolan_console::backup::{Backup, ConvertedBackup};
+use portolan_household::Setting;
 
 #[cfg(any(test, fuzzing))]
 pub use self::fuzz::{fuzz_adguard_home, fuzz_pi_hole};
@@ -44,8 +45,7 @@ struct Importer;
 #[derive(Debug, PartialEq, Eq)]
 struct ImportedSetup {
     corefile: String,
-    /// The keys and values of the shared settings.
-    settings: Vec<(String, String)>,
+    settings: Vec<Setting>,
     /// One line for each entry or feature that is missing or behaves differently.
     notes: Vec<String>,
     /// The numbers of the settings, as a sentence.
@@ -66,7 +66,7 @@ impl ConsolePlugin for Importer {
          access rules and blocking mode too, use the one that portolan import {command} prints."
         );
         let converted = imported.map(|setup| ConvertedBackup {
-            backup: Backup::from_settings(setup.settings),
+            backup: Backup::from_settings(&setup.settings),
             notes: [first_note].into_iter().chain(setup.notes).collect(),
         });
         Some(converted.map_err(|error| format!("{error:#}")))

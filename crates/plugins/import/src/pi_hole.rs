@@ -7,14 +7,14 @@ mod dnsmasq;
 pub(super) mod domains;
 mod groups;
 
-use portolan_blocklist::ListSettings;
+use portolan_household::list::GroupSelection;
 
 use self::archive::TeleporterArchive;
 pub(super) use self::archive::recognizes;
 use self::database::GravityDatabase;
 use self::groups::CombinedGroups;
 use super::ImportedSetup;
-use super::draft::SetupDraft;
+use super::draft::{SetupDraft, SourceList};
 use super::notes::without_secrets;
 
 /// The `type` of a subscribed allow list in the table `adlist`.
@@ -62,14 +62,17 @@ pub(super) fn import(file: &[u8]) -> anyhow::Result<ImportedSetup> {
             let subject = format_args!("list {}", without_secrets(&list.text));
             draft.notes.differs(subject, "it is in no group, so it is disabled; portolan block list enable applies it to all");
         }
-        let chosen = groups.iter().filter(|_| groups.len() < filtering_groups);
-        let settings = ListSettings {
+        let is_for_some = (1..filtering_groups).contains(&groups.len());
+        draft.add_list(SourceList {
+            name: String::new(),
             url: list.text,
             is_allowlist: list.kind == ALLOWLIST,
-            groups: chosen.map(ToString::to_string).collect(),
             is_disabled: !list.is_enabled || groups.is_empty(),
-        };
-        draft.add_list("", settings);
+            groups: match is_for_some {
+                true => GroupSelection::Only(groups.into_iter().collect()),
+                false => GroupSelection::default(),
+            },
+        });
     }
     Ok(draft.finish())
 }

@@ -8,16 +8,17 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use anyhow::ensure;
-use portolan_blocklist::default_name;
 use portolan_clients::{ClientId, ClientName, ClientPattern};
-use portolan_household::client::NamedClient;
-use portolan_household::rule::{NamePattern, RuleAction};
-use portolan_household::{Audience, expression as regexes};
-use portolan_proto::{Name, SuffixMap};
+use portolan_household::Audience;
+use portolan_household::client::Client;
+use portolan_household::expression::Expression;
+use portolan_household::group::default_name;
+use portolan_household::rule::{NamePattern, RuleAction, dotted};
+use portolan_proto::SuffixMap;
 use regex::bytes::RegexSet;
 
 use super::draft::SetupDraft;
-use super::rules::{EVERY_NAME, ImportedRule, SourceRank};
+use super::rules::{ImportedRule, SourceRank};
 
 /// How many of the names of a weaker rule a stronger one matches.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -98,10 +99,7 @@ fn adjust_rank(
     }
     for strong in &expressions {
         // Only one expression is compiled at a time, to bound the memory.
-        let regex = match &strong.names {
-            NamePattern::Regex(text) => regexes::check(text).ok(),
-            NamePattern::Subdomains(_) | NamePattern::Exact(_) => None,
-        };
+        let regex = strong.names.expression().and_then(Expression::compile);
         let weak_rules = weak_rules(draft);
         count(weak_rules.len())?;
         for weak in &weak_rules {
@@ -166,7 +164,10 @@ fn adjust(
         }
         // As a regular expression, the rule loses against every name, which suits only this rank.
         (NameOverlap::Some, Some(name)) if weak.source.rank == SourceRank::Deny => {
-            let regex = NamePattern::Regex(format!(r"(^|\.){}$", regex::escape(&dotted(name))));
+            let regex = NamePattern::Regex(Expression::unchecked(&format!(
+                r"(^|\.){}$",
+                regex::escape(&dotted(name))
+            )));
             rules.insert(&weak.source, &regex, &weak.audience).is_ok() && {
                 rules.remove(weak);
                 rules.insert(source, &strong.names, shared).is_ok()
@@ -196,7 +197,7 @@ fn overlap(strong: &NamePattern, regex: Option<&RegexSet>, weak: &NamePattern) -
         _ if strong == weak => NameOverlap::All,
         (NamePattern::Subdomains(_), _) => NameOverlap::All,
         (NamePattern::Exact(name), _) if Some(name) == weak.name() => NameOverlap::Some,
-        (NamePattern::Regex(text), _) if text == EVERY_NAME => NameOverlap::All,
+        (NamePattern::Regex(text), _) if *text == Expression::everything() => NameOverlap::All,
         (NamePattern::Regex(_), NamePattern::Exact(name)) if matches(&dotted(name)) => {
             NameOverlap::All
         }
@@ -204,7 +205,9 @@ fn overlap(strong: &NamePattern, regex: Option<&RegexSet>, weak: &NamePattern) -
             let (name, suffix) = (dotted(name), literal_suffix(text));
             if !may_end_alike(&format!(".{name}"), &suffix) {
                 NameOverlap::None
-            } else if !suffix.is_empty() || matches(&name) || text.replace('\\', "").contains(&name)
+            } else if !suffix.is_empty()
+                || matches(&name)
+                || text.syntax().is_ok_and(|syntax| syntax.mentions(&name))
             {
                 NameOverlap::Some
             } else {
@@ -221,31 +224,15 @@ fn overlap(strong: &NamePattern, regex: Option<&RegexSet>, weak: &NamePattern) -
 }
 
 /// Returns a text with which every match of a regular expression ends, which may be empty.
-fn literal_suffix(regex: &str) -> String {
-    // After the last parenthesis or before the first, a bar separates whole alternatives.
-    let has_alternatives = regex
-        .split(')')
-        .any(|part| part.split('(').next().is_some_and(|it| it.contains('|')));
-    let Some(rest) = regex.strip_suffix('$').filter(|_| !has_alternatives) else {
-        return String::new();
-    };
-    // No expression contains a space.
-    let rest = rest
-        .replace(r"\.", " ")
-        .replace(r"\-", "-")
-        .to_ascii_lowercase();
-    let before = rest.trim_end_matches(|it: char| it.is_ascii_alphanumeric() || " -_".contains(it));
-    let suffix = rest.strip_prefix(before).unwrap_or_default();
-    let suffix = suffix.trim_start_matches(|it| before.ends_with('\\') && it != ' ');
-    suffix.replace(' ', ".")
+fn literal_suffix(expression: &Expression) -> String {
+    expression
+        .syntax()
+        .map(|syntax| syntax.suffix())
+        .unwrap_or_default()
 }
 
 /// Returns whether every client of `inner` is in `outer`, as far as the named clients show.
-fn includes(
-    clients: &BTreeMap<ClientName, NamedClient>,
-    outer: &Audience,
-    inner: &Audience,
-) -> bool {
+fn includes(clients: &BTreeMap<ClientName, Client>, outer: &Audience, inner: &Audience) -> bool {
     let named = |name: &str| clients.get(&ClientName::parse(name)?);
     match (outer, inner.pattern()) {
         _ if outer == inner || *outer == Audience::All => true,
@@ -273,14 +260,14 @@ fn includes(
 
 /// Returns whether `range` selects by ID, and contains an ID of a named client in `other`.
 fn shares_client(
-    clients: &BTreeMap<ClientName, NamedClient>,
+    clients: &BTreeMap<ClientName, Client>,
     range: &Audience,
     other: &Audience,
 ) -> bool {
     let Some(ClientPattern::Id(range)) = range.pattern() else {
         return false;
     };
-    let is_in_range = |client: &NamedClient| client.ids.iter().any(|id| contains(range, id));
+    let is_in_range = |client: &Client| client.ids.iter().any(|id| contains(range, id));
     match other {
         Audience::Group(group) => clients
             .values()
@@ -297,29 +284,5 @@ pub(super) fn contains(outer: &ClientId, inner: &ClientId) -> bool {
     match (outer, inner) {
         (ClientId::Network(outer), ClientId::Network(inner)) => outer.contains(inner),
         _ => outer == inner,
-    }
-}
-
-/// Returns a name as regular expressions see it.
-pub(super) fn dotted(name: &Name) -> String {
-    name.to_string().trim_end_matches('.').to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_certain_suffix_is_reported() {
-        for (regex, suffix) in [
-            (r"^api[0-9]\.Example\.org$", ".example.org"),
-            (r"(^|\.)a\d\.example$", ".example"),
-            (r"a.example$", "example"),
-            (r"(a)\.test$|(b)\.example$", ""),
-            (r"example\.org", ""),
-            (r"example\.com?$", ""),
-        ] {
-            assert_eq!(literal_suffix(regex), suffix, "{regex}");
-        }
     }
 }

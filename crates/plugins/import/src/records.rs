@@ -1,72 +1,65 @@
 //! The local records and rewrites, which become custom records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::iter::successors;
 use std::net::IpAddr;
 
 use anyhow::{Context as _, ensure};
-use portolan_proto::{Name, Rtype};
-use serde_json::json;
+use portolan_household::Setting;
+use portolan_household::record::{CustomRrset, MAX_RECORDS, RecordOwners};
+use portolan_proto::{Name, Rdata};
 
 use super::notes::ImportNotes;
 
 /// The custom records, by name.
 #[derive(Default)]
 pub(super) struct ImportedRecords {
-    names: BTreeMap<Name, NameRecords>,
+    names: BTreeMap<Name, Vec<CustomRrset>>,
+    owners: RecordOwners,
     count: usize,
 }
-
-/// The records of one name, which has either an alias or addresses.
-#[derive(Default)]
-struct NameRecords {
-    alias: Option<Name>,
-    addresses: BTreeSet<IpAddr>,
-    ttl: Option<u32>,
-}
-
-/// The limits of the `custom-records` directive.
-const MAX_RECORDS: usize = 10_000;
-const MAX_VALUES: usize = 16;
-const MAX_CHAIN: usize = 32;
 
 const DEFAULT_TTL: u32 = 60;
 
 impl ImportedRecords {
     /// Adds a record whose value is an address, or else the target of an alias.
     pub(super) fn add(&mut self, name: &str, value: &str, ttl: Option<u32>) -> anyhow::Result<()> {
-        const CONFLICT: &str =
-            "a name with an alias can have no other record; choose one with portolan record set";
         ensure!(
             self.count < MAX_RECORDS,
             "the limit of {MAX_RECORDS} records is reached; use the hosts directive"
         );
         let name = host_name(name)?;
-        let records = if let Ok(address) = value.trim_end_matches('.').parse() {
-            let records = self.names.entry(name).or_default();
-            ensure!(records.alias.is_none(), CONFLICT);
-            ensure!(
-                records.addresses.len() < MAX_VALUES,
-                "a name can have {MAX_VALUES} addresses; use the hosts directive"
-            );
-            self.count += usize::from(records.addresses.insert(address));
-            records
-        } else {
-            let target = host_name(value)?;
-            let chain = successors(Some(&target), |name| self.names.get(*name)?.alias.as_ref());
-            ensure!(
-                chain.take(MAX_CHAIN).all(|later| *later != name),
-                "the alias leads back to itself; give it another target with portolan record set"
-            );
-            let records = self.names.entry(name).or_default();
-            ensure!(
-                records.addresses.is_empty() && records.alias.iter().all(|alias| *alias == target),
-                CONFLICT
-            );
-            self.count += usize::from(records.alias.replace(target).is_none());
-            records
+        let value = match value.trim_end_matches('.').parse() {
+            Ok(IpAddr::V4(address)) => Rdata::A(address),
+            Ok(IpAddr::V6(address)) => Rdata::Aaaa(address),
+            Err(_) => Rdata::Cname(host_name(value)?),
         };
-        records.ttl = ttl.or(records.ttl);
+        let rtype = value.rtype();
+        let known = self
+            .names
+            .get(&name)
+            .into_iter()
+            .flatten()
+            .find(|records| records.rtype == rtype);
+        let empty = CustomRrset {
+            name: name.clone(),
+            rtype,
+            ttl: DEFAULT_TTL,
+            values: Vec::new(),
+            time: 0,
+        };
+        let mut records = known.cloned().unwrap_or(empty);
+        records.ttl = ttl.unwrap_or(records.ttl);
+        let position = records.values.binary_search(&value).err();
+        if let Some(position) = position {
+            records.values.insert(position, value);
+        }
+        records.check()?;
+        self.owners.admit(&records)?;
+        self.count += usize::from(position.is_some());
+        let same_name = self.names.entry(name).or_default();
+        same_name.retain(|other| other.rtype != rtype);
+        same_name.push(records);
         Ok(())
     }
 
@@ -79,8 +72,13 @@ impl ImportedRecords {
     /// Returns the addresses of a name, as text.
     pub(super) fn addresses(&self, name: &str) -> Option<Vec<String>> {
         let records = self.names.get(&host_name(name).ok()?)?;
-        let addresses = records.addresses.iter().map(ToString::to_string);
-        records.alias.is_none().then(|| addresses.collect())
+        let addresses = Vec::from_iter(
+            records
+                .iter()
+                .flat_map(CustomRrset::addresses)
+                .map(|address| address.to_string()),
+        );
+        (!addresses.is_empty()).then_some(addresses)
     }
 
     /// Returns whether a name has records, of its own or from a wildcard.
@@ -118,24 +116,8 @@ impl ImportedRecords {
         self.count
     }
 
-    pub(super) fn settings(&self) -> impl Iterator<Item = (String, String)> {
-        self.names.iter().flat_map(|(name, records)| {
-            let (ipv4, ipv6): (Vec<IpAddr>, _) =
-                records.addresses.iter().partition(|it| it.is_ipv4());
-            let aliases = Vec::from_iter(records.alias.iter().map(ToString::to_string));
-            let sets = [
-                (Rtype::A, json!(ipv4)),
-                (Rtype::AAAA, json!(ipv6)),
-                (Rtype::CNAME, json!(aliases)),
-            ];
-            let sets = sets
-                .into_iter()
-                .filter(|(_, values)| values.get(0).is_some());
-            sets.map(move |(rtype, values)| {
-                let stored = json!({"ttl": records.ttl.unwrap_or(DEFAULT_TTL), "values": values});
-                (format!("record/{name} {rtype}"), stored.to_string())
-            })
-        })
+    pub(super) fn settings(&self) -> impl Iterator<Item = Setting> {
+        self.names.values().flatten().cloned().map(Setting::Records)
     }
 }
 

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use anyhow::ensure;
-use portolan_household::rule::{MAX_REGEXES, MAX_RULES, NamePattern, RuleAction, comment_key, key};
-use portolan_household::{Audience, expression as regexes};
+use anyhow::{anyhow, ensure};
+use portolan_household::expression::{Expression, ExpressionError, MAX_EXPRESSION_BYTES};
+use portolan_household::rule::{
+    MAX_COMMENT_LENGTH, MAX_REGEXES, MAX_RULES, NamePattern, Rule, RuleAction,
+};
+use portolan_household::{Audience, Setting};
 
 use super::notes::one_line;
 
@@ -43,15 +46,8 @@ pub(super) enum SourceRank {
     Refuse,
 }
 
-/// The regular expression that stands for every name.
-pub(super) const EVERY_NAME: &str = ".";
-
 /// The note for an entry that applied even while blocking was off.
 pub(super) const NOW_LIFTABLE: &str = "it always applied, but now a pause or a group without filtering lifts it; to prevent that, block the name with acl in the Corefile";
-
-const MAX_REGEX_LENGTH: usize = 500;
-
-const MAX_COMMENT_LENGTH: usize = 200;
 
 impl ImportedRules {
     /// Adds the rules for one entry.
@@ -84,7 +80,7 @@ impl ImportedRules {
             audience: audience.clone(),
             source: Rc::clone(source),
         };
-        let key = key(names, audience);
+        let key = names.key(audience);
         match self.rules.get(&key) {
             Some(same) if same.source.rank >= source.rank => return Ok(()),
             Some(_) => {}
@@ -103,7 +99,7 @@ impl ImportedRules {
 
     /// Removes a rule, unless another one has replaced it.
     pub(super) fn remove(&mut self, rule: &Rc<ImportedRule>) {
-        let key = key(&rule.names, &rule.audience);
+        let key = rule.names.key(&rule.audience);
         if self
             .rules
             .get(&key)
@@ -116,31 +112,26 @@ impl ImportedRules {
 
     /// Checks a regular expression, and turns it into a name if it stands for one.
     pub(super) fn parse_regex(&mut self, text: &str) -> anyhow::Result<NamePattern> {
-        let plain = text.replace(r"\-", "-");
-        let exact = |rest| regexes::domain_of(&format!(r"(^|\.){rest}"));
-        if let Some(name) = regexes::domain_of(&plain) {
-            return Ok(NamePattern::Subdomains(name));
-        } else if let Some(name) = plain.strip_prefix('^').and_then(exact) {
-            return Ok(NamePattern::Exact(name));
-        } else if matches!(text, ".*" | ".+" | "^.*" | "^.*$" | "^.+$" | r"(^|\.).*$") {
-            return Ok(NamePattern::Regex(EVERY_NAME.to_owned()));
+        let expression = Some(text)
+            .filter(|text| text.len() <= MAX_EXPRESSION_BYTES)
+            .map(Expression::unchecked);
+        if let Some(names) =
+            expression.and_then(|expression| expression.syntax().ok()?.simplified())
+        {
+            return Ok(names);
         }
-        ensure!(
-            text.len() <= MAX_REGEX_LENGTH,
-            "a regular expression can have {MAX_REGEX_LENGTH} bytes; split it, or put it into a list"
-        );
         self.compiled_count += 1;
         ensure!(
             self.compiled_count <= 2 * MAX_REGEXES,
             "there are too many regular expressions; move them into a list"
         );
-        let is_one_word = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
-        ensure!(
-            is_one_word && regexes::check(text).is_ok(),
-            "the regular expression is invalid, too complex, or has back-references or approximate \
-             matching; rewrite it, and add it with portolan block"
-        );
-        Ok(NamePattern::Regex(text.to_owned()))
+        Expression::parse(text).map(NamePattern::Regex).map_err(|error| match error {
+            ExpressionError::Invalid(_) => anyhow!(
+                "the regular expression is invalid, too complex, or has back-references or approximate \
+                 matching; rewrite it, and add it with portolan block"
+            ),
+            error => error.into(),
+        })
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Rc<ImportedRule>> {
@@ -156,26 +147,33 @@ impl ImportedRules {
             .any(|rule| rule.source.rank.action() == RuleAction::Deny)
     }
 
-    pub(super) fn settings(&self) -> impl Iterator<Item = (String, String)> {
-        self.rules
-            .iter()
-            .map(|(key, rule)| (key.clone(), rule.source.rank.action().as_str().to_owned()))
+    pub(super) fn settings(&self) -> impl Iterator<Item = Setting> {
+        self.all().map(|rule| {
+            Setting::Rule(Rule {
+                action: rule.source.rank.action(),
+                names: rule.names.clone(),
+                audience: rule.audience.clone(),
+                comment: String::new(),
+            })
+        })
     }
 
-    /// Iterates over the settings that hold the comments.
-    pub(super) fn comments(&self) -> impl Iterator<Item = (String, String)> {
+    pub(super) fn comments(&self) -> impl Iterator<Item = Setting> {
         let commented = self
             .rules
             .iter()
             .filter(|(_, rule)| !rule.source.comment.is_empty());
-        commented.map(|(key, rule)| (comment_key(key), rule.source.comment.clone()))
+        commented.map(|(key, rule)| Setting::Comment {
+            rule: key.clone(),
+            text: rule.source.comment.clone(),
+        })
     }
 }
 
 impl SourceEntry {
     pub(super) fn new(text: &str, rank: SourceRank, comment: &str) -> Self {
         Self {
-            text: one_line(text, MAX_REGEX_LENGTH),
+            text: one_line(text, MAX_EXPRESSION_BYTES),
             rank,
             comment: one_line(comment, MAX_COMMENT_LENGTH),
         }

@@ -1,5 +1,6 @@
 //! The format of a backup file.
 
+use portolan_household::{Setting, SettingKind};
 use portolan_state::MAX_SETTINGS;
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -112,8 +113,11 @@ const FORMAT: &str = "portolan-backup";
 const VERSION: u64 = 1;
 
 impl Backup {
-    /// Creates a backup without zones from keys and values. The last value of a key counts.
-    pub fn from_settings(settings: impl IntoIterator<Item = (String, String)>) -> Self {
+    /// Creates a backup without zones. Of several settings with one key, the last counts.
+    pub fn from_settings(settings: &[Setting]) -> Self {
+        let settings = settings
+            .iter()
+            .map(|setting| (setting.key(), setting.encode()));
         let settings = std::collections::BTreeMap::from_iter(settings).into_iter();
         Self {
             format: FORMAT.to_owned(),
@@ -159,10 +163,11 @@ impl Backup {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
-    /// Iterates over the settings whose keys start with `prefix`, as the rest of the key and the value.
-    pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let settings = self.settings.iter();
-        settings.filter_map(move |it| Some((it.key.strip_prefix(prefix)?, it.value.as_str())))
+    /// Iterates over the kinds of its settings, once for each setting.
+    pub fn setting_kinds(&self) -> impl Iterator<Item = SettingKind> {
+        self.settings
+            .iter()
+            .filter_map(|setting| Some(SettingKind::of(&setting.key)?.0))
     }
 
     /// Checks the format, the version and the limits of a file, without loading its entries.

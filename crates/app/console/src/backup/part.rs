@@ -8,13 +8,8 @@ use super::{Backup, BackupZone, RestoreReport};
 use crate::BoxFuture;
 use crate::http::error::RequestError;
 
-/// The settings and zones of one feature. The methods that return no future may block.
+/// The zones of one feature, and its interest in the settings. The methods that return no future may block.
 pub trait BackupPart: Send + Sync {
-    /// Returns the kinds of its settings. A restore refuses a setting of no known kind.
-    fn setting_kinds(&self) -> &'static [SettingKind] {
-        &[]
-    }
-
     /// Returns its zones for a backup.
     ///
     /// # Errors
@@ -41,17 +36,6 @@ pub trait BackupPart: Send + Sync {
     fn catch_up(&self) -> BoxFuture<'_, ()> {
         Box::pin(ready(()))
     }
-}
-
-/// The settings whose keys have the same start.
-#[derive(Clone, Copy, Debug)]
-pub struct SettingKind {
-    /// The start of the keys.
-    pub prefix: &'static str,
-    /// The heading under which a restore reports their changes.
-    pub label: &'static str,
-    /// Checks the rest of a key and its value, and describes the mistake.
-    pub check: fn(&str, &str) -> Result<(), String>,
 }
 
 /// One atomic change of a restore.

@@ -7,16 +7,17 @@ use std::sync::Arc;
 
 use portolan_telemetry::admin::{AdminRequest, UploadError};
 
+use super::settings::SettingValues;
 use super::{
-    Backup, BackupError, ConvertedBackup, RestoreReport, RestoreStep, SettingKind, TURN, blocking,
-    failure, settings,
+    Backup, BackupError, ConvertedBackup, RestoreReport, RestoreStep, TURN, blocking, failure,
+    settings,
 };
 use crate::Console;
 use crate::http::error::RequestError;
 
 /// A restore that has passed all checks.
 struct RestorePlan {
-    kinds: Vec<SettingKind>,
+    settings: SettingValues,
     steps: Vec<Box<dyn RestoreStep>>,
     changes_settings: bool,
     report: RestoreReport,
@@ -102,10 +103,9 @@ impl Console {
         request: &AdminRequest,
     ) -> Result<RestorePlan, RequestError> {
         let (parts, current) = (self.backup_parts(), self.0.settings.snapshot());
-        let kinds = Vec::from_iter(parts.iter().flat_map(|part| part.setting_kinds()).copied());
-        settings::check(&file.backup, &kinds, &current)?;
         let mut report = RestoreReport::default();
-        settings::compare(&file.backup, &kinds, &current, &mut report, None);
+        let settings = settings::check(&file.backup, &current, &mut report)?;
+        settings.differences(&current, &mut report);
         let (changes_settings, mut steps) = (!report.changes.is_empty(), Vec::new());
         for part in &parts {
             steps.extend(part.plan(&file.backup, request, &mut report)?);
@@ -121,7 +121,7 @@ impl Console {
         }
         report.notes.extend(file.notes.iter().cloned());
         Ok(RestorePlan {
-            kinds,
+            settings,
             steps,
             changes_settings,
             report,
@@ -149,14 +149,10 @@ impl Console {
         if plan.changes_settings || !backup.settings.is_empty() {
             let store = &self.0.settings;
             store.open().await;
-            let update = store.update(&author, |current, edits| {
-                settings::compare(
-                    backup,
-                    &plan.kinds,
-                    current,
-                    &mut RestoreReport::default(),
-                    Some(edits),
-                );
+            let settings = std::mem::take(&mut plan.settings);
+            let update = store.update(&author, move |current, edits| {
+                let differences = settings.differences(current, &mut RestoreReport::default());
+                differences.into_iter().for_each(|edit| edit.add_to(edits));
                 Ok(())
             });
             if let Err(error) = update.await {

@@ -13,7 +13,6 @@ use serde::Deserialize;
 
 use super::fields::{self, Fields, Parsed};
 use super::list::{ListPage, PageRequest};
-use super::url::unescaped;
 use crate::records::filter::RecordFilter;
 
 /// An invalid or missing parameter in a query string.
@@ -111,10 +110,6 @@ pub const DEFAULT_LIMIT: usize = 100;
 
 /// The maximum page size of a list.
 pub(crate) const MAX_LIMIT: usize = 1_000;
-
-/// The maximum length of a parameter value in octets: enough for the longest name with every octet
-/// escaped.
-const MAX_VALUE_LEN: usize = 1_100;
 
 impl UrlParameterError {
     /// Creates the error for an invalid value of `parameter`, with a message that makes sense on
@@ -302,37 +297,6 @@ impl FromStr for RecordType {
             .map(Self)
             .ok_or_else(|| format!("{text:?} is not a record type, such as A or TYPE65"))
     }
-}
-
-/// Decodes each parameter and passes it to `visit`, which may reject it with a message. Fails on a
-/// parameter that is repeated or not in `known`.
-pub fn for_each_parameter(
-    query: &str,
-    known: &[&str],
-    mut visit: impl FnMut(&str, String) -> Result<(), String>,
-) -> Result<(), UrlParameterError> {
-    let mut seen: Vec<&str> = Vec::new();
-    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-        let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        let Some(key) = known.iter().find(|known| **known == key) else {
-            return Err(match known {
-                [] => UrlParameterError::new(key, "this endpoint takes no parameters"),
-                _ => {
-                    UrlParameterError::predicate(key, format!("is not one of {}", known.join(", ")))
-                }
-            });
-        };
-        if seen.contains(key) {
-            return Err(UrlParameterError::predicate(key, "is given twice"));
-        }
-        seen.push(key);
-        // HTML forms encode a space as `+`.
-        let value = unescaped(&value.replace('+', " "));
-        let value = value.filter(|value| value.len() <= MAX_VALUE_LEN);
-        let value = value.ok_or_else(|| UrlParameterError::predicate(key, "cannot be read"))?;
-        visit(key, value).map_err(|detail| UrlParameterError::new(key, detail))?;
-    }
-    Ok(())
 }
 
 /// Returns the page of `items` that a query string selects. Each item must have a unique `key`.

@@ -10,8 +10,8 @@ use crate::http::parameters::{EventParameters, ExplainParameters, RecordParamete
 use crate::password::{NewPassword, PasswordChange};
 use crate::status::wan::WanReport;
 use crate::{
-    AddressPoolItem, CacheFlushReport, ClientItem, NameChangeItem, QueryExplanation, RecordItem,
-    RecordSourceItem, ServerStatus, UpstreamItem,
+    AddressPoolItem, CacheFlushReport, ClientItem, DismissalReport, NameChangeItem,
+    QueryExplanation, RecordItem, RecordSourceItem, ServerStatus, UpstreamItem,
 };
 
 pub(super) fn operations() -> Vec<Operation> {
@@ -38,6 +38,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .typed_query("dry_run", "Whether to only report the changes", &flag)
         .with_body::<Backup>()
         .authorized(),
+        Operation::new::<DismissalReport>("post", "/dismiss", "Dismisses the changes of the settings that have lost").authorized(),
         Operation::list::<NameChangeItem>(
             "/changes",
             "The names that were added or removed most recently",

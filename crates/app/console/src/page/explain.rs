@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use askama::Template;
 use serde::Deserialize;
 
-use super::notice::without_commands;
 use super::render;
 use super::view::{ExplanationStepLine, PageHeadline, PageLayout, link};
 use crate::api::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
@@ -106,16 +105,21 @@ pub(super) fn explain_page(
         ([], Some(rcode)) => vec![format!("{rcode}, no records")],
         (records, _) => records.to_vec(),
     };
-    let remedy = match frame.rights.is_authorized() && explanation.blocking.is_some() {
-        true => explanation.remedy.as_deref().map(without_commands),
-        false => explanation.remedy.clone(),
-    };
+    let blocking = explanation
+        .blocking
+        .as_ref()
+        .filter(|_| frame.rights.is_authorized());
+    let remedy = blocking
+        .and_then(|blocking| blocking.page_remedy.as_ref())
+        .or(explanation.remedy.as_ref());
     render(&ExplainPage {
         frame: frame.with_title(&explanation.title),
         headline: PageHeadline::new(
             &explanation.title,
             &explanation.text,
-            remedy.as_deref().filter(|remedy| !remedy.is_empty()),
+            remedy
+                .map(String::as_str)
+                .filter(|remedy| !remedy.is_empty()),
         )
         .with_problems(&explanation.problems),
         question: name,

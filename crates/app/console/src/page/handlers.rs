@@ -36,7 +36,10 @@ const MAX_SOURCE_LINES: usize = 12;
 impl Console {
     pub(crate) async fn home_page(&self, request: &AdminRequest) -> AdminResponse {
         let (status, name_counts, upstreams) = self.status_with_details().await;
-        let frame = self.page_layout(request);
+        let mut frame = self.page_layout(request);
+        frame
+            .banners
+            .extend(self.lost_changes_banner(request).await);
         let changes = self
             .0
             .builder

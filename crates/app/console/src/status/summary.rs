@@ -69,6 +69,10 @@ pub struct ServerStatus {
     /// The number of pauses that apply only to some clients.
     #[serde(default)]
     pub client_pauses: usize,
+    /// The first 20 changes of the settings that have lost to others and are not dismissed. Only
+    /// authorized requests receive them.
+    #[serde(default)]
+    pub lost_changes: Vec<String>,
     /// The number of zones that accept dynamic updates.
     #[serde(default)]
     pub dynamic_zones: usize,

@@ -88,6 +88,10 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
     if let Some(unlisted) = status.unlisted() {
         lines.extend([String::new(), unlisted]);
     }
+    if !status.lost_changes.is_empty() {
+        lines.extend([String::new(), "These changes have lost:".to_owned()]);
+        lines.extend(status.lost_changes.iter().map(|text| format!("  {text}")));
+    }
     lines.push(String::new());
     if let (Some(rate), Some([local, cached, forwarded, failed, blocked])) =
         (status.queries_per_s, status.whole_percentages())

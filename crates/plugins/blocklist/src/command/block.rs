@@ -7,9 +7,9 @@ use portolan_cli::api::{ServerConnectionArgs, api_path, show};
 use portolan_cli::exit::EXIT_DEGRADED;
 use portolan_cli::{CommandGroup, PluginCommand};
 use portolan_daemon::ServerOptions;
+use portolan_household::catalog::CATALOG;
 
 use super::{all_pages, change, checked_duration, joined};
-use crate::catalog::CATALOG;
 use crate::console::items::BlockingOverview;
 use crate::console::text::{show_blocking, show_catalog};
 
@@ -71,6 +71,9 @@ enum ListCommand {
         /// Group to which the list applies; may be repeated [default: all that filter]
         #[arg(long, value_parser = NonEmptyStringValueParser::new())]
         group: Vec<String>,
+        /// Group to which a list for all others does not apply; may be repeated
+        #[arg(long, value_name = "GROUP", conflicts_with = "group", value_parser = NonEmptyStringValueParser::new())]
+        except_group: Vec<String>,
     },
     /// Remove a list (exit code 5 if there is none)
     Remove(ListName),
@@ -176,6 +179,7 @@ impl ListCommand {
                 name,
                 allow,
                 group,
+                except_group,
             } => api_path(
                 "block/lists/add",
                 &[
@@ -183,6 +187,7 @@ impl ListCommand {
                     ("name", name.as_ref()),
                     ("allow", Some(&allow.to_string())),
                     ("groups", joined(group, ",").as_ref()),
+                    ("except_groups", joined(except_group, ",").as_ref()),
                 ],
             ),
             Self::Remove(list) => named("block/lists/remove", list),

@@ -6,70 +6,63 @@ mod groups;
 mod lists;
 mod rules;
 
-use portolan_clients::{ClientPattern, MacAddress};
+use std::sync::Arc;
+
 use portolan_console::Console;
-use portolan_console::clients::devices::{ClientActivity, RECENT_HOURS};
 use portolan_console::http::error::RequestError;
-use portolan_console::http::parameters::UrlParameterError;
+use portolan_console::http::fields::Fields;
+use portolan_household::ChangeError;
+use portolan_household::change::Draft;
+use portolan_household::rule::RuleAction;
 use portolan_telemetry::admin::RequestIdentity;
 use tracing::info;
 
 use super::BlockingConsole;
 use super::actions::{ActionRoute, BlockAction};
-use super::items::BlockChangeReport;
-use super::parameters::ChangeParameters;
+use super::report::{ChangeFailure, ChangeReport};
+use super::requests::NoParameters;
 use crate::BlocklistService;
-use crate::household::rules::RuleAction;
-use crate::service::changes::{BlockChangeError, ChangeResult, HouseholdEditor};
+use crate::index::HouseholdIndex;
 
 /// One request for a change.
-struct ChangeRequest<'a> {
-    console: &'a Console,
-    service: &'a BlocklistService,
-    editor: HouseholdEditor<'a>,
-    parameters: ChangeParameters,
-    /// The clients that any member has seen recently, if the change names a MAC address.
-    recent: Vec<ClientActivity>,
+struct ChangeRequest {
+    console: Console,
+    service: BlocklistService,
+    author: String,
+    /// The settings that queries used when the request arrived.
+    before: Arc<HouseholdIndex>,
 }
 
+type ChangeResult<T> = Result<T, ChangeFailure>;
+
 impl BlockingConsole {
-    /// Applies and logs a change. `fields` are its form-encoded parameters, of which those named
-    /// in `ignored` belong to the caller.
+    /// Applies and logs a change whose parameters are `fields`.
     pub(super) async fn change_blocking(
         &self,
         route: &'static ActionRoute,
-        fields: &str,
-        ignored: &[&str],
+        fields: Fields,
         identity: &RequestIdentity,
-    ) -> Result<BlockChangeReport, RequestError> {
-        let parameters = ChangeParameters::decode(route, fields, ignored);
-        let parameters = parameters.map_err(RequestError::Parameter)?;
-        let author = identity.author().map(|author| author.to_string());
-        let (author, client) = (author.unwrap_or_default(), identity.client());
-        let Self { console, service } = self.clone();
+    ) -> ChangeResult<ChangeReport> {
+        if !self.service.is_configured() {
+            let detail =
+                "nothing is filtered: add a blocklist directive to a server block that has forward";
+            return Err(failure(409, detail.to_owned()));
+        }
+        let request = ChangeRequest {
+            console: self.console.clone(),
+            service: self.service.clone(),
+            author: identity
+                .author()
+                .map(|author| author.to_string())
+                .unwrap_or_default(),
+            before: self.service.index(),
+        };
+        let client = identity.client();
         // In a task of its own, the change is completed and logged even if the sender disconnects.
         let task = self.console.handles().tasks.spawn_to_end(async move {
-            let words = ["client", "ids"].map(|key| parameters.get(key).unwrap_or_default());
-            let recent = match words.iter().any(|word| MacAddress::parse(word).is_some()) {
-                true => {
-                    console
-                        .client_activity(RECENT_HOURS)
-                        .await
-                        .unwrap_or_default()
-                        .clients
-                }
-                false => Vec::new(),
-            };
-            let request = ChangeRequest {
-                recent,
-                console: &console,
-                service: &service,
-                editor: service.editor(&author)?,
-                parameters,
-            };
-            let report = Box::pin(request.apply(route.action)).await?;
+            let report = Box::pin(request.apply(route.action, fields)).await?;
             if report.changed {
-                let (action, change) = (route.name(), &report.text);
+                let (action, change, author) = (route.name(), &report.text, &request.author);
                 info!(
                     plugin = "blocklist",
                     action, change, author, client, "blocking changed"
@@ -77,82 +70,49 @@ impl BlockingConsole {
             }
             Ok(report)
         });
-        task.await.map_err(|error| RequestError::Server {
-            status: 500,
-            detail: format!("the change was interrupted: {error}"),
-        })?
+        task.await.map_err(interrupted)?
     }
 }
 
-impl ChangeRequest<'_> {
-    fn is_recent(&self, pattern: &ClientPattern) -> bool {
-        self.recent
-            .iter()
-            .any(|counted| pattern.matches_trusted(&counted.client))
-    }
-
-    async fn apply(&self, action: BlockAction) -> ChangeResult<BlockChangeReport> {
+impl ChangeRequest {
+    async fn apply(&self, action: BlockAction, mut fields: Fields) -> ChangeResult<ChangeReport> {
         match action {
-            BlockAction::Allow => self.set_rule(RuleAction::Allow).await,
-            BlockAction::Deny => self.set_rule(RuleAction::Deny).await,
-            BlockAction::Forget => self.forget_rule().await,
-            BlockAction::Pause => self.pause().await,
-            BlockAction::Resume => self.resume().await,
-            BlockAction::Refresh => Ok(self.refresh()),
-            BlockAction::AddList => self.add_list().await,
-            BlockAction::RemoveList => self.remove_list().await,
-            BlockAction::EnableList => self.switch_list(false).await,
-            BlockAction::DisableList => self.switch_list(true).await,
-            BlockAction::AssignList => self.assign_list().await,
-            BlockAction::SetClient => self.set_client().await,
-            BlockAction::RemoveClient => self.remove_client().await,
-            BlockAction::SetGroup => self.set_group().await,
-            BlockAction::TakeOffline => self.take_offline().await,
-            BlockAction::BringOnline => self.bring_online().await,
-            BlockAction::RemoveGroup => self.remove_group().await,
+            BlockAction::Allow => self.set_rule(RuleAction::Allow, fields).await,
+            BlockAction::Deny => self.set_rule(RuleAction::Deny, fields).await,
+            BlockAction::Forget => self.forget_rule(fields.take()?, fields.finish()?).await,
+            BlockAction::Pause => self.pause(fields.take()?, fields.finish()?).await,
+            BlockAction::Resume => self.resume(fields.finish()?).await,
+            BlockAction::Refresh => Ok(fields.finish().map(|NoParameters {}| self.refresh())?),
+            BlockAction::AddList => self.add_list(fields.finish()?).await,
+            BlockAction::RemoveList => self.remove_list(fields.finish()?).await,
+            BlockAction::EnableList => self.switch_list(fields.finish()?, false).await,
+            BlockAction::DisableList => self.switch_list(fields.finish()?, true).await,
+            BlockAction::AssignList => self.assign_list(fields.finish()?).await,
+            BlockAction::SetClient => self.set_client(fields.finish()?).await,
+            BlockAction::RemoveClient => self.remove_client(fields.finish()?).await,
+            BlockAction::SetGroup => self.set_group(fields.finish()?).await,
+            BlockAction::TakeOffline => self.take_offline(fields.finish()?).await,
+            BlockAction::BringOnline => self.bring_online(fields.finish()?).await,
+            BlockAction::RemoveGroup => self.remove_group(fields.finish()?).await,
         }
+    }
+
+    /// Stores a change, and waits until queries use it.
+    async fn store<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut Draft) -> Result<T, ChangeError> + Send + 'static,
+    ) -> ChangeResult<T> {
+        let change = |draft: &mut Draft| change(draft).map_err(ChangeFailure::Refused);
+        let report = self.console.change_household(&self.author, change).await?;
+        self.service.refresh_index().await;
+        Ok(report)
     }
 }
 
-impl BlockChangeReport {
-    fn changed(text: String, warning: Option<String>) -> Self {
-        Self {
-            changed: true,
-            text,
-            warning,
-            undo: Vec::new(),
-        }
-    }
-
-    fn unchanged(text: String) -> Self {
-        Self {
-            text,
-            ..Self::default()
-        }
-    }
-
-    fn with_undo(self, undo: Vec<(&'static str, String)>) -> Self {
-        Self { undo, ..self }
-    }
-
-    /// Reports the removal of something, such as `group kids`.
-    fn removed(existed: bool, subject: &str) -> Self {
-        match existed {
-            true => Self::changed(format!("The {subject} is removed."), None),
-            false => Self::unchanged(format!("There is no {subject}.")),
-        }
-    }
+fn interrupted(error: tokio::task::JoinError) -> ChangeFailure {
+    failure(500, format!("the change was interrupted: {error}"))
 }
 
-impl From<BlockChangeError> for RequestError {
-    fn from(error: BlockChangeError) -> Self {
-        match error {
-            BlockChangeError::Invalid(parameter, detail) => Self::Parameter(UrlParameterError::new(parameter, detail)),
-            BlockChangeError::NotConfigured => Self::Server {
-                status: 409,
-                detail: "nothing is filtered: add a blocklist directive to a server block that has forward".to_owned(),
-            },
-            BlockChangeError::Storage(detail) => Self::Server { status: 507, detail },
-        }
-    }
+fn failure(status: u16, detail: String) -> ChangeFailure {
+    ChangeFailure::Request(RequestError::Server { status, detail })
 }

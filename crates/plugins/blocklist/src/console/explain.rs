@@ -11,13 +11,13 @@ use portolan_console::explain::facts::LocalRecordPresence;
 use portolan_console::text::age::age;
 use portolan_console::text::{capitalize, display_name};
 use portolan_console::{Console, ExplainContext};
+use portolan_household::Audience;
+use portolan_household::rule::RuleAction;
 use portolan_server::BlockedResponse;
 
 use crate::BlocklistService;
 use crate::console::text::block_command;
 use crate::explanation::{BlockExplainQuery, BlockExplanation, MatchedRule};
-use crate::household::Audience;
-use crate::household::rules::RuleAction;
 
 /// The verdict of the `blocklist` directives on a query, described for the user.
 pub(super) struct BlockingFinding {
@@ -144,6 +144,9 @@ impl BlockingFinding {
             for step in later.skip(1) {
                 (step.result, step.text) = ("not_reached".to_owned(), "not reached".to_owned());
             }
+        }
+        if let Some(details) = &mut explanation.blocking {
+            details.page_remedy.get_or_insert_default();
         }
         explanation.cause = self.cause.to_owned();
         (explanation.title, explanation.remedy) = (self.title, self.remedy);
@@ -289,6 +292,13 @@ impl BlockingSubject {
                 target,
                 allow_name: can_allow.then(|| self.name.clone()),
                 allow_client: can_allow.then(|| self.client.clone()),
+                page_remedy: match rule {
+                    MatchedRule::Configured { position, .. } => Some(format!(
+                        "Remove the name from {}.",
+                        format_location(position)
+                    )),
+                    _ => (!can_allow).then(|| self.remedy(rule)),
+                },
                 ..self.details(Some(rule))
             },
         }

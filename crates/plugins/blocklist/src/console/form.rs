@@ -1,16 +1,56 @@
 //! Receives the forms of all pages about blocking, and turns them into the changes of the API.
 
-use portolan_console::escaped;
-use portolan_console::http::error::RequestError;
+use portolan_console::http::fields::{Fields, Parsed, Switch};
 use portolan_console::http::parameters::UrlParameterError;
-use portolan_console::http::url::{form_field, local_page};
-use portolan_console::page::notice::{Notice, UndoForm, without_commands};
+use portolan_console::http::url::local_page;
+use portolan_console::page::notice::{Notice, UndoForm};
 use portolan_console::page::view::link;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use url::Url;
 
 use super::BlockingConsole;
 use super::actions::{ActionRoute, BlockAction, ROUTES};
-use super::items::BlockChangeReport;
+use super::report::{ChangeFailure, Reader};
+
+/// The fields that say what a form does and where it is.
+#[derive(Deserialize, JsonSchema)]
+struct FormHeader {
+    action: Parsed<&'static ActionRoute>,
+    /// The name of the form on its page, which keeps what was typed if it is rejected.
+    #[serde(rename = "form")]
+    _form: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct ReturnField {
+    /// The page on which the result is shown.
+    next: Option<String>,
+}
+
+/// The fields that people fill in more freely than the API allows.
+#[derive(Deserialize, JsonSchema)]
+struct LooseFields {
+    name: Option<String>,
+    new_group: Option<String>,
+    client: Option<String>,
+    exact: Option<String>,
+}
+
+/// The fields of an offline time.
+#[derive(Deserialize, JsonSchema)]
+struct TimeFields {
+    start: Option<String>,
+    end: Option<String>,
+    mon: Option<Switch>,
+    tue: Option<Switch>,
+    wed: Option<Switch>,
+    thu: Option<Switch>,
+    fri: Option<Switch>,
+    sat: Option<Switch>,
+    sun: Option<Switch>,
+}
 
 /// The names of the checkboxes for the days of an offline time.
 pub(super) const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
@@ -18,93 +58,61 @@ pub(super) const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "s
 /// The start of the value of a group in a field that picks a client.
 pub(super) const GROUP_CHOICE: &str = "group:";
 
-/// The fields that only forms have.
-const FORM_FIELDS: [&str; 5] = ["action", "next", "form", "start", "end"];
-
 impl BlockingConsole {
     /// Applies the change in a form, and shows the result on the page in its field `next`.
     pub(super) async fn submit_block_form(&self, request: &AdminRequest) -> AdminResponse {
-        let here = form_field(&request.body, "next").unwrap_or_else(|| "block".to_owned());
-        let (report, moved) = match self.apply_form(request).await {
-            Ok(applied) => applied,
-            Err(error) => return self.reject_form(request, &here, error).await,
+        let mut here = "block".to_owned();
+        let applied = async {
+            let mut fields = Fields::parse(&request.body)?;
+            here = fields
+                .take::<ReturnField>()?
+                .next
+                .unwrap_or_else(|| here.clone());
+            self.apply_form(fields, &here, request).await
         };
-        // The banner of a pause confirms it.
-        if report.warning.is_none()
-            && form_field(&request.body, "action").is_some_and(|action| action == "pause")
-        {
-            return AdminResponse::Redirect {
-                location: local_page(&here),
-                cookie: None,
-            };
+        match applied.await {
+            Ok(response) => response,
+            Err(failure) => self.reject_form(request, &here, failure).await,
         }
-        let text = format!(
-            "{} {}",
-            report.text,
-            report.warning.as_deref().unwrap_or_default()
-        );
+    }
+
+    async fn apply_form(
+        &self,
+        mut fields: Fields,
+        here: &str,
+        request: &AdminRequest,
+    ) -> Result<AdminResponse, ChangeFailure> {
+        let Parsed(route) = fields.take::<FormHeader>()?.action;
+        let name = convert_fields(route.action, &mut fields)?;
+        let report = self
+            .change_blocking(route, fields, &request.identity)
+            .await?;
+        let next = match route.action {
+            // The banner of a pause confirms it.
+            BlockAction::Pause if report.warning.is_none() => {
+                return Ok(AdminResponse::Redirect {
+                    location: local_page(here),
+                    cookie: None,
+                });
+            }
+            BlockAction::SetClient => link("client", &[("client", &name)]),
+            BlockAction::SetGroup => link("group", &[("name", &name)]),
+            BlockAction::RemoveClient | BlockAction::RemoveGroup => "clients".to_owned(),
+            BlockAction::RemoveList => "block".to_owned(),
+            _ => here.to_owned(),
+        };
         let notice = Notice {
-            text: without_commands(&text),
             is_problem: report.warning.is_some() || !report.changed,
+            text: match report.warning {
+                Some(warning) => format!("{} {}", report.text, warning.worded_for(Reader::Console)),
+                None => report.text,
+            },
             undo: (!report.undo.is_empty()).then_some(UndoForm {
                 page: "block",
                 fields: report.undo,
             }),
         };
-        self.console
-            .redirect_with(request, &moved.unwrap_or(here), notice)
-    }
-
-    /// Returns the result, and the page to go to if the change creates, renames or removes one.
-    async fn apply_form(
-        &self,
-        request: &AdminRequest,
-    ) -> Result<(BlockChangeReport, Option<String>), RequestError> {
-        let action = form_field(&request.body, "action").unwrap_or_default();
-        let route = ROUTES
-            .iter()
-            .find(|route| route.name() == action)
-            .ok_or_else(|| {
-                let known = Vec::from_iter(ROUTES.iter().map(ActionRoute::name)).join(", ");
-                UrlParameterError::new("action", format!("must be one of {known}"))
-            })?;
-        let fields = api_fields(route.action, &request.body)?;
-        let ignored = [&FORM_FIELDS[..], &DAYS].concat();
-        if route.action == BlockAction::AddList {
-            self.refuse_known_list(&fields)?;
-        }
-        let report = self
-            .change_blocking(route, &fields, &ignored, &request.identity)
-            .await?;
-        let name = form_field(&fields, "name").unwrap_or_default();
-        let moved = match route.action {
-            BlockAction::SetClient => Some(link("client", &[("client", &name)])),
-            BlockAction::SetGroup => Some(link("group", &[("name", &name)])),
-            BlockAction::RemoveClient | BlockAction::RemoveGroup => Some("clients".to_owned()),
-            BlockAction::RemoveList => Some("block".to_owned()),
-            _ => None,
-        };
-        Ok((report, moved))
-    }
-
-    /// Adding a list again would replace its groups, which nothing on the form suggests.
-    fn refuse_known_list(&self, fields: &str) -> Result<(), UrlParameterError> {
-        let source = form_field(fields, "source").unwrap_or_default();
-        let household = self.service.household();
-        match household
-            .lists
-            .iter()
-            .find(|list| list.settings.url == source.trim())
-        {
-            Some(list) => Err(UrlParameterError::new(
-                "source",
-                format!(
-                    "the list {} has this URL: switch it on or off on a group's page",
-                    list.name
-                ),
-            )),
-            None => Ok(()),
-        }
+        Ok(self.console.redirect_with(request, &next, notice))
     }
 
     /// Shows the page of a form again, with the error and with what was typed.
@@ -112,11 +120,11 @@ impl BlockingConsole {
         &self,
         request: &AdminRequest,
         here: &str,
-        error: RequestError,
+        failure: ChangeFailure,
     ) -> AdminResponse {
-        let (status, detail) = error.into_sentence();
+        let (status, detail) = failure.worded_for(Reader::Console).into_sentence();
         let notice = Notice {
-            text: format!("Nothing was changed: {}", without_commands(&detail)),
+            text: format!("Nothing was changed: {detail}"),
             is_problem: true,
             undo: None,
         };
@@ -141,45 +149,83 @@ impl BlockingConsole {
     }
 }
 
-/// Converts the fields that are made for people to the parameters of the API.
-fn api_fields(action: BlockAction, form: &str) -> Result<String, UrlParameterError> {
-    let has_short_names = matches!(action, BlockAction::SetClient | BlockAction::SetGroup);
-    let mut fields = Vec::from_iter(form.split('&').map(|field| {
-        let key = field.split('=').next().unwrap_or_default();
-        let value = form_field(field, key).unwrap_or_default();
-        match (key, value.strip_prefix(GROUP_CHOICE)) {
-            ("client", Some(group)) => format!("group={}", escaped(group)),
-            // People who paste the URL of a site mean all of it.
-            ("name", _)
-                if matches!(action, BlockAction::Allow | BlockAction::Deny)
-                    && value.starts_with("http")
-                    && form_field(form, "exact").is_none() =>
-            {
-                format!("name={}", escaped(&value.replacen("://www.", "://", 1)))
-            }
-            ("name" | "new_group", _) if has_short_names => {
-                format!("{key}={}", escaped(&hyphenated(&value)))
-            }
-            _ => field.to_owned(),
+impl std::str::FromStr for &'static ActionRoute {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        ROUTES
+            .iter()
+            .find(|route| route.name() == name)
+            .ok_or_else(|| {
+                let known = Vec::from_iter(ROUTES.iter().map(ActionRoute::name)).join(", ");
+                format!("the action must be one of {known}")
+            })
+    }
+}
+
+/// Converts the fields that are made for people to the parameters of the API, and returns `name`.
+fn convert_fields(action: BlockAction, fields: &mut Fields) -> Result<String, UrlParameterError> {
+    let typed: LooseFields = fields.take()?;
+    let name = typed.name.unwrap_or_default();
+    let name = match action {
+        BlockAction::SetClient | BlockAction::SetGroup => hyphenated(&name),
+        BlockAction::Allow | BlockAction::Deny if typed.exact.is_none() => {
+            whole_site(&name).unwrap_or(name)
         }
-    }));
-    if let Some((start, end)) = form_field(form, "start").zip(form_field(form, "end")) {
-        let days = Vec::from_iter(
-            DAYS.into_iter()
-                .filter(|day| form_field(form, day).is_some()),
-        )
-        .join(",");
+        _ => name,
+    };
+    fields.set("name", &name);
+    fields.set(
+        "new_group",
+        hyphenated(&typed.new_group.unwrap_or_default()),
+    );
+    fields.set("exact", typed.exact.unwrap_or_default());
+    let client = typed.client.unwrap_or_default();
+    match client.strip_prefix(GROUP_CHOICE) {
+        Some(group) => fields.set("group", group),
+        None => fields.set("client", client),
+    }
+    if action == BlockAction::AddList {
+        // Adding a list again would replace its groups, which nothing on the form suggests.
+        fields.set("new", "on");
+    }
+    if let Some(schedule) = fields.take::<TimeFields>()?.schedule()? {
+        fields.set("add_offline", schedule);
+    }
+    Ok(name)
+}
+
+impl TimeFields {
+    fn schedule(self) -> Result<Option<String>, UrlParameterError> {
+        let Some((start, end)) = self.start.zip(self.end) else {
+            return Ok(None);
+        };
+        let boxes = [
+            self.mon, self.tue, self.wed, self.thu, self.fri, self.sat, self.sun,
+        ];
+        let days = DAYS
+            .into_iter()
+            .zip(boxes)
+            .filter_map(|(day, checked)| checked.map(|_| day));
+        let days = Vec::from_iter(days).join(",");
         if days.is_empty() {
             return Err(UrlParameterError::new("days", "choose at least one day"));
         }
         // A browser's field for a time cannot hold 24:00.
         let end = if end == "00:00" { "24:00" } else { &end };
-        fields.push(format!(
-            "add_offline={}",
-            escaped(&format!("{days} {start}-{end}"))
-        ));
+        Ok(Some(format!("{days} {start}-{end}")))
     }
-    Ok(fields.join("&"))
+}
+
+/// Returns the host of a URL without `www`, because people who paste the URL of a site mean all of it.
+fn whole_site(text: &str) -> Option<String> {
+    Some(
+        Url::parse(text)
+            .ok()?
+            .domain()?
+            .strip_prefix("www.")?
+            .to_owned(),
+    )
 }
 
 /// Turns a name such as `Kid's Tablet` into `kids-tablet`.
@@ -192,6 +238,15 @@ fn hyphenated(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[derive(Deserialize, JsonSchema)]
+    struct Converted {
+        name: Option<String>,
+        group: Option<String>,
+        add_offline: Option<String>,
+        #[serde(rename = "new")]
+        _new: Option<Switch>,
+    }
 
     #[test]
     fn names_groups_and_days_become_parameters() {
@@ -206,7 +261,7 @@ mod tests {
                 BlockAction::Deny,
                 "name=https://www.a.example/b",
                 "name",
-                "https://a.example/b",
+                "a.example",
             ),
             (BlockAction::AddList, "name=My+List", "name", "My List"),
             (BlockAction::Pause, "client=group%3Akids", "group", "kids"),
@@ -217,11 +272,20 @@ mod tests {
                 "mon,sun 00:00-24:00",
             ),
         ] {
-            assert_eq!(
-                form_field(&api_fields(action, form).unwrap(), field).unwrap(),
-                expected
+            let mut fields = Fields::parse(form).unwrap();
+            convert_fields(action, &mut fields).unwrap();
+            let converted: Converted = fields.finish().unwrap();
+            let converted = [
+                ("name", converted.name),
+                ("group", converted.group),
+                ("add_offline", converted.add_offline),
+            ];
+            assert!(
+                converted.contains(&(field, Some(expected.to_owned()))),
+                "{converted:?}"
             );
         }
-        assert!(api_fields(BlockAction::SetGroup, "start=21:00&end=07:00").is_err());
+        let mut without_days = Fields::parse("start=21:00&end=07:00").unwrap();
+        assert!(convert_fields(BlockAction::SetGroup, &mut without_days).is_err());
     }
 }

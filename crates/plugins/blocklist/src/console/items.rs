@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use portolan_clients::ClientNameRule;
 use portolan_console::active::block::format_location;
 use portolan_console::text::format_timestamp;
+use portolan_household::Stored;
+use portolan_household::group::default_name;
+use portolan_household::pause::Pause;
+use portolan_household::rule::{NamePattern, Rule};
 use portolan_runtime::clock::now;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::household::Household;
-use crate::household::groups::Group;
-use crate::household::pauses::Pause;
-use crate::household::rules::{NamePattern, RuntimeRule};
+use crate::index::{HouseholdIndex, IndexedGroup};
 use crate::status::ListStatus;
 
 /// A block list or an allow list, as listed in the API.
@@ -41,6 +42,10 @@ pub(crate) struct BlockListItem {
     /// The groups to which the list applies; empty for all that filter.
     #[serde(default)]
     pub groups: Vec<String>,
+    /// The exceptions of a list for all groups, including those that are created later. `groups` then
+    /// has the others that exist now.
+    #[serde(default)]
+    pub except_groups: Vec<String>,
     /// Whether the list is switched off.
     #[serde(default)]
     pub disabled: bool,
@@ -128,9 +133,6 @@ pub(crate) struct BlockChangeReport {
     pub text: String,
     /// The reason why the change has no effect, or not for all of its clients.
     pub warning: Option<String>,
-    /// The fields of the form that takes the change back; empty if there is none.
-    #[serde(skip)]
-    pub undo: Vec<(&'static str, String)>,
 }
 
 /// The lists, rules and pauses of a server, as `portolan block` shows them.
@@ -161,13 +163,14 @@ impl BlockListItem {
             error: list.error.as_deref().map(redact),
             location: list.position.as_ref().map(format_location),
             groups: list.groups.clone(),
+            except_groups: list.except_groups.clone(),
             disabled: list.is_disabled,
         }
     }
 }
 
-impl From<&RuntimeRule> for BlockRuleItem {
-    fn from(rule: &RuntimeRule) -> Self {
+impl BlockRuleItem {
+    pub(super) fn new(rule: &Rule, author: &str) -> Self {
         Self {
             name: rule
                 .names
@@ -175,15 +178,13 @@ impl From<&RuntimeRule> for BlockRuleItem {
                 .map_or_else(|| rule.names.to_string(), ToString::to_string),
             client: rule.audience.pattern().map(ToString::to_string),
             action: rule.action.as_str().to_owned(),
-            author: rule.author.clone(),
+            author: author.to_owned(),
             group: rule.audience.group().map(|name| name.to_string()),
             exact: matches!(rule.names, NamePattern::Exact(_)),
             comment: Some(rule.comment.clone()).filter(|comment| !comment.is_empty()),
         }
     }
-}
 
-impl BlockRuleItem {
     /// Returns the fields of the form that removes the rule.
     pub(super) fn removal_fields(&self) -> Vec<(&'static str, String)> {
         self.form_fields("forget", None)
@@ -210,12 +211,16 @@ impl BlockRuleItem {
     }
 }
 
-impl From<&Pause> for BlockPauseItem {
-    fn from(pause: &Pause) -> Self {
+impl From<&Stored<Pause>> for BlockPauseItem {
+    fn from(pause: &Stored<Pause>) -> Self {
         Self {
             client: pause.audience.pattern().map(ToString::to_string),
-            remaining_s: pause.ends.saturating_duration_since(now()).as_secs().max(1),
-            author: pause.author.clone(),
+            remaining_s: pause
+                .until
+                .saturating_duration_since(now())
+                .as_secs()
+                .max(1),
+            author: pause.author.to_string(),
             group: pause.audience.group().map(|name| name.to_string()),
         }
     }
@@ -223,13 +228,14 @@ impl From<&Pause> for BlockPauseItem {
 
 impl NamedClientItem {
     /// Returns the clients of the settings and of the `configured` names, ordered by name.
-    pub(super) fn all(household: &Household, configured: &[ClientNameRule]) -> Vec<Self> {
+    pub(super) fn all(index: &HouseholdIndex, configured: &[ClientNameRule]) -> Vec<Self> {
         let mut items = BTreeMap::new();
         let configured = configured
             .iter()
-            .map(|it| (it.name, &it.ids, household.default_group.name, true));
-        let stored = household
-            .clients
+            .map(|it| (it.name, &it.ids, default_name(), true));
+        let stored = index
+            .household
+            .clients()
             .iter()
             .map(|it| (it.name, &it.ids, it.group, false));
         for (name, ids, group, configured) in configured.chain(stored) {
@@ -247,18 +253,19 @@ impl NamedClientItem {
 }
 
 impl GroupItem {
-    pub(super) fn new(household: &Household, group: &Group) -> Self {
+    pub(super) fn new(index: &HouseholdIndex, group: &IndexedGroup) -> Self {
         let (now, settings) = (now(), &group.settings);
-        let state = group.state(now);
+        let state = group.offline.state(now);
         Self {
-            name: group.name.to_string(),
-            clients: household
-                .clients_of(group.name)
+            name: settings.name.to_string(),
+            clients: index
+                .household
+                .clients_of(settings.name)
                 .map(|it| it.name.to_string())
                 .collect(),
             filtering: settings.filtering,
             safe_search: settings.safe_search,
-            schedule: settings.offline.clone(),
+            schedule: settings.offline.iter().map(ToString::to_string).collect(),
             time_zone: settings.time_zone.clone(),
             offline: state.is_offline,
             changes_in_s: state.until.map(|until| (until - now).as_secs() + 1),

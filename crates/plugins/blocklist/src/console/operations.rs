@@ -1,12 +1,12 @@
 //! The description of the API routes for `openapi.json`.
 
 use portolan_console::Operation;
+use portolan_household::catalog::CatalogEntry;
 
 use super::actions::ROUTES;
 use super::items::{
     BlockChangeReport, BlockListItem, BlockPauseItem, BlockRuleItem, GroupItem, NamedClientItem,
 };
-use crate::catalog::CatalogEntry;
 
 pub(super) fn all() -> Vec<Operation> {
     let reads = [
@@ -21,15 +21,8 @@ pub(super) fn all() -> Vec<Operation> {
     ];
     let changes = ROUTES.iter().map(|route| {
         let path = route.path.trim_start_matches("/api/v1");
-        let mut operation =
-            Operation::new::<BlockChangeReport>("post", path, route.summary).authorized();
-        for (index, (name, description)) in route.parameters.iter().enumerate() {
-            operation = operation.query(name, description);
-            if index < route.required {
-                operation = operation.required();
-            }
-        }
-        operation
+        let operation = Operation::new::<BlockChangeReport>("post", path, route.summary);
+        (route.parameters)(operation.authorized())
     });
     reads.into_iter().chain(changes).collect()
 }

@@ -12,15 +12,15 @@ use portolan_console::http::{get, handler};
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::{count, grouped};
+use portolan_household::catalog::{CATALOG, CatalogEntry};
+use portolan_household::rule::Rule;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 
 use super::BlockingConsole;
 use super::form::GROUP_CHOICE;
 use super::items::{BlockListItem, BlockPauseItem, BlockRuleItem};
 use crate::BlocklistService;
-use crate::catalog::{CATALOG, CatalogEntry};
-use crate::household::Household;
-use crate::household::rules::RuntimeRule;
+use crate::index::HouseholdIndex;
 
 /// The maximum number of rules on a page. The search finds the others.
 const MAX_RULES: usize = 100;
@@ -117,16 +117,16 @@ impl BlockingConsole {
             false => "Blocking is on",
         };
         let mut frame = self.console.page_layout(request).with_title(title);
-        let (household, lists) = (self.service.household(), self.block_lists());
+        let (index, lists) = (self.service.index(), self.block_lists());
         frame.has_problem = lists.iter().any(|list| list.error.is_some());
         let search = frame.parameter("q").trim().to_lowercase();
         let is_authorized = frame.rights.is_authorized();
-        let is_found = |RuntimeRule {
+        let is_found = |Rule {
                             names,
                             audience,
                             comment,
                             ..
-                        }: &RuntimeRule| {
+                        }: &Rule| {
             search.is_empty()
                 || format!("{names} {audience} {comment}")
                     .to_lowercase()
@@ -134,10 +134,10 @@ impl BlockingConsole {
         };
         let mut audiences = Vec::new();
         if is_authorized {
-            audiences.extend(household.groups().map(|group| {
+            audiences.extend(index.groups().map(|group| {
                 [
-                    format!("{GROUP_CHOICE}{}", group.name),
-                    format!("Group {}", group.name),
+                    format!("{GROUP_CHOICE}{}", group.settings.name),
+                    format!("Group {}", group.settings.name),
                 ]
             }));
             audiences.extend(
@@ -152,7 +152,7 @@ impl BlockingConsole {
             blocked_queries: self.service.blocked_queries(),
             audiences,
             lists,
-            rules: RuleTable::new(&household, |rule| is_authorized && is_found(rule)),
+            rules: RuleTable::new(&index, |rule| is_authorized && is_found(rule)),
             search,
         }))
     }
@@ -195,9 +195,18 @@ impl BlockPage {
 }
 
 impl RuleTable {
-    fn new(household: &Household, is_wanted: impl Fn(&RuntimeRule) -> bool) -> Self {
-        let mut wanted = household.rules.all().iter().filter(|rule| is_wanted(rule));
-        let mut rows = Vec::from_iter(wanted.by_ref().take(MAX_RULES).map(BlockRuleItem::from));
+    fn new(index: &HouseholdIndex, is_wanted: impl Fn(&Rule) -> bool) -> Self {
+        let mut wanted = index
+            .household
+            .rules()
+            .iter()
+            .filter(|rule| is_wanted(rule));
+        let mut rows = Vec::from_iter(
+            wanted
+                .by_ref()
+                .take(MAX_RULES)
+                .map(|rule| BlockRuleItem::new(rule, &rule.author)),
+        );
         rows.sort_unstable();
         Self {
             rows,

@@ -6,12 +6,12 @@ use portolan_console::text::age::age;
 use portolan_console::text::columns::table;
 use portolan_console::text::elapsed_since;
 use portolan_console::text::shell::shell_word;
+use portolan_household::Audience;
+use portolan_household::catalog::CATALOG;
 
 use super::items::{
     BlockListItem, BlockPauseItem, BlockRuleItem, BlockingOverview, GroupItem, NamedClientItem,
 };
-use crate::catalog::CATALOG;
-use crate::household::Audience;
 
 /// Formats the lists, rules and pauses as lines for a terminal.
 pub(crate) fn show_blocking(overview: &BlockingOverview) -> Vec<String> {
@@ -162,12 +162,21 @@ impl BlockListItem {
     pub(super) fn label(&self) -> String {
         let marks = [
             (self.kind == "allowlist").then(|| "allowlist".to_owned()),
-            (!self.groups.is_empty()).then(|| format!("for {}", joined(&self.groups))),
+            self.selection().map(|groups| format!("for {groups}")),
             self.disabled.then(|| "disabled".to_owned()),
         ];
         match Vec::from_iter(marks.into_iter().flatten()).join("; ") {
             marks if marks.is_empty() => self.source.clone(),
             marks => format!("{} ({marks})", self.source),
+        }
+    }
+
+    /// Returns the groups of a list that is not for all.
+    pub(super) fn selection(&self) -> Option<String> {
+        match (&self.groups[..], &self.except_groups[..]) {
+            ([], []) => None,
+            (groups, []) => Some(joined(groups)),
+            (_, exceptions) => Some(format!("all groups except {}", joined(exceptions))),
         }
     }
 

@@ -1,13 +1,14 @@
 use std::time::Duration;
 
 use portolan_clients::{ClientName, ClientNameSource};
+use portolan_household::Household;
 use portolan_proto::Rtype;
 use portolan_runtime::clock::now;
 use portolan_state::{SettingsError, SharedSettings, StateDirectory};
 use prometheus::Registry;
 
 use super::*;
-use crate::household::Moment;
+use crate::index::this_moment;
 use crate::load::{MAX_PATTERNS, parse_list};
 use crate::metrics::BlocklistMetrics;
 use crate::rule_set::RuleSetSize;
@@ -53,7 +54,7 @@ fn filter(directives: &[&[&str]]) -> BlockFilter {
 }
 
 /// Builds a household from keys and values. A pause lasts an hour.
-fn household(entries: &[(&str, &str)]) -> Household {
+fn household(entries: &[(&str, &str)]) -> HouseholdIndex {
     let settings = SharedSettings::new(StateDirectory::new(None));
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -61,21 +62,23 @@ fn household(entries: &[(&str, &str)]) -> Household {
         .unwrap();
     runtime.block_on(async {
         settings.open().await;
+        let entries = Vec::from_iter(
+            entries
+                .iter()
+                .map(|&(key, value)| (key.to_owned(), value.to_owned())),
+        );
         let update = settings.update("root", |_, edits| {
-            for &(key, value) in entries {
-                edits.set(
-                    key.to_owned(),
-                    value,
-                    (value == "pause").then_some(Duration::from_hours(1)),
-                );
+            for (key, value) in entries {
+                let lifetime = (value == "pause").then_some(Duration::from_hours(1));
+                edits.set(key, value, lifetime);
             }
             Ok::<_, SettingsError>(())
         });
         update.await.unwrap();
     });
-    Household::new(
-        &settings.snapshot(),
-        Moment::now(),
+    HouseholdIndex::new(
+        Household::of(&settings.snapshot(), now()),
+        this_moment(),
         None,
         |_| unreachable!(),
     )
@@ -342,5 +345,5 @@ fn a_pause_lifts_lists_but_not_safe_search() {
 fn a_group_that_was_removed_while_a_client_joined_it_still_restricts_the_client() {
     let household = household(&[TABLET_IN_KIDS, ("group-state/kids", "offline")]);
     let group = household.group_of(Some(&tablet(ClientNameSource::Settings)));
-    assert!(group.state(now()).is_offline);
+    assert!(group.offline.state(now()).is_offline);
 }

@@ -2,12 +2,12 @@
 
 use std::net::IpAddr;
 
+use portolan_household::Audience;
+use portolan_household::rule::{Rule, RuleAction};
 use portolan_proto::Name;
 use portolan_server::BlockResponseKind;
 
 use super::{ClientFilter, ConfiguredRule, FilterDirective, UsedList};
-use crate::household::Audience;
-use crate::household::rules::{RuleAction, RuntimeRule};
 use crate::list::SharedList;
 use crate::rule::{RuleRank, TypeMatch};
 use crate::rule_set::{RuleId, RuleMatch};
@@ -27,7 +27,7 @@ pub(crate) struct RuleVerdict<'a> {
 pub(crate) enum RuleOrigin<'a> {
     List(&'a SharedList, RuleId),
     Configured(&'a ConfiguredRule),
-    Runtime(&'a RuntimeRule),
+    Runtime(&'a Rule),
 }
 
 /// The precedence of a rule, weakest first.
@@ -79,14 +79,14 @@ impl<'a> ClientFilter<'a> {
             let mut add = |rule| self.add_listed(&mut found, used, rule);
             (used.list.rules.load()).find_name(name, used.directive.match_subdomains, &mut add);
         });
-        self.household.rules.find(name, &mut |rule| {
+        self.index.rules.find(name, &mut |rule| {
             let (allows, is_narrow) = (
                 rule.action == RuleAction::Allow,
                 rule.audience != Audience::All,
             );
             if rule
                 .audience
-                .includes(self.client.as_ref(), &self.group.name, allows)
+                .includes(self.client.as_ref(), &self.group.settings.name, allows)
                 && (is_narrow || !self.is_exempt)
                 && let Some(directive) = self.main_directive()
             {

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use portolan_household::ListLocation;
 use portolan_runtime::UsagePool;
 use tokio_util::sync::DropGuard;
 
 use super::SharedList;
-use crate::location::ListLocation;
 use crate::metrics::BlocklistMetrics;
 use crate::update::{ListUpdateContext, keep_updated};
 

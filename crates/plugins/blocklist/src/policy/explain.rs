@@ -18,16 +18,16 @@ impl BlocklistPolicy {
         query: &BlockExplainQuery,
         reads: Option<&ListReadQueue>,
     ) -> Option<BlockExplanation> {
-        let (household, now) = (self.household.current.load_full(), now());
-        let identify = || self.household.clients.by_address(query.client);
-        let filter = self.filter.for_client(&household, identify, || now);
+        let (index, now) = (self.store.current.load_full(), now());
+        let identify = || self.store.clients.by_address(query.client);
+        let filter = self.filter.for_client(&index, identify, || now);
         let (rules, decision) = {
             let name = CheckedName::new(query.name.as_wire(), query.qtype);
             let rules = filter.check_name(&name);
             let decision = filter.decide(&name, &rules);
             (rules, decision)
         };
-        let (group, pause) = (filter.group.name, filter.pause);
+        let (group, pause) = (filter.group.settings.name, filter.pause);
         match decision {
             QueryDecision::Offline => {
                 let remaining = filter.group_state.until.map(|until| until - now);
@@ -64,7 +64,7 @@ impl BlocklistPolicy {
             }
             None => BlockExplanation::Paused {
                 audience: pause?.audience.clone(),
-                remaining: pause?.ends - now,
+                remaining: pause?.until - now,
                 overridden,
             },
         })

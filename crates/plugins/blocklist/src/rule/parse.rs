@@ -3,10 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
+use portolan_household::expression::Expression;
+use portolan_household::rule::NamePattern;
 use portolan_proto::Name;
 
 use super::{GlobPattern, GlobStart, ListRule, NameScope, RuleConditions, RuleRank, RuleTarget};
-use crate::rule_set::regexes;
 
 /// The reason why a line, or a name on it, is not used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -258,18 +259,16 @@ fn parse_target(
 }
 
 fn parse_regex(text: &str, conditions: &RuleConditions) -> Result<RuleTarget, SkipReason> {
-    if text.contains(';') {
-        return Err(SkipReason::PiHoleOption);
+    let expression = Expression::unchecked(text);
+    let syntax = expression.syntax().map_err(|_| SkipReason::Regex)?;
+    match syntax.simplified() {
+        _ if syntax.has_pi_hole_option() => Err(SkipReason::PiHoleOption),
+        _ if syntax.matches_only_addresses() => Err(SkipReason::AddressRegex),
+        Some(NamePattern::Subdomains(name)) if conditions.is_empty() => {
+            Ok(RuleTarget::Name(name, NameScope::Subdomains))
+        }
+        _ => Ok(RuleTarget::Regex(expression.pattern().to_owned())),
     }
-    if regexes::matches_only_addresses(text) {
-        return Err(SkipReason::AddressRegex);
-    }
-    Ok(
-        match regexes::domain_of(text).filter(|_| conditions.is_empty()) {
-            Some(name) => RuleTarget::Name(name, NameScope::Subdomains),
-            None => RuleTarget::Regex(regexes::from_go_syntax(text)),
-        },
-    )
 }
 
 fn split_start(pattern: &str) -> (GlobStart, &str) {

@@ -5,9 +5,9 @@
 //! as one automaton.
 
 use foldhash::HashMap;
+use portolan_household::expression::{MAX_AUTOMATON_BYTES, compile};
 use regex::bytes::RegexSet;
 
-use super::regexes::{MAX_AUTOMATON_BYTES, compile};
 use super::{RuleId, RuleMatch};
 use crate::rule::{GlobPattern, RuleConditions, RuleRank};
 use crate::subject::CheckedName;

@@ -1,30 +1,24 @@
 //! The household's settings in a restore.
 
 use portolan_console::BoxFuture;
-use portolan_console::backup::{Backup, BackupPart, RestoreReport, RestoreStep, SettingKind};
+use portolan_console::backup::{Backup, BackupPart, RestoreReport, RestoreStep};
 use portolan_console::http::error::RequestError;
+use portolan_household::SettingKind;
 use portolan_telemetry::admin::AdminRequest;
 
 use super::BlocklistService;
-use crate::household::backup::{KINDS, check_together, conflicts};
 
 impl BackupPart for BlocklistService {
-    fn setting_kinds(&self) -> &'static [SettingKind] {
-        &KINDS
-    }
-
     fn plan(
         &self,
         backup: &Backup,
         _: &AdminRequest,
         report: &mut RestoreReport,
     ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError> {
-        check_together(backup)?;
-        report.notes.extend(conflicts(backup));
         if !self.is_configured()
-            && KINDS
-                .iter()
-                .any(|it| backup.below(it.prefix).next().is_some())
+            && backup
+                .setting_kinds()
+                .any(|kind| kind != SettingKind::Records)
         {
             let note = "Lists, rules, clients and groups have no effect until you add blocklist to the Corefile.";
             report.notes.push(note.to_owned());
@@ -33,10 +27,6 @@ impl BackupPart for BlocklistService {
     }
 
     fn catch_up(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            if self.is_configured() {
-                self.0.household.refresh().await;
-            }
-        })
+        Box::pin(self.refresh_index())
     }
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use arc_swap::ArcSwapOption;
 use portolan_corefile::position::{Located, SourcePosition};
+use portolan_household::ListLocation;
 use portolan_runtime::Tasks;
 use portolan_server::ForwardPolicy;
 use tokio::time::{Instant, timeout_at};
@@ -11,8 +13,8 @@ use tokio::time::{Instant, timeout_at};
 use super::BlocklistService;
 use crate::directive::BlocklistSettings;
 use crate::filter::BlockFilter;
+use crate::index::HouseholdIndex;
 use crate::list::{DownloadSettings, RunningList, SharedList};
-use crate::location::ListLocation;
 use crate::policy::{BlocklistPolicy, UnlistedCauses};
 use crate::upstreams::{BlockUpstreams, ListHostLookup};
 
@@ -25,6 +27,8 @@ pub struct BlocklistPlan {
     pub(super) lists: Vec<PlannedList>,
     /// How the first directive downloads, which applies to the lists of the settings.
     download: Option<DownloadSettings>,
+    /// The index of the settings, from when it is loaded until the plan is activated.
+    prepared: Arc<ArcSwapOption<HouseholdIndex>>,
 }
 
 #[derive(Clone, Debug)]
@@ -61,9 +65,9 @@ impl BlocklistService {
         });
         let policy = BlocklistPolicy {
             filter: Arc::new(filter),
-            household: Arc::clone(&self.0.household),
+            store: Arc::clone(&self.0.store),
             upstreams,
-            causes: Arc::new(UnlistedCauses::new(&self.0.household.lists.metrics)),
+            causes: Arc::new(UnlistedCauses::new(&self.0.store.lists.metrics)),
             counts_queries: true,
         };
         plan.policies.insert(block, policy.clone());
@@ -75,9 +79,11 @@ impl BlocklistService {
         let Some(download) = &plan.download else {
             return;
         };
-        self.0.household.open(download.store.clone()).await;
-        let household = self.household();
-        let added = household.lists.iter().filter_map(|it| it.running.as_ref());
+        let index = self.0.store.prepare(download.store.clone()).await;
+        if !self.is_configured() {
+            plan.prepared.store(Some(Arc::clone(&index)));
+        }
+        let added = index.running_lists();
         let lists = Vec::from_iter(plan.lists.iter().map(|it| &it.running).chain(added));
         let loaded = async {
             for running in lists {
@@ -97,12 +103,16 @@ impl BlocklistService {
             list.download_settings
                 .send_replace(Some(planned.settings.clone()));
         }
-        let household = &self.0.household;
+        let store = &self.0.store;
         if let Some(download) = plan.download.clone() {
-            household.activate(download, locations.into_iter().cloned().collect());
-            tasks.spawn(Arc::clone(household).follow());
+            store.activate(
+                plan.prepared.swap(None),
+                download,
+                locations.into_iter().cloned().collect(),
+            );
+            tasks.spawn(Arc::clone(store).follow());
         } else {
-            household.deactivate();
+            store.deactivate();
         }
         self.0.active.store(Arc::new(plan));
     }
@@ -127,11 +137,7 @@ impl BlocklistService {
             planned.settings.refresh = planned.settings.refresh.min(directive.refresh);
             return Arc::clone(planned.list());
         }
-        let running = self
-            .0
-            .household
-            .lists
-            .run(location, directive.store.clone());
+        let running = self.0.store.lists.run(location, directive.store.clone());
         let list = Arc::clone(&running.list);
         plan.lists.push(PlannedList {
             running,

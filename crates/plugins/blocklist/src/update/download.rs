@@ -16,7 +16,8 @@ use hyper::header::{
     TRANSFER_ENCODING, USER_AGENT,
 };
 use hyper::{Request, Response, StatusCode};
-use portolan_client::{HttpClient, HttpProxy, ServerEndpoint, TlsVerification};
+use portolan_client::{HostPort, HttpClient, HttpProxy, ServerEndpoint, TlsVerification};
+use portolan_household::ListUrl;
 use portolan_runtime::Tasks;
 use tokio::sync::{Mutex, MutexGuard, mpsc};
 use tokio::task::spawn_blocking;
@@ -25,7 +26,6 @@ use tokio::time::timeout;
 use crate::budget::ListBudgetShare;
 use crate::lines::MAX_LIST_BYTES;
 use crate::load::{ListLoadError, ParsedList, parse_list};
-use crate::location::ListUrl;
 use crate::store::{CopyWriter, HttpValidators};
 use crate::upstreams::ListHostLookup;
 
@@ -150,22 +150,23 @@ impl ListDownload<'_> {
         url: &ListUrl,
         connections: &Tasks,
     ) -> Result<Response<Incoming>, ListLoadError> {
-        let server = url.server.clone();
-        let (endpoint, proxy) = if url.is_https {
+        let server = HostPort {
+            host: url.host(),
+            port: url.port(),
+        };
+        let (endpoint, proxy) = if url.is_https() {
             let proxy = HttpProxy::from_environment(&server).map_err(failure)?;
             let tls = TlsVerification::System.config().map_err(failure)?;
-            (ServerEndpoint::Tls(server, Arc::clone(tls)), proxy)
+            (ServerEndpoint::Tls(server.clone(), Arc::clone(tls)), proxy)
         } else {
-            (ServerEndpoint::Tcp(server), None)
+            (ServerEndpoint::Tcp(server.clone()), None)
         };
         let client = HttpClient::new(endpoint, connections);
         let client = match proxy {
             Some(_) => client.with_proxy(proxy),
-            None => {
-                client.with_addresses(self.hosts.addresses(&url.server).await.map_err(failure)?)
-            }
+            None => client.with_addresses(self.hosts.addresses(&server).await.map_err(failure)?),
         };
-        let mut request = Request::get(&url.target)
+        let mut request = Request::get(url.target())
             .header(USER_AGENT, "portolan")
             .header(ACCEPT_ENCODING, "gzip");
         if let Some(etag) = &self.validators.etag {
@@ -175,7 +176,7 @@ impl ListDownload<'_> {
         }
         let request = request.body(String::new()).map_err(failure)?;
         let response = client.send(request).await;
-        response.map_err(|error| failure(format!("no response from {}: {error}", url.server)))
+        response.map_err(|error| failure(format!("no response from {server}: {error}")))
     }
 
     async fn receive(&self, response: Response<Incoming>) -> Result<DownloadedList, ListLoadError> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use portolan_household::ListUrl;
 use portolan_runtime::clock::wall_time;
 use portolan_server::BlockedResponse;
 use tokio::task::spawn_blocking;
@@ -15,7 +16,6 @@ use super::download::{DownloadedList, ListDownload};
 use super::{DEFAULT_STORE, ListUpdater};
 use crate::list::DownloadSettings;
 use crate::load::{ListLoadError, parse_list};
-use crate::location::ListUrl;
 use crate::problems::{self, LIST_NOT_STORED};
 use crate::store::{HttpValidators, ListText, StoredCopy};
 

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
-use portolan_blocklist::{DEFAULT_GROUP, GroupSettings};
 use portolan_clients::{ClientId, ClientName, ClientPattern};
 use portolan_household::Audience;
 use portolan_household::client::MAX_IDS;
+use portolan_household::group::DEFAULT_GROUP;
 
 use super::syntax::{ClientSelector, UserRule};
 use super::{features, setting};
@@ -175,14 +175,7 @@ impl<'a> ImportedClients<'a> {
             filtering,
             safe_search,
         } = treatment.protection;
-        let name = draft.add_group(
-            label,
-            GroupSettings {
-                filtering,
-                safe_search,
-                ..GroupSettings::default()
-            },
-        )?;
+        let name = draft.add_group(label, filtering, safe_search)?;
         self.groups.insert(treatment, name);
         Ok(name)
     }

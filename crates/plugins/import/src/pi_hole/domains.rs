@@ -5,12 +5,11 @@ use std::iter::successors;
 use std::net::IpAddr;
 
 use anyhow::bail;
-use portolan_household::rule::NamePattern;
-use portolan_household::{Audience, expression as regexes};
+use portolan_household::Audience;
+use portolan_household::rule::{NamePattern, dotted};
 use portolan_proto::Name;
 
 use crate::draft::SetupDraft;
-use crate::precedence::dotted;
 use crate::records::domain_name;
 use crate::rules::{SourceEntry, SourceRank};
 
@@ -84,8 +83,8 @@ pub(super) fn report_unblocked_records(draft: &mut SetupDraft) {
         let record = match &rule.names {
             NamePattern::Exact(_) => None,
             NamePattern::Subdomains(name) => record_below.get(name).copied().flatten(),
-            NamePattern::Regex(regex) => regexes::check(regex)
-                .ok()
+            NamePattern::Regex(regex) => regex
+                .compile()
                 .and_then(|regex| texts.iter().find(|text| regex.is_match(text.as_bytes()))),
         };
         if let Some(record) = record {

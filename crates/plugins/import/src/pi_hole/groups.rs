@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_blocklist::{DEFAULT_GROUP, GroupSettings};
 use portolan_clients::ClientName;
+use portolan_household::group::DEFAULT_GROUP;
 
 use super::database::{GravityDatabase, GravityEntry};
 use crate::draft::{MAX_NAME_LENGTH, SetupDraft, check_client_count};
@@ -79,11 +79,7 @@ impl CombinedGroups {
         if let Some(name) = self.0.get(&ids) {
             return Ok(*name);
         }
-        let settings = GroupSettings {
-            filtering: !ids.is_empty(),
-            ..GroupSettings::default()
-        };
-        let name = draft.add_group(label, settings)?;
+        let name = draft.add_group(label, !ids.is_empty(), false)?;
         self.0.insert(ids, name);
         Ok(name)
     }

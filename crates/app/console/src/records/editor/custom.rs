@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_custom_records::directive::PLUGIN;
+use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
 use portolan_proto::{Name, Rdata, Rrset, Rtype, address_from_rdata};
-use portolan_runtime::clock::{now, unix_time};
+use portolan_runtime::clock::unix_time;
 use portolan_server::{QueryTrace, QueryTraceRequest};
 use portolan_zone::type_name;
 
@@ -50,8 +51,7 @@ impl<'l> CustomRecords<'l> {
     }
 
     pub(super) fn rrset(&self, name: &Name, rtype: Rtype) -> Option<DynamicRrset> {
-        let settings = self.console.handles().settings.snapshot();
-        as_dynamic(&CustomRrset::find(&settings, name, rtype, now())?)
+        as_dynamic(self.console.household().rrset(name, rtype)?)
     }
 
     /// Converts an RRset to its form in the API. If queries do not get it, also returns why.
@@ -89,27 +89,26 @@ impl<'l> CustomRecords<'l> {
         edit: RecordEdit,
     ) -> Result<RecordChangeReport, RequestError> {
         let (name, rtype) = (&edit.name, edit.rtype);
-        let settings = &self.console.handles().settings;
-        let update = settings.update(&edit.author, |settings, edits| {
-            let before = CustomRrset::find(settings, name, rtype, now());
-            if !(edit.condition).holds(before.as_ref().and_then(as_dynamic).as_ref()) {
+        let request = edit.clone();
+        let update = self.console.change_household(&edit.author, move |draft| {
+            let before = draft.household().rrset(&request.name, request.rtype);
+            if !request
+                .condition
+                .holds(before.and_then(as_dynamic).as_ref())
+            {
                 let detail = "the records have changed since they were read".to_owned();
                 return Err(RequestError::Server {
                     status: 412,
                     detail,
                 });
             }
-            let after = edited(before.as_ref(), &edit);
+            let after = edited(before.map(|stored| &stored.value), &request);
             let has_changed = match before {
                 Some(before) => (before.ttl, &before.values) != (after.ttl, &after.values),
                 None => !after.values.is_empty(),
             };
             if has_changed {
-                let stored = after.store(settings, edits, now());
-                stored.map_err(|error| RequestError::Server {
-                    status: 409,
-                    detail: error.to_string(),
-                })?;
+                draft.set_records(after)?;
             }
             Ok(has_changed)
         });
@@ -205,15 +204,14 @@ fn edited(before: Option<&CustomRrset>, edit: &RecordEdit) -> CustomRrset {
         ttl: ttl.or_else(|| Some(before?.ttl)).unwrap_or(DEFAULT_TTL),
         values,
         time: unix_time().as_secs(),
-        author: edit.author.clone(),
     }
 }
 
-fn as_dynamic(set: &CustomRrset) -> Option<DynamicRrset> {
+fn as_dynamic(set: &Stored<CustomRrset>) -> Option<DynamicRrset> {
     // Another member has written the time, so it is limited to what can be displayed.
     let seconds = set.time.min(u32::MAX.into());
     let origin = ChangeOrigin {
-        author: set.author.clone(),
+        author: set.author.to_string(),
         time: UNIX_EPOCH + Duration::from_secs(seconds),
         client: None,
     };

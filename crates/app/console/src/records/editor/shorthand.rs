@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_household::record::usual_domain;
-use portolan_runtime::clock::now;
+use portolan_custom_records::usual_domain;
 
 use super::form::RecordForm;
 use crate::Console;
@@ -23,7 +22,7 @@ pub(super) fn obvious_domain(console: &Console) -> Option<String> {
         return (apexes.len() == 1).then(|| display_name(apex));
     }
     config.custom_records().next()?;
-    let usual = usual_domain(&console.handles().settings.snapshot(), now());
+    let usual = usual_domain(&console.household());
     Some(
         usual
             .as_ref()

@@ -1,96 +1,109 @@
 //! Requests about named clients.
 
+use ipnet::IpNet;
 use portolan_clients::{ClientId, ClientName, ClientPattern};
-use portolan_console::clients::selection::{client_named, durable_id, known_clients};
+use portolan_console::clients::selection::{client_named, durable_id};
+use portolan_console::http::fields::Parsed;
+use portolan_household::change::ClientChange;
+use portolan_household::{ChangeError, Remedy};
 
-use super::ChangeRequest;
-use crate::console::items::BlockChangeReport;
-use crate::console::parameters::short_name;
-use crate::household::clients::NamedClient;
-use crate::service::changes::{BlockChangeError, ChangeResult, ClientChange};
+use super::{ChangeRequest, ChangeResult};
+use crate::console::report::{ChangeReport, Warning};
+use crate::console::requests::{ClientParameters, NameParameters, ShortName, is_on};
 
-impl ChangeRequest<'_> {
-    pub(super) async fn set_client(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.require("name", short_name)?;
-        let (mut ids, mut notes) = (Vec::new(), String::new());
-        let words = self
-            .parameters
-            .get("ids")
-            .unwrap_or_default()
-            .split([',', ' ']);
-        for word in words.filter(|word| !word.is_empty()) {
-            let found = ClientId::parse(word).map(|id| (id, String::new()));
-            let (id, note) = found.or_else(|| self.router_named(word)).ok_or_else(|| {
-                let detail = format!("{word:.60} is no address, range, MAC address or name from the router: portolan clients lists the devices");
-                BlockChangeError::Invalid("ids", detail)
-            })?;
-            ids.push(id);
-            notes.push_str(&note);
+impl ChangeRequest {
+    pub(super) async fn set_client(
+        &self,
+        parameters: ClientParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let named = |field: Option<Parsed<ShortName>>| field.map(|Parsed(name)| name.0);
+        let (Parsed(ShortName(name)), from) = (parameters.name, named(parameters.from));
+        if let Some(from) = from.filter(|from| *from != name && self.is_named_elsewhere(*from)) {
+            let cause = format!("the Corefile or a container names {from}: change it there");
+            return Err(ChangeError::invalid("from", cause).into());
         }
-        let from = self.parameters.parse("from", short_name)?;
-        if ids.is_empty()
-            && from.is_none()
-            && let Some((id, note)) = self.router_named(name.as_str())
-        {
-            (ids, notes) = (vec![id], note);
+        let words = parameters.ids.unwrap_or_default();
+        let words = Vec::from_iter(words.split([',', ' ']).filter(|word| !word.is_empty()));
+        let mut found = words
+            .iter()
+            .map(|word| self.find_id(word))
+            .collect::<Result<Vec<_>, _>>()?;
+        if found.is_empty() && from.is_none() {
+            found.extend(self.router_named(name.as_str()));
         }
-        let new_group = self.parameters.parse("new_group", short_name)?;
-        let group = self.parameters.parse("group", short_name)?;
+        let (ids, notes): (_, String) = found.into_iter().unzip();
         let change = ClientChange {
             ids,
-            group: new_group.or(group),
-            creates_group: new_group.is_some(),
+            group: named(parameters.new_group.or(parameters.group)),
+            creates_group: parameters.new_group.is_some(),
             from,
-            is_new: self.parameters.switch("new")?.unwrap_or(false),
+            is_new: is_on(parameters.new),
+            is_named_elsewhere: self.is_named_elsewhere(name),
         };
-        let client = self.editor.set_client(name, change).await?;
-        let ids = match &client.ids[..] {
-            [] => String::new(),
-            ids => format!(
-                " ({})",
-                Vec::from_iter(ids.iter().map(ToString::to_string)).join(", ")
-            ),
+        let client = self
+            .store(move |draft| draft.set_client(name, change))
+            .await?;
+        let ids = match Vec::from_iter(client.ids.iter().map(ToString::to_string)).join(", ") {
+            ids if ids.is_empty() => ids,
+            ids => format!(" ({ids})"),
         };
         let text = format!(
             "The client {name}{ids} is in the group {}.{notes}",
             client.group
         );
-        Ok(BlockChangeReport::changed(
-            text,
-            self.naming_obstacle(&client),
-        ))
+        let mac = client
+            .ids
+            .iter()
+            .find(|id| matches!(id, ClientId::Mac(_)))
+            .copied()
+            .map(ClientPattern::Id);
+        let obstacle = self
+            .confirm(mac.as_ref(), move |trial| trial.naming_obstacle(&client))
+            .await?;
+        let warning = words.into_iter().find_map(host_bits_warning);
+        Ok(ChangeReport::changed(text, warning.or(obstacle)))
     }
 
-    pub(super) async fn remove_client(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.require("name", short_name)?;
-        let existed = self.editor.remove_client(name).await?;
-        if !existed
-            && self
-                .console
-                .handles()
-                .clients
-                .configured_names()
-                .iter()
-                .any(|it| it.name == name)
-        {
-            let detail = format!("the clients directive names {name}: change it there");
-            return Err(BlockChangeError::Invalid("name", detail));
+    pub(super) async fn remove_client(
+        &self,
+        parameters: NameParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let Parsed(ShortName(name)) = parameters.name;
+        let keeps_name = self.is_named_elsewhere(name);
+        let existed = self
+            .store(move |draft| Ok(draft.remove_client(name, keeps_name)))
+            .await?;
+        if !existed && self.is_configured(name) {
+            let cause = format!("the clients directive names {name}: change it there");
+            return Err(ChangeError::invalid("name", cause).into());
         }
-        Ok(BlockChangeReport::removed(
-            existed,
-            &format!("client {name}"),
-        ))
+        Ok(ChangeReport::removed(existed, &format!("client {name}")))
+    }
+
+    /// Returns the ID that a word stands for, and a note like that of [`Self::router_named`].
+    fn find_id(&self, word: &str) -> Result<(ClientId, String), ChangeError> {
+        let as_written = |id| (id, String::new());
+        let found = ClientId::parse(word)
+            .map(as_written)
+            .or_else(|| self.router_named(word));
+        found
+            .or_else(|| ClientId::parse_typed(word).map(as_written))
+            .ok_or_else(|| {
+                let cause =
+                    format!("{word:.60} is no address, range, MAC address or name from the router");
+                ChangeError::invalid("ids", cause).with_remedy(Remedy::ShowDevices)
+            })
     }
 
     /// Returns the ID of the device that has only the name `word` from the router, and a sentence
     /// about that with a leading space.
     pub(super) fn router_named(&self, word: &str) -> Option<(ClientId, String)> {
-        let (directory, household) = (&self.console.handles().clients, self.service.household());
-        let (name, configured) = (ClientName::parse(word)?, directory.configured_names());
+        let name = ClientName::parse(word)?;
         // A device must not take the place of a named client by choosing its name.
-        let is_taken = household.clients.iter().any(|it| it.name == name)
-            || configured.iter().any(|it| it.name == name);
-        let client = client_named(directory, word).filter(|_| !is_taken);
+        if self.before.household.client(name).is_some() || self.is_configured(name) {
+            return None;
+        }
+        let client = client_named(&self.console.handles().clients, word);
         let id = durable_id(&client.filter(|client| !client.is_name_trusted)?);
         let kind = match id {
             ClientId::Mac(_) => "MAC address",
@@ -102,29 +115,36 @@ impl ChangeRequest<'_> {
         ))
     }
 
-    /// Returns why one of a client's IDs does not give a device its name.
-    fn naming_obstacle(&self, client: &NamedClient) -> Option<String> {
-        let directory = &self.console.handles().clients;
-        let seen = Vec::from_iter(directory.list().into_iter().flat_map(|it| it.addresses));
-        client.ids.iter().find_map(|id| {
-            let mut devices = known_clients(directory, &ClientPattern::Id(*id));
-            // The client that was just named is known, but a mistyped MAC address never appears.
-            devices.retain(|it| matches!(id, ClientId::Network(_)) || seen.contains(&it.address));
-            match devices.first().map(|device| device.name) {
-                _ if devices
-                    .iter()
-                    .any(|device| device.name == Some(client.name)) =>
-                {
-                    None
-                }
-                Some(Some(other)) => Some(format!(
-                    "{id} keeps the name {other}, whose ID is more specific or in the Corefile."
-                )),
-                _ if self.is_recent(&ClientPattern::Id(*id)) => None,
-                _ => Some(format!(
-                    "This server has not seen {id} yet. Check it with portolan clients."
-                )),
-            }
-        })
+    /// Returns whether the configuration or a container gives a client this name.
+    fn is_named_elsewhere(&self, name: ClientName) -> bool {
+        let has_ids = self
+            .before
+            .household
+            .client(name)
+            .is_some_and(|client| !client.ids.is_empty());
+        let found = || self.console.handles().clients.by_name(name);
+        self.is_configured(name)
+            || !has_ids && found().is_some_and(|client| client.identity.is_name_trusted)
     }
+
+    fn is_configured(&self, name: ClientName) -> bool {
+        self.console
+            .handles()
+            .clients
+            .configured_names()
+            .iter()
+            .any(|rule| rule.name == name)
+    }
+}
+
+/// Warns about a word such as `192.0.2.7/24`, which is how `ip addr` prints the address of one device.
+pub(super) fn host_bits_warning(word: &str) -> Option<Warning> {
+    let typed = word
+        .parse::<IpNet>()
+        .ok()
+        .filter(|typed| typed.addr() != typed.network())?;
+    let (network, address) = (typed.trunc(), typed.addr());
+    Some(Warning::new(format!(
+        "{word} selects the whole network {network}. For one device, write only {address}."
+    )))
 }

@@ -1,302 +1,213 @@
-//! Finds out whether a change has the effect that was asked for, and if not, why.
+//! Finds out whether a change has the effect that was asked for, by trying it for real clients.
+//!
+//! Clients of one group get the same decision unless a rule or a pause selects them, so a few stand
+//! for each audience. That keeps the cost far below the product of the rules and the clients.
 
-use std::net::{IpAddr, Ipv4Addr};
+mod rules;
+mod settings;
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientPattern};
-use portolan_console::clients::selection::known_clients;
-use portolan_console::text::display_name;
-use portolan_proto::{Name, Rcode, Rtype};
-use portolan_runtime::clock::now;
-use portolan_server::{BlockedResponse, QueryTrace, QueryTraceRequest, TraceStepOutcome};
+use portolan_console::clients::devices::RECENT_HOURS;
+use portolan_console::text::join_abridged;
+use portolan_console::{Console, scan};
+use portolan_household::group::default_name;
+use portolan_household::{Audience, Remedy};
+use portolan_proto::{Name, Rtype};
+use portolan_server::{QueryTrace, QueryTraceRequest};
 
-use super::ChangeRequest;
-use crate::console::explain::BlockingSubject;
-use crate::explanation::BlockExplainQuery;
-use crate::household::Audience;
-use crate::household::groups::default_name;
-use crate::household::rules::{NamePattern, RuleAction, RuntimeRule};
-use crate::rule_set::regexes;
+use super::{ChangeRequest, ChangeResult, interrupted};
+use crate::BlocklistService;
+use crate::console::report::Warning;
+use crate::index::HouseholdIndex;
 
-/// The number of clients for which a change is tried.
-const MAX_TRIED_CLIENTS: usize = 16;
+/// The settings before and after a change, and the clients for which it can be tried.
+pub(super) struct Trial {
+    console: Console,
+    service: BlocklistService,
+    before: Arc<HouseholdIndex>,
+    after: Arc<HouseholdIndex>,
+    clients: Vec<TrialClient>,
+    /// The clients that any member has seen recently, if the change names a MAC address.
+    recent: Vec<ClientIdentity>,
+}
 
-/// A name that stands for the Internet. It is only traced, and never sent to an upstream.
-const PUBLIC_NAME: &str = "www.example.com";
+struct TrialClient {
+    identity: ClientIdentity,
+    group: ClientName,
+}
 
-impl ChangeRequest<'_> {
-    /// Returns why a rule has its effect for none of its clients. A regular expression has no name
-    /// to try.
-    pub(super) async fn rule_obstacle(&self, rule: &RuntimeRule) -> Option<String> {
-        let clients = match self.clients_of(&rule.audience, rule.action == RuleAction::Allow) {
-            Ok(clients) => clients,
-            Err(obstacle) => return Some(obstacle),
-        };
-        let (name, mut first) = (rule.names.name()?, None);
-        for client in &clients {
-            let request = QueryTraceRequest {
-                qname: name.clone(),
-                qtype: Rtype::A,
-                client: client.address,
-            };
-            for (block, trace) in self.console.probe(&request) {
-                let obstacle = self
-                    .trace_obstacle(rule.action, name, client.address, block, &trace)
-                    .await?;
-                first.get_or_insert(obstacle);
-            }
-        }
-        first
-    }
+/// What a change does, beyond what was asked for.
+#[derive(Default)]
+pub(super) struct Effect {
+    /// Whether it has its effect for none of its clients.
+    pub(super) is_void: bool,
+    /// A sentence with a leading space about the clients that had the result before; or nothing.
+    pub(super) note: String,
+    pub(super) warning: Option<Warning>,
+}
 
-    /// Names something that a rule does not reach, although it has an effect.
-    pub(super) fn rule_exception(&self, rule: &RuntimeRule) -> Option<String> {
-        let household = self.service.household();
-        let contains = |outer: &Audience, inner: &Audience| match outer {
-            Audience::All => true,
-            Audience::Group(group)
-                if household
-                    .clients_of(*group)
-                    .any(|it| it.name.as_str() == inner.to_string()) =>
-            {
-                true
-            }
-            _ => outer == inner,
-        };
-        let regex = match &rule.names {
-            NamePattern::Regex(text) => regexes::check(text).ok(),
-            NamePattern::Subdomains(_) | NamePattern::Exact(_) => None,
-        };
-        let wins = |other: &&RuntimeRule| {
-            let is_narrower = contains(&rule.audience, &other.audience);
-            let is_longer = other
-                .names
-                .name()
-                .is_some_and(|name| match (&rule.names, &regex) {
-                    (NamePattern::Subdomains(own), _) => name != own && name.is_within(own),
-                    (_, regex) => regex
-                        .as_ref()
-                        .is_some_and(|it| it.is_match(display_name(name).as_bytes())),
-                });
-            other.names == rule.names && is_narrower
-                || is_longer && (is_narrower || contains(&other.audience, &rule.audience))
-        };
-        let mut opposite = household
-            .rules
-            .all()
-            .iter()
-            .filter(|other| other.action != rule.action);
-        let offline = household
-            .groups()
-            .find(|group| group.state(now()).is_offline);
-        match (opposite.find(wins), rule.names.name(), offline) {
-            (
-                Some(RuntimeRule {
-                    names,
-                    action,
-                    audience,
-                    ..
-                }),
-                ..,
-            ) => Some(format!(
-                "{names} stays {} for {audience}, because that rule is more specific. portolan block shows all rules.",
-                action.effect()
-            )),
-            (None, Some(name), _) if name.labels().count() == 1 => Some(format!(
-                "{0} is a top-level domain. For a site, write its whole name, such as {0}.com.",
-                display_name(name)
-            )),
-            (None, _, Some(group))
-                if rule.action == RuleAction::Allow && rule.audience == Audience::All =>
-            {
-                Some(format!(
-                    "The group {0} is offline. To allow the name for it too, add a rule with --group {0}.",
-                    group.name
-                ))
-            }
-            _ => None,
-        }
-    }
+/// The number of clients of one audience for which a change is tried.
+const MAX_TRIED_CLIENTS: usize = 4;
 
-    /// Returns why the settings of a group reach none of its clients.
-    pub(super) fn group_obstacle(&self, group: ClientName) -> Option<String> {
-        let clients = match self.clients_of(&Audience::Group(group), false) {
-            Ok(clients) => clients,
-            Err(obstacle) => return Some(obstacle),
-        };
-        let qname: Name = PUBLIC_NAME.parse().ok()?;
-        let mut traces = clients
-            .iter()
-            .flat_map(|client| {
-                self.console.probe(&QueryTraceRequest {
-                    qname: qname.clone(),
-                    qtype: Rtype::A,
-                    client: client.address,
-                })
-            })
-            .filter_map(|(block, _)| block)
-            .peekable();
-        let is_unfiltered =
-            traces.peek().is_some() && !traces.any(|block| self.service.filters_block(block));
-        is_unfiltered.then(|| "This has no effect, because the server block for the group's clients has no blocklist directive.".to_owned())
-    }
+/// The number of audiences that a sentence names.
+const MAX_NAMED_AUDIENCES: usize = 6;
 
-    /// Returns why a pause lifts the blocking for none of its clients.
-    pub(super) fn pause_obstacle(&self, audience: &Audience) -> Option<String> {
-        let clients = match self.clients_of(audience, true) {
-            Ok(clients) => clients,
-            Err(obstacle) => return Some(obstacle),
-        };
-        let household = self.service.household();
-        let groups: Vec<_> = clients
-            .iter()
-            .map(|client| household.group_of(Some(client)))
-            .collect();
-        let name = audience
-            .group()
-            .or_else(|| groups.first().map(|group| group.name))?;
-        groups.iter().all(|group| group.state(now()).is_offline).then(|| {
-            format!("The group {name} is offline, which a pause does not change. Run portolan group online {name}.")
-        })
-    }
-
-    /// Names a pause that still applies to an audience.
-    pub(super) fn other_pause(&self, audience: &Audience) -> Option<String> {
-        let (household, clients) = (
-            self.service.household(),
-            self.clients_of(audience, true).ok()?,
-        );
-        let (client, group) = (clients.first(), household.group_of(clients.first()));
-        let pause = household
-            .pauses
-            .iter()
-            .find(|it| it.audience.includes(client, &group.name, true))?;
-        Some(format!("Blocking is still paused for {}.", pause.audience))
-    }
-
-    /// Returns some clients of an audience, or else why there are none. If the change `lifts` a
-    /// restriction, names from the router do not count.
-    pub(super) fn clients_of(
+impl ChangeRequest {
+    /// Runs `examine` on a thread of its own, so that other requests do not wait. `pattern` is the
+    /// selection of clients that the change names, if any.
+    pub(super) async fn confirm<T: Send + 'static>(
         &self,
-        audience: &Audience,
-        lifts: bool,
-    ) -> Result<Vec<ClientIdentity>, String> {
-        let (directory, household) = (&self.console.handles().clients, self.service.household());
-        let mut clients = match audience {
-            Audience::Clients(pattern) => known_clients(directory, pattern),
-            Audience::All | Audience::Group(_) => {
-                let seen = directory
-                    .list()
-                    .into_iter()
-                    .flat_map(|client| client.addresses);
-                let named = household
-                    .clients
-                    .iter()
-                    .filter(|it| Some(it.group) == audience.group());
-                let named = named.filter_map(|it| Some(directory.by_name(it.name)?.identity));
-                let addresses = [Ipv4Addr::LOCALHOST.into()].into_iter().chain(seen);
-                named
-                    .chain(addresses.map(|address| directory.by_address(address)))
-                    .collect()
-            }
+        pattern: Option<&ClientPattern>,
+        examine: impl FnOnce(&Trial) -> T + Send + 'static,
+    ) -> ChangeResult<T> {
+        let mut trial = Trial {
+            console: self.console.clone(),
+            service: self.service.clone(),
+            before: Arc::clone(&self.before),
+            after: self.service.index(),
+            clients: Vec::new(),
+            recent: Vec::new(),
         };
-        if let Some(ClientPattern::Id(ClientId::Network(network))) = audience.pattern() {
-            clients.push(directory.by_address(network.addr()));
+        let mut addresses = vec![Ipv4Addr::LOCALHOST.into()];
+        match pattern {
+            Some(ClientPattern::Id(ClientId::Network(network))) => addresses.push(network.addr()),
+            Some(ClientPattern::Id(ClientId::Mac(_))) => {
+                let activity = self
+                    .console
+                    .client_activity(RECENT_HOURS)
+                    .await
+                    .unwrap_or_default();
+                trial
+                    .recent
+                    .extend(activity.clients.iter().map(|counted| counted.client));
+            }
+            _ => {}
         }
-        let is_known = !clients.is_empty();
-        clients.retain(|it| audience.includes(Some(it), &household.group_of(Some(it)).name, lifts));
-        clients.truncate(MAX_TRIED_CLIENTS);
+        let examined = scan::run(move || {
+            let directory = &trial.console.handles().clients;
+            let assumed = addresses
+                .into_iter()
+                .map(|address| directory.by_address(address));
+            let clients = directory
+                .identities()
+                .into_iter()
+                .chain(assumed)
+                .map(|identity| TrialClient {
+                    group: trial.after.group_of(Some(&identity)).settings.name,
+                    identity,
+                });
+            trial.clients = clients.collect();
+            examine(&trial)
+        });
+        examined.await.map_err(interrupted)
+    }
+}
+
+impl Trial {
+    /// Iterates over the known clients of an audience. If the change `lifts` a restriction, names from
+    /// the router do not count.
+    fn clients_of<'a>(
+        &'a self,
+        audience: &'a Audience,
+        lifts: bool,
+    ) -> impl Iterator<Item = &'a TrialClient> {
+        self.clients
+            .iter()
+            .filter(move |client| client.is_in(audience, lifts))
+    }
+
+    /// Returns why an audience has no client.
+    fn missing_clients(&self, audience: &Audience, lifts: bool) -> Option<Warning> {
+        let household = &self.after.household;
         match audience {
-            _ if !clients.is_empty() => Ok(clients),
+            _ if self.clients_of(audience, lifts).next().is_some() => None,
             Audience::Group(name)
                 if *name != default_name() && household.clients_of(*name).next().is_none() =>
             {
-                Err(format!(
-                    "The group {name} has no clients. Add one with portolan client set NAME ID --group {name}."
+                Some(Warning::with_remedy(
+                    format!("The group {name} has no clients."),
+                    Remedy::AddClient(*name),
                 ))
             }
-            Audience::All | Audience::Group(_) => Ok(clients),
+            Audience::All | Audience::Group(_) => None,
             // Only another member can trace a query of this client.
-            Audience::Clients(pattern) if self.is_recent(pattern) => Ok(clients),
-            Audience::Clients(pattern) if is_known => Err(format!(
-                "{pattern} matches only names that devices can choose themselves, which cannot lift a block. Select one device instead."
-            )),
-            Audience::Clients(pattern)
-                if household
-                    .groups()
-                    .any(|it| it.name.as_str() == pattern.to_string()) =>
-            {
-                Err(format!(
-                    "{pattern} is a group, not a client. Use --group {pattern}."
-                ))
+            Audience::Clients(pattern) if self.is_recent(pattern) => None,
+            Audience::Clients(pattern) if self.clients_of(audience, false).next().is_some() => {
+                Some(Warning::new(format!(
+                    "{pattern} matches only names that devices can choose themselves, which cannot lift a block. Select one device instead."
+                )))
             }
-            Audience::Clients(pattern) => Err(format!(
-                "No client that is configured or that this server has seen matches {pattern}. Check the spelling: portolan clients lists them."
-            )),
+            Audience::Clients(pattern) => Some(
+                match household
+                    .groups()
+                    .find(|group| Audience::client(group.name) == *audience)
+                {
+                    Some(group) => Warning::with_remedy(
+                        format!("{pattern} is a group, not a client."),
+                        Remedy::ChooseGroup(group.name),
+                    ),
+                    None => Warning::with_remedy(
+                        format!(
+                            "No client that is configured or that this server has seen matches {pattern}. Check the spelling."
+                        ),
+                        Remedy::ShowDevices,
+                    ),
+                },
+            ),
         }
     }
 
-    /// Returns why a traced query does not get what a rule asks for.
-    async fn trace_obstacle(
-        &self,
-        action: RuleAction,
-        name: &Name,
-        client: IpAddr,
-        block: Option<usize>,
-        trace: &QueryTrace,
-    ) -> Option<String> {
-        let (shown, is_blocked) = (display_name(name), trace.blocked.is_some());
-        if action == RuleAction::Deny && is_blocked {
-            return None;
-        } else if trace.effective_name != *name {
-            let target = display_name(&trace.effective_name);
-            return (is_blocked || action == RuleAction::Deny).then(|| {
-                format!("{shown} is rewritten to {target} before rules apply. Add the rule for {target} instead.")
-            });
+    /// Returns the parts of an audience that can get different decisions because of their groups.
+    fn parts_of(&self, audience: &Audience) -> Vec<Audience> {
+        match audience {
+            Audience::All => self
+                .after
+                .groups()
+                .map(|group| Audience::Group(group.settings.name))
+                .collect(),
+            _ => vec![audience.clone()],
         }
-        let query = BlockExplainQuery {
-            block: block.unwrap_or(usize::MAX),
-            name: name.clone(),
-            qtype: Rtype::A,
-            client,
-            is_blocked,
-        };
-        let mut steps = trace
-            .steps
+    }
+
+    fn is_recent(&self, pattern: &ClientPattern) -> bool {
+        self.recent
             .iter()
-            .filter(|step| step.plugin != BlockedResponse::PLUGIN);
-        if let Some(step) = steps.find(|step| matches!(step.outcome, TraceStepOutcome::Chases(_)))
-            && !is_blocked
-        {
-            return Some(format!(
-                "{shown} is an alias from {}, and rules apply only to forwarded names.",
-                step.plugin
-            ));
-        }
-        if !is_blocked && trace.rcode() == Some(Rcode::REFUSED) {
-            return Some(format!(
-                "The server refuses queries for {shown} from {client}. portolan explain shows why."
-            ));
-        }
-        let is_forwarded = (trace.preview.is_some() || trace.cached.is_some()) && !trace.is_special;
-        if !is_blocked && !is_forwarded && trace.plugin != BlockedResponse::PLUGIN {
-            let source = if trace.is_special || trace.plugin.is_empty() {
-                "the server itself"
-            } else {
-                trace.plugin
-            };
-            return Some(format!(
-                "{shown} is answered by {source}, and rules apply only to forwarded names."
-            ));
-        } else if action == RuleAction::Allow && !is_blocked {
-            return None;
-        }
-        Some(match self.service.explain(&query, false).await {
-            Some(found) => {
-                BlockingSubject::for_operator(shown, client, self.console)
-                    .describe(&found)
-                    .text
-            }
-            None => format!("No blocklist directive applies to this client and {shown}."),
+            .any(|client| pattern.matches_trusted(client))
+    }
+
+    /// Traces a client's query at each listener, and returns each trace with its server block.
+    fn trace(&self, client: &TrialClient, name: &Name) -> Vec<(Option<usize>, QueryTrace)> {
+        self.console.probe(&QueryTraceRequest {
+            qname: name.clone(),
+            qtype: Rtype::A,
+            client: client.identity.address,
         })
     }
+}
+
+impl TrialClient {
+    fn is_in(&self, audience: &Audience, lifts: bool) -> bool {
+        audience.includes(Some(&self.identity), &self.group, lifts)
+    }
+}
+
+impl Effect {
+    fn void(warning: Warning) -> Self {
+        Self {
+            is_void: true,
+            note: String::new(),
+            warning: Some(warning),
+        }
+    }
+}
+
+/// Joins audiences for a sentence.
+fn named<'a>(audiences: impl IntoIterator<Item = &'a Audience>) -> String {
+    join_abridged(
+        &Vec::from_iter(audiences.into_iter().map(ToString::to_string)),
+        MAX_NAMED_AUDIENCES,
+    )
 }

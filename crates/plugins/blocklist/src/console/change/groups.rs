@@ -1,28 +1,27 @@
 //! Requests about groups.
 
 use portolan_clients::ClientName;
+use portolan_console::http::fields::Parsed;
+use portolan_household::change::GroupChange;
 
-use super::ChangeRequest;
-use crate::console::items::{BlockChangeReport, GroupItem};
-use crate::console::parameters::{duration, short_name};
-use crate::household::schedule::time_zone;
-use crate::service::changes::{ChangeResult, GroupChange};
+use super::{ChangeRequest, ChangeResult};
+use crate::console::items::GroupItem;
+use crate::console::report::ChangeReport;
+use crate::console::requests::{GroupParameters, NameParameters, OfflineParameters, ShortName};
 
-impl ChangeRequest<'_> {
-    pub(super) async fn set_group(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.require("name", short_name)?;
-        let schedules = |text: &str| match text {
-            "none" => Ok(Vec::new()),
-            _ => text.split(';').map(str::parse).collect(),
-        };
-        let zone_name = |text: &str| Ok(time_zone(text)?.iana_name().unwrap_or(text).to_owned());
+impl ChangeRequest {
+    pub(super) async fn set_group(
+        &self,
+        parameters: GroupParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let Parsed(ShortName(name)) = parameters.name;
         let change = GroupChange {
-            filtering: self.parameters.switch("filtering")?,
-            safe_search: self.parameters.switch("safe_search")?,
-            offline: self.parameters.parse("offline", schedules)?,
-            add_offline: self.parameters.parse("add_offline", str::parse)?,
-            remove_offline: self.parameters.parse("remove_offline", str::parse)?,
-            time_zone: self.parameters.parse("time_zone", zone_name)?,
+            filtering: parameters.filtering.map(|switch| switch.0),
+            safe_search: parameters.safe_search.map(|switch| switch.0),
+            offline: parameters.offline.map(|Parsed(schedules)| schedules.0),
+            add_offline: parameters.add_offline.map(|Parsed(schedule)| schedule),
+            remove_offline: parameters.remove_offline.map(|Parsed(schedule)| schedule),
+            time_zone: parameters.time_zone,
         };
         let undo = change.remove_offline.map(|schedule| {
             vec![
@@ -31,51 +30,60 @@ impl ChangeRequest<'_> {
                 ("add_offline", schedule.to_string()),
             ]
         });
-        self.editor.set_group(name, change).await?;
-        let report = self.report_group(name, |group| {
-            format!("{} {}", group.settings_sentence(), group.state_sentence())
-        });
-        Ok(report.with_undo(undo.unwrap_or_default()))
-    }
-
-    pub(super) async fn take_offline(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.require("name", short_name)?;
-        self.editor
-            .take_offline(name, self.parameters.parse("duration", duration)?)
+        self.store(move |draft| draft.set_group(name, change))
             .await?;
-        Ok(self.report_group(name, GroupItem::state_sentence))
+        let describe =
+            |group: &GroupItem| format!("{} {}", group.settings_sentence(), group.state_sentence());
+        Ok(self
+            .report_group(name, describe)
+            .await?
+            .with_undo(undo.unwrap_or_default()))
     }
 
-    pub(super) async fn bring_online(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.require("name", short_name)?;
-        self.editor.bring_online(name).await?;
-        Ok(self.report_group(name, GroupItem::state_sentence))
+    pub(super) async fn take_offline(
+        &self,
+        parameters: OfflineParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let Parsed(ShortName(name)) = parameters.name;
+        let duration = parameters.duration.map(|Parsed(duration)| duration.0);
+        self.store(move |draft| draft.take_offline(name, duration))
+            .await?;
+        self.report_group(name, GroupItem::state_sentence).await
     }
 
-    pub(super) async fn remove_group(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.require("name", short_name)?;
-        let existed = self.editor.remove_group(name).await?;
-        Ok(BlockChangeReport::removed(
-            existed,
-            &format!("group {name}"),
-        ))
+    pub(super) async fn bring_online(
+        &self,
+        parameters: NameParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let Parsed(ShortName(name)) = parameters.name;
+        self.store(move |draft| draft.bring_online(name)).await?;
+        self.report_group(name, GroupItem::state_sentence).await
+    }
+
+    pub(super) async fn remove_group(
+        &self,
+        parameters: NameParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let Parsed(ShortName(name)) = parameters.name;
+        let existed = self.store(move |draft| draft.remove_group(name)).await?;
+        Ok(ChangeReport::removed(existed, &format!("group {name}")))
     }
 
     /// Describes a group as queries see it now.
-    fn report_group(
+    async fn report_group(
         &self,
         name: ClientName,
-        describe: impl FnOnce(&GroupItem) -> String,
-    ) -> BlockChangeReport {
-        let household = self.service.household();
-        match household.groups().find(|group| group.name == name) {
-            Some(group) => BlockChangeReport::changed(
-                describe(&GroupItem::new(&household, group)),
-                self.group_obstacle(name),
-            ),
-            None => BlockChangeReport::unchanged(format!(
+        describe: fn(&GroupItem) -> String,
+    ) -> ChangeResult<ChangeReport> {
+        let index = self.service.index();
+        let Some(group) = index.group(name).map(|group| GroupItem::new(&index, group)) else {
+            return Ok(ChangeReport::unchanged(format!(
                 "Another member has just removed the group {name}."
-            )),
-        }
+            )));
+        };
+        let obstacle = self
+            .confirm(None, move |trial| trial.group_obstacle(name))
+            .await?;
+        Ok(ChangeReport::changed(describe(&group), obstacle))
     }
 }

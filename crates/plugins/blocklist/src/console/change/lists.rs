@@ -2,113 +2,182 @@
 
 use std::time::Duration;
 
+use portolan_clients::ClientName;
+use portolan_console::active::block::format_location;
+use portolan_console::http::fields::Parsed;
 use portolan_console::text::count;
+use portolan_household::change::NewList;
+use portolan_household::list::GroupSelection;
+use portolan_household::{ChangeError, ListLocation, Remedy};
 
-use super::ChangeRequest;
-use crate::console::items::BlockChangeReport;
-use crate::console::parameters::short_name;
-use crate::service::changes::{ChangeResult, NewList};
+use super::{ChangeRequest, ChangeResult};
+use crate::console::report::{ChangeReport, Warning};
+use crate::console::requests::{
+    AssignmentParameters, ListParameters, NewListParameters, ShortName, is_on,
+};
 
 /// The time for which a reply waits for the first download of a list.
 const DOWNLOAD_WAIT: Duration = Duration::from_secs(5);
 
-impl ChangeRequest<'_> {
-    pub(super) async fn add_list(&self) -> ChangeResult<BlockChangeReport> {
-        let groups = |text: &str| text.split(',').map(str::trim).map(short_name).collect();
-        let list = NewList {
-            source: self.parameters.get("source").unwrap_or_default(),
-            name: self.parameters.get("name"),
-            is_allowlist: self.parameters.switch("allow")?.unwrap_or(false),
-            groups: self.parameters.parse("groups", groups)?.unwrap_or_default(),
+impl ChangeRequest {
+    pub(super) async fn add_list(
+        &self,
+        parameters: NewListParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let groups = match (parameters.groups, parameters.except_groups) {
+            (None, None) => GroupSelection::default(),
+            (Some(Parsed(names)), None) => GroupSelection::Only(names.0),
+            (None, Some(Parsed(names))) => GroupSelection::AllExcept(names.0),
+            (Some(_), Some(_)) => {
+                let cause = "give the only groups or the exceptions, not both";
+                return Err(ChangeError::invalid("except_groups", cause).into());
+            }
         };
-        let name = self.editor.add_list(&list).await?;
-        Ok(self.report_list(&name, "added").await)
-    }
-
-    pub(super) async fn remove_list(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.get("name").unwrap_or_default();
-        let existed = self.editor.remove_list(name).await?;
-        Ok(BlockChangeReport::removed(existed, &format!("list {name}")))
-    }
-
-    pub(super) async fn switch_list(&self, is_disabled: bool) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.get("name").unwrap_or_default();
-        Ok(match self.editor.switch_list(name, is_disabled).await? {
-            false => BlockChangeReport::unchanged(format!("There is no list {name}.")),
-            true if is_disabled => {
-                BlockChangeReport::changed(format!("The list {name} is disabled."), None)
+        let mut list = NewList {
+            name: parameters.name,
+            is_allowlist: is_on(parameters.allow),
+            groups,
+            is_new: is_on(parameters.new),
+            ..NewList::from_source(&parameters.source)?
+        };
+        for (name, location, position) in self.service.configured_lists() {
+            if matches!(&location, ListLocation::Url(url) if *url == list.url) {
+                let cause = format!(
+                    "{} has this list: change it there",
+                    format_location(&position)
+                );
+                return Err(ChangeError::invalid("source", cause).into());
             }
-            true => self.report_list(name, "enabled").await,
-        })
+            list.configured.push((name, location));
+        }
+        let name = self.store(|draft| draft.add_list(list)).await?;
+        self.report_list(&name, "added", None).await
     }
 
-    pub(super) async fn assign_list(&self) -> ChangeResult<BlockChangeReport> {
-        let name = self.parameters.get("name").unwrap_or_default();
-        let group = self.parameters.require("group", short_name)?;
-        let applies = self.parameters.switch("applies")?.unwrap_or(true);
-        Ok(match self.editor.assign_list(name, group, applies).await? {
-            None => BlockChangeReport::unchanged(format!("There is no list {name}.")),
-            Some(list) if list.is_disabled => {
-                self.report_list(name, "disabled, because no group uses it")
-                    .await
-            }
-            Some(_) => self.report_list(name, "changed").await,
-        })
+    pub(super) async fn remove_list(
+        &self,
+        ListParameters { name }: ListParameters,
+    ) -> ChangeResult<ChangeReport> {
+        self.refuse_configured(&name)?;
+        let subject = format!("list {name}");
+        let existed = self
+            .store(move |draft| Ok(draft.remove_list(&name)))
+            .await?;
+        Ok(ChangeReport::removed(existed, &subject))
     }
 
-    pub(super) fn refresh(&self) -> BlockChangeReport {
-        let lists = self.service.refresh();
-        BlockChangeReport {
-            changed: lists > 0,
-            text: format!("Refreshing {}.", count(lists, "list")),
-            ..BlockChangeReport::default()
+    pub(super) async fn switch_list(
+        &self,
+        ListParameters { name }: ListParameters,
+        is_disabled: bool,
+    ) -> ChangeResult<ChangeReport> {
+        self.refuse_configured(&name)?;
+        let switched = name.clone();
+        let exists = self
+            .store(move |draft| draft.switch_list(&switched, is_disabled))
+            .await?;
+        match exists && is_disabled {
+            true => Ok(ChangeReport::changed(
+                format!("The list {name} is disabled."),
+                None,
+            )),
+            false => self.report_list(&name, "enabled", None).await,
         }
     }
 
-    /// Waits briefly for a list to load, and says what it does.
-    async fn report_list(&self, name: &str, change: &str) -> BlockChangeReport {
-        let household = self.service.household();
-        let added = household.lists.iter().find(|list| *list.name == *name);
-        let Some(list) = added.and_then(|it| Some(&it.running.as_ref()?.list)) else {
-            return BlockChangeReport::changed(format!("The list {name} is {change}."), None);
-        };
-        let is_late = tokio::time::timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled())
+    pub(super) async fn assign_list(
+        &self,
+        parameters: AssignmentParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let AssignmentParameters {
+            name,
+            group: Parsed(ShortName(group)),
+            applies,
+        } = parameters;
+        self.refuse_configured(&name)?;
+        let (assigned, applies) = (name.clone(), applies.is_none_or(|switch| switch.0));
+        self.store(move |draft| draft.assign_list(&assigned, group, applies))
+            .await?;
+        self.report_list(&name, "changed", applies.then_some(group))
             .await
-            .is_err();
-        let status = list.status();
-        let users = household.groups().filter(|it| it.settings.filtering);
-        let is_used = users
-            .flat_map(|group| &group.lists)
-            .any(|it| it.list.location == list.location);
-        let warning = match status.error {
-            _ if is_late => {
-                Some("It is still being downloaded. portolan block shows the result.".to_owned())
+    }
+
+    pub(super) fn refresh(&self) -> ChangeReport {
+        let lists = self.service.refresh();
+        ChangeReport {
+            changed: lists > 0,
+            ..ChangeReport::unchanged(format!("Refreshing {}.", count(lists, "list")))
+        }
+    }
+
+    fn refuse_configured(&self, name: &str) -> Result<(), ChangeError> {
+        let configured = self
+            .service
+            .configured_lists()
+            .into_iter()
+            .find(|list| list.0 == name);
+        match configured.filter(|_| self.before.household.list(name).is_none()) {
+            Some((.., position)) => {
+                let cause = format!(
+                    "this list is in {}: change it there",
+                    format_location(&position)
+                );
+                Err(ChangeError::invalid("name", cause))
             }
-            Some(error) => Some(format!(
-                "It cannot be downloaded: {}. The download is retried.",
-                (self.console.handles().redact)(&error)
-            )),
-            None => (!is_used).then(|| {
-                "It has no effect now, because filtering is off for its groups.".to_owned()
-            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits briefly for a list to load, and says what it does. `group` is the one that the request names.
+    async fn report_list(
+        &self,
+        name: &str,
+        change: &str,
+        group: Option<ClientName>,
+    ) -> ChangeResult<ChangeReport> {
+        let index = self.service.index();
+        let Some(added) = index.lists.iter().find(|list| list.settings.name == name) else {
+            return Ok(ChangeReport::unchanged(format!("There is no list {name}.")));
         };
-        let text = match status.rules {
-            0 => format!("The list {name} is {change}, but has no rules yet."),
-            rules => format!(
-                "The list {name} is {change}, with {}.",
-                count(rules, "rule")
-            ),
+        let Some(list) = added.running.as_ref().map(|running| &running.list) else {
+            let text = format!("The list {name} is disabled, because no group uses it.");
+            return Ok(ChangeReport::changed(text, None));
         };
-        let settings = added.map(|it| it.settings.clone()).unwrap_or_default();
+        let first_attempt =
+            tokio::time::timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled());
+        let (is_late, status) = (first_attempt.await.is_err(), list.status());
+        let settings = added.settings.clone();
         let verb = if settings.is_allowlist {
             "allows"
         } else {
             "blocks"
         };
-        let groups = match &settings.groups[..] {
-            [] => "every group that filters".to_owned(),
-            groups => format!("only {}", groups.join(", ")),
+        let groups = match &settings.groups {
+            only @ GroupSelection::Only(_) => format!("only {only}"),
+            all if all.names().is_empty() => "every group that filters".to_owned(),
+            with_exceptions => with_exceptions.to_string(),
         };
-        BlockChangeReport::changed(format!("{text} It {verb} names for {groups}."), warning)
+        let warning = match status.error {
+            _ if is_late => Some(Warning::with_remedy(
+                "It is still being downloaded.".to_owned(),
+                Remedy::ShowBlocking,
+            )),
+            Some(error) => {
+                let error = (self.console.handles().redact)(&error);
+                Some(Warning::new(format!(
+                    "It cannot be downloaded: {error}. The download is retried."
+                )))
+            }
+            None => {
+                self.confirm(None, move |trial| trial.list_obstacle(&settings, group))
+                    .await?
+            }
+        };
+        let size = match status.rules {
+            0 => "but has no rules yet".to_owned(),
+            rules => format!("with {}", count(rules, "rule")),
+        };
+        let text = format!("The list {name} is {change}, {size}. It {verb} names for {groups}.");
+        Ok(ChangeReport::changed(text, warning))
     }
 }

@@ -11,7 +11,7 @@ use portolan_runtime::clock::now;
 
 use super::RuleTable;
 use crate::console::items::GroupItem;
-use crate::household::Household;
+use crate::index::HouseholdIndex;
 
 #[derive(Template)]
 #[template(path = "client.html", blocks = ["pause", "naming", "rules"])]
@@ -28,14 +28,15 @@ struct ClientControls<'a> {
 }
 
 pub(in crate::console) fn add_sections(
-    household: &Household,
+    index: &HouseholdIndex,
     frame: &PageLayout,
     device: &Device,
     sections: &mut ClientSections,
 ) {
     let client = &device.identity;
-    let stored = household
-        .clients
+    let stored = index
+        .household
+        .clients()
         .iter()
         .filter(|stored| stored.name.as_str() == device.key);
     let controls = ClientControls {
@@ -48,12 +49,12 @@ pub(in crate::console) fn add_sections(
                 .map(ToString::to_string),
         )
         .join(", "),
-        group: GroupItem::new(household, household.group_of(Some(client))),
-        groups: household
+        group: GroupItem::new(index, index.group_of(Some(client))),
+        groups: index
             .groups()
-            .map(|group| group.name.to_string())
+            .map(|group| group.settings.name.to_string())
             .collect(),
-        rules: RuleTable::new(household, |rule| {
+        rules: RuleTable::new(index, |rule| {
             rule.audience
                 .pattern()
                 .is_some_and(|pattern| pattern.matches(client))
@@ -71,15 +72,17 @@ pub(in crate::console) fn add_sections(
 }
 
 /// Returns the group of a client, and says if the client is offline or paused.
-pub(in crate::console) fn group_label(household: &Household, client: &ClientIdentity) -> String {
-    let (group, now) = (household.group_of(Some(client)), now());
-    let is_paused = household
-        .pauses
-        .iter()
-        .any(|pause| now < pause.ends && pause.audience.includes(Some(client), &group.name, true));
-    match group.state(now).is_offline {
-        true => format!("{}, offline", group.name),
-        false if is_paused => format!("{}, blocking paused", group.name),
-        false => group.name.to_string(),
+pub(in crate::console) fn group_label(index: &HouseholdIndex, client: &ClientIdentity) -> String {
+    let (group, now) = (index.group_of(Some(client)), now());
+    let is_paused = index.household.pauses().iter().any(|pause| {
+        now < pause.until
+            && pause
+                .audience
+                .includes(Some(client), &group.settings.name, true)
+    });
+    match group.offline.state(now).is_offline {
+        true => format!("{}, offline", group.settings.name),
+        false if is_paused => format!("{}, blocking paused", group.settings.name),
+        false => group.settings.name.to_string(),
     }
 }

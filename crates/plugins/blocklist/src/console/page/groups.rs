@@ -7,14 +7,15 @@ use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::age::age;
 use portolan_console::text::{count, grouped};
+use portolan_household::Audience;
+use portolan_household::group::DEFAULT_GROUP;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use super::RuleTable;
 use crate::console::BlockingConsole;
 use crate::console::form::DAYS;
 use crate::console::items::{BlockListItem, GroupItem};
-use crate::household::groups::DEFAULT_GROUP;
-use crate::household::{Audience, Household};
+use crate::index::HouseholdIndex;
 
 #[derive(Template)]
 #[template(path = "groups.html")]
@@ -35,10 +36,8 @@ struct GroupPage {
     rules: RuleTable,
 }
 
-pub(in crate::console) fn cards(household: &Household, frame: &PageLayout) -> String {
-    let groups = household
-        .groups()
-        .map(|group| GroupItem::new(household, group));
+pub(in crate::console) fn cards(index: &HouseholdIndex, frame: &PageLayout) -> String {
+    let groups = index.groups().map(|group| GroupItem::new(index, group));
     render(&GroupCards {
         frame,
         groups: groups.collect(),
@@ -48,28 +47,28 @@ pub(in crate::console) fn cards(household: &Household, frame: &PageLayout) -> St
 impl BlockingConsole {
     pub(in crate::console) fn group_page(&self, request: &AdminRequest) -> AdminResponse {
         let frame = self.console.page_layout(request).below("clients");
-        let (household, name) = (self.service.household(), frame.parameter("name"));
-        let Some(group) = household.groups().find(|group| group.name.as_str() == name) else {
+        let (index, name) = (self.service.index(), frame.parameter("name"));
+        let Some(group) = index
+            .groups()
+            .find(|group| group.settings.name.as_str() == name)
+        else {
             return frame.not_found("group");
         };
         let lists = self.block_lists().into_iter().map(|list| {
-            let added = household
-                .lists
-                .iter()
-                .find(|added| *added.name == list.name);
+            let added = index.household.list(&list.name);
             (
                 list,
-                added.is_none_or(|added| added.settings.applies_to(&name)),
+                added.is_none_or(|added| added.applies_to(group.settings.name)),
             )
         });
 
         AdminResponse::Page(render(&GroupPage {
             frame: frame.with_title(&format!("Group {name}")),
-            group: GroupItem::new(&household, group),
+            group: GroupItem::new(&index, group),
             time_zone: group.settings.time_zone.clone().unwrap_or_default(),
             lists: lists.collect(),
-            rules: RuleTable::new(&household, |rule| {
-                rule.audience == Audience::Group(group.name)
+            rules: RuleTable::new(&index, |rule| {
+                rule.audience == Audience::Group(group.settings.name)
             }),
         }))
     }

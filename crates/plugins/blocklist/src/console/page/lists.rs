@@ -4,9 +4,9 @@ use askama::Template;
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::grouped;
+use portolan_household::catalog::{CATALOG, CatalogEntry};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
-use crate::catalog::{CATALOG, CatalogEntry};
 use crate::console::BlockingConsole;
 use crate::console::items::BlockListItem;
 use crate::load::SkippedLine;
@@ -85,10 +85,10 @@ impl BlockListItem {
         } else {
             "Blocks"
         };
-        match &self.groups[..] {
+        match self.selection() {
             _ if self.disabled => "Switched off".to_owned(),
-            [] => format!("{verb} for all groups"),
-            groups => format!("{verb} for {}", groups.join(", ")),
+            None => format!("{verb} for all groups"),
+            Some(groups) => format!("{verb} for {groups}"),
         }
     }
 }

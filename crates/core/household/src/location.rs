@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use portolan_client::HostPort;
 use sha2::{Digest as _, Sha256};
+use url::{Host, Position, Url};
 
 use crate::catalog::CATALOG;
 
@@ -17,13 +17,22 @@ pub enum ListLocation {
     Url(ListUrl),
 }
 
-/// The URL of a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListUrl {
-    pub(crate) is_https: bool,
-    pub(crate) server: HostPort,
-    /// The path and the query, starting with a slash.
-    pub(crate) target: String,
+/// The HTTP or HTTPS URL of a list, in its normal form.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ListUrl(Url);
+
+/// The reason why a text is not the URL of a list. It does not quote the text, which may have a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ListUrlError {
+    /// The text has no scheme, or another one than HTTP or HTTPS.
+    #[error("write a path, or a URL that starts with https:// or http://")]
+    NotHttp,
+    /// The URL has a user name or a password.
+    #[error("a user name or password in a URL is not supported: remove it")]
+    Credentials,
+    /// The host or the port cannot be read.
+    #[error("the host or port is invalid: write a URL such as https://example.org/ads.txt")]
+    InvalidServer,
 }
 
 impl ListLocation {
@@ -58,7 +67,7 @@ impl ListLocation {
     fn parts(&self) -> Vec<String> {
         let text = match self {
             Self::File(path) => path.to_string_lossy().into_owned(),
-            Self::Url(url) => format!("{}{}", url.server.host, url.path()),
+            Self::Url(url) => format!("{}{}", url.host(), url.0.path()),
         };
         let parts = text.split('/').filter(|part| !matches!(*part, "" | "."));
         parts.map(str::to_owned).collect()
@@ -66,51 +75,40 @@ impl ListLocation {
 }
 
 impl ListUrl {
-    /// Parses an absolute URL. The error says what to write instead, without quoting the URL.
-    pub fn parse(text: &str) -> Result<Self, &'static str> {
-        let (is_https, rest) = match text.split_once("://") {
-            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
-            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
-            _ => return Err("write a path, or a URL that starts with https:// or http://"),
-        };
-        let rest = rest.split('#').next().unwrap_or_default();
-        let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        if authority.contains('@') {
-            return Err("a user name or password in a URL is not supported: remove it");
+    /// Parses an absolute URL.
+    ///
+    /// # Errors
+    ///
+    /// See [`ListUrlError`].
+    pub fn parse(text: &str) -> Result<Self, ListUrlError> {
+        Self::new(Url::parse(text))
+    }
+
+    fn new(parsed: Result<Url, url::ParseError>) -> Result<Self, ListUrlError> {
+        let mut url = parsed.map_err(|error| match error {
+            url::ParseError::RelativeUrlWithoutBase => ListUrlError::NotHttp,
+            _ => ListUrlError::InvalidServer,
+        })?;
+        url.set_fragment(None);
+        if !matches!(url.scheme(), "http" | "https") {
+            Err(ListUrlError::NotHttp)
+        } else if !url.username().is_empty() || url.password().is_some() {
+            Err(ListUrlError::Credentials)
+        } else if url.port() == Some(0) {
+            Err(ListUrlError::InvalidServer)
+        } else {
+            Ok(Self(url))
         }
-        let server = HostPort::parse(&authority.to_ascii_lowercase(), default_port(is_https))
-            .ok_or(
-                "the host or port is invalid: write a URL such as https://example.org/ads.txt",
-            )?;
-        let target = format!("/{}", target.strip_prefix('/').unwrap_or(target));
-        if !target.is_ascii() || target.parse::<hyper::Uri>().is_err() {
-            return Err("percent-encode spaces and other special characters in the URL");
-        }
-        Ok(Self {
-            is_https,
-            server,
-            target,
-        })
     }
 
     /// Resolves the `Location` of a redirect (RFC 9110 §10.2.2).
-    pub(crate) fn redirected(&self, location: &str) -> Result<Self, &'static str> {
-        let (origin, path) = (self.origin(), self.path());
-        let first_segment = location.split(['/', '?', '#']).next().unwrap_or_default();
-        let absolute = if first_segment.contains(':') {
-            location.to_owned()
-        } else if location.starts_with("//") {
-            format!("{}:{location}", self.scheme())
-        } else if location.starts_with('/') {
-            format!("{origin}{location}")
-        } else if location.starts_with('?') {
-            format!("{origin}{path}{location}")
-        } else {
-            let (directory, _) = path.rsplit_once('/').unwrap_or_default();
-            format!("{origin}{directory}/{location}")
-        };
-        match Self::parse(&absolute) {
-            Ok(next) if self.is_https && !next.is_https => {
+    ///
+    /// # Errors
+    ///
+    /// Fails with a message if the target is invalid or leaves HTTPS.
+    pub fn redirected(&self, location: &str) -> Result<Self, &'static str> {
+        match Self::new(self.0.join(location)) {
+            Ok(next) if self.is_https() && !next.is_https() => {
                 Err("the server redirects from HTTPS to HTTP")
             }
             Ok(next) => Ok(next),
@@ -118,32 +116,45 @@ impl ListUrl {
         }
     }
 
+    /// Returns the whole URL, whose query may be a secret.
+    pub fn as_str(&self) -> &str {
+        self.0.as_str()
+    }
+
+    /// Returns whether the scheme is HTTPS.
+    pub fn is_https(&self) -> bool {
+        self.0.scheme() == "https"
+    }
+
+    /// Returns the name or the address of the server. An IPv6 address has no brackets.
+    pub fn host(&self) -> String {
+        match self.0.host() {
+            Some(Host::Ipv6(address)) => address.to_string(),
+            _ => self.0.host_str().unwrap_or_default().to_owned(),
+        }
+    }
+
+    /// Returns the port of the server.
+    pub fn port(&self) -> u16 {
+        self.0.port_or_known_default().unwrap_or_default()
+    }
+
+    /// Returns the path and the query, for the request.
+    pub fn target(&self) -> &str {
+        &self.0[Position::BeforePath..]
+    }
+
     /// Returns the path of the list's stored copy.
-    pub(crate) fn copy_in(&self, directory: &Path) -> PathBuf {
+    pub fn copy_in(&self, directory: &Path) -> PathBuf {
         directory.join(format!("{}.list", self.digest(32)))
     }
 
     /// Returns `length` hexadecimal digits that identify the whole URL.
     fn digest(&self, length: usize) -> String {
-        let digest = Sha256::digest(format!("{}{}", self.origin(), self.target));
+        let digest = Sha256::digest(self.as_str());
         let digits = digest.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
         let digits = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
         digits.take(length).collect()
-    }
-
-    fn scheme(&self) -> &'static str {
-        if self.is_https { "https" } else { "http" }
-    }
-
-    fn origin(&self) -> String {
-        let server = self.server.to_string();
-        let default = format!(":{}", default_port(self.is_https));
-        let server = server.strip_suffix(&default).unwrap_or(&server);
-        format!("{}://{server}", self.scheme())
-    }
-
-    fn path(&self) -> &str {
-        self.target.split('?').next().unwrap_or_default()
     }
 }
 
@@ -152,16 +163,12 @@ impl fmt::Display for ListLocation {
         match self {
             Self::File(path) => path.display().fmt(f),
             // The digest tells URLs apart that differ only in their queries.
-            Self::Url(url) if url.target.contains('?') => {
-                write!(f, "{}{}?...{}", url.origin(), url.path(), url.digest(6))
+            Self::Url(url) if url.0.query().is_some() => {
+                write!(f, "{}?...{}", &url.0[..Position::AfterPath], url.digest(6))
             }
-            Self::Url(url) => write!(f, "{}{}", url.origin(), url.path()),
+            Self::Url(url) => f.write_str(url.as_str()),
         }
     }
-}
-
-fn default_port(is_https: bool) -> u16 {
-    if is_https { 443 } else { 80 }
 }
 
 #[cfg(test)]
@@ -176,6 +183,7 @@ mod tests {
             ("//example.net/d", "https://example.net/d"),
             ("/d?to=http://e", "https://example.org/d?to=http://e"),
             ("d.txt#e", "https://example.org/a/d.txt"),
+            ("../v2/./d.txt", "https://example.org/v2/d.txt"),
             ("?d", "https://example.org/a/b.txt?d"),
             (
                 "http://example.org/",
@@ -187,7 +195,7 @@ mod tests {
             ),
         ] {
             let found = url.redirected(location);
-            let found = found.map_or_else(str::to_owned, |it| it.origin() + &it.target);
+            let found = found.map_or_else(str::to_owned, |url| url.as_str().to_owned());
             assert_eq!(found, expected);
         }
     }
@@ -210,6 +218,17 @@ mod tests {
             Vec::from_iter(urls.iter().map(|it| it.distinct_name(&all))),
             expected
         );
+    }
+
+    #[test]
+    fn all_spellings_of_a_url_share_the_stored_copy_of_earlier_releases() {
+        for text in [
+            "https://example.org/ads.txt?a=1",
+            "HTTPS://Example.ORG:443/ads.txt?a=1#top",
+        ] {
+            let copy = ListUrl::parse(text).unwrap().copy_in(Path::new(""));
+            assert_eq!(copy.to_str(), Some("5ca1f6cade1f2da99c749b9c9880b587.list"));
+        }
     }
 
     #[test]

@@ -1,0 +1,198 @@
+//! Stores changes of the household, and shows the changes that have lost to later ones.
+
+use std::sync::Arc;
+
+use askama::Template;
+use portolan_household::change::Draft;
+use portolan_household::{ChangeError, Conflict, Household, Moment};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_runtime::clock::{now, unix_time};
+use portolan_state::{SettingsError, SharedSettings};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::http::error::RequestError;
+use crate::http::parameters::expect_none;
+use crate::http::{handler, respond};
+use crate::page::notice::Notice;
+use crate::page::render;
+use crate::text::count;
+use crate::{Console, scan};
+
+/// The result of dismissing the changes that have lost.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct DismissalReport {
+    /// The result in a sentence.
+    pub text: String,
+    /// The descriptions of the first 20 of them.
+    pub dismissed: Vec<String>,
+}
+
+#[derive(Template)]
+#[template(path = "lost.html")]
+struct LostChangesBanner {
+    descriptions: Vec<String>,
+}
+
+const CHANGE_LOST: ProblemKind = ProblemKind::warning("change_lost");
+
+/// The number of lost changes that are shown at once.
+const MAX_DESCRIPTIONS: usize = 20;
+
+impl Console {
+    /// Returns the household in the current settings.
+    pub fn household(&self) -> Arc<Household> {
+        Household::of(&self.0.settings.snapshot(), now())
+    }
+
+    /// Checks and stores a change in the name of `author`, and returns its report. One that fails has no
+    /// effect.
+    pub async fn change_household<T, E>(
+        &self,
+        author: &str,
+        request: impl FnOnce(&mut Draft) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ChangeError> + From<SettingsError> + Send + 'static,
+    {
+        let update = self.0.settings.update(author, |settings, edits| {
+            let now = Moment {
+                instant: now(),
+                unix: unix_time(),
+            };
+            let changed = Household::of(settings, now.instant).change(now, request)?;
+            changed
+                .edits
+                .into_iter()
+                .for_each(|edit| edit.add_to(edits));
+            Ok(changed.report)
+        });
+        update.await
+    }
+
+    pub(crate) fn household_routes(&self) -> [AdminRoute; 2] {
+        let api = handler(self, async |console, request| {
+            respond(console.dismiss(&request).await)
+        });
+        let form = handler(self, async |console, request| {
+            console.submit_dismissal(&request).await
+        });
+        [
+            self.authorized_route(RouteMethod::Post, "/api/v1/dismiss", api),
+            self.authorized_route(RouteMethod::Post, "/dismiss", form),
+        ]
+    }
+
+    /// Describes the changes that have lost, if the sender of `request` may see the names in them.
+    pub(crate) async fn lost_changes(&self, request: &AdminRequest) -> Vec<String> {
+        if request.identity.author().is_none() {
+            return Vec::new();
+        }
+        let console = self.clone();
+        let described = scan::run(move || describe(console.household().conflicts()));
+        described.await.unwrap_or_default()
+    }
+
+    /// Returns the HTML that shows those changes, with the button that dismisses them.
+    pub(crate) async fn lost_changes_banner(&self, request: &AdminRequest) -> Option<String> {
+        let descriptions = self.lost_changes(request).await;
+        (!descriptions.is_empty()).then(|| render(&LostChangesBanner { descriptions }))
+    }
+
+    async fn dismiss(&self, request: &AdminRequest) -> Result<DismissalReport, RequestError> {
+        expect_none(&request.query)?;
+        // A conflict may be only the first half of another member's changes.
+        self.wait_for_settings().await?;
+        let author = request
+            .identity
+            .author()
+            .map(|author| author.to_string())
+            .unwrap_or_default();
+        let conflicts = match self.lost_changes(request).await.is_empty() {
+            true => Vec::new(),
+            false => {
+                self.change_household(&author, |draft| {
+                    Ok::<_, RequestError>(draft.dismiss_conflicts())
+                })
+                .await?
+            }
+        };
+        let text = match conflicts.len() {
+            0 => "No change has lost.".to_owned(),
+            number => format!("Dismissed {}.", count(number, "lost change")),
+        };
+        let dismissed = describe(&conflicts);
+        if !dismissed.is_empty() {
+            let (client, changes) = (request.identity.client(), dismissed.join(" "));
+            tracing::info!(
+                plugin = "console",
+                author,
+                client,
+                changes,
+                "lost changes dismissed"
+            );
+        }
+        Ok(DismissalReport { text, dismissed })
+    }
+
+    async fn submit_dismissal(&self, request: &AdminRequest) -> AdminResponse {
+        match self.dismiss(request).await {
+            Ok(report) => {
+                // Another change may have lost since the page was loaded.
+                let text = [vec![report.text], report.dismissed].concat().join(" ");
+                self.redirect_with(
+                    request,
+                    "",
+                    Notice {
+                        text,
+                        ..Notice::default()
+                    },
+                )
+            }
+            Err(error) => self.error_page(request, error),
+        }
+    }
+}
+
+impl From<ChangeError> for RequestError {
+    fn from(error: ChangeError) -> Self {
+        Self::Server {
+            status: 409,
+            detail: error.cause,
+        }
+    }
+}
+
+/// Raises a problem for as long as the settings have changes that lost. Never returns.
+pub(crate) async fn report_lost_changes(settings: SharedSettings) {
+    let (reporter, mut snapshots) = (ProblemReporter::new(), settings.subscribe());
+    loop {
+        let snapshot = Arc::clone(&snapshots.borrow_and_update());
+        let household = tokio::task::spawn_blocking(move || Household::of(&snapshot, now())).await;
+        let lost = household.map_or(0, |household| household.conflicts().len());
+        reporter.replace(CHANGE_LOST, (lost > 0).then(|| problem(lost)));
+        // The sender lives as long as `settings`.
+        drop(snapshots.changed().await);
+    }
+}
+
+/// Anyone may read problems, so this one names no client and no site.
+fn problem(lost: usize) -> Problem {
+    let title = format!("{} of the settings had no effect.", count(lost, "change"));
+    Problem::new(CHANGE_LOST, "", title)
+        .with_detail("Two members were changed in ways that contradict each other, and only one change can apply.")
+        .with_remedy(
+            "Read what has lost, in the console after logging in or with portolan status as root. Repeat \
+             what you need, and then dismiss it there or with portolan dismiss.",
+        )
+}
+
+fn describe(conflicts: &[Conflict]) -> Vec<String> {
+    conflicts
+        .iter()
+        .take(MAX_DESCRIPTIONS)
+        .map(ToString::to_string)
+        .collect()
+}

@@ -1,0 +1,157 @@
+//! The changes that people ask for, as pure functions of a household.
+
+mod clients;
+mod groups;
+mod lists;
+mod records;
+mod rules;
+
+use std::time::{Duration, Instant};
+
+use foldhash::HashSet;
+use portolan_clients::ClientName;
+
+pub use self::clients::ClientChange;
+pub use self::groups::GroupChange;
+pub use self::lists::NewList;
+use crate::group::Group;
+use crate::pause::MAX_DURATION;
+use crate::{ChangeError, ChangeErrorKind, Conflict, Edit, Household, Moment, Remedy, Setting};
+
+/// A copy of a household that is being changed. Its methods are the requests.
+#[derive(Debug)]
+pub struct Draft {
+    household: Household,
+    /// The conflicts from before the change that still stand.
+    conflicts: Vec<Conflict>,
+    edits: Vec<Edit>,
+    /// The keys of what has lost in the conflicts that the change ends.
+    settled: Vec<String>,
+    now: Moment,
+}
+
+/// The result of a change.
+#[derive(Debug)]
+pub struct Changed<T> {
+    /// The edits that make the change, which must be stored together and in this order.
+    pub edits: Vec<Edit>,
+    /// What the request has to report.
+    pub report: T,
+}
+
+impl Household {
+    /// Makes the changes of `request` in a copy of the household, and checks the result.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the request does, or if the result has a new conflict or goes further beyond a limit.
+    pub fn change<T, E: From<ChangeError>>(
+        &self,
+        now: Moment,
+        request: impl FnOnce(&mut Draft) -> Result<T, E>,
+    ) -> Result<Changed<T>, E> {
+        let mut household = self.clone();
+        let mut draft = Draft {
+            conflicts: std::mem::take(&mut household.conflicts),
+            household,
+            edits: Vec::new(),
+            settled: Vec::new(),
+            now,
+        };
+        let report = request(&mut draft)?;
+        let edits = draft.finish(self)?;
+        Ok(Changed { edits, report })
+    }
+}
+
+impl Draft {
+    /// Returns the household with the changes so far.
+    pub fn household(&self) -> &Household {
+        &self.household
+    }
+
+    /// Deletes what has lost in all conflicts, and returns them.
+    pub fn dismiss_conflicts(&mut self) -> Vec<Conflict> {
+        let losers = self.conflicts.iter().flat_map(|conflict| &conflict.losers);
+        self.settled.extend(losers.cloned());
+        std::mem::take(&mut self.conflicts)
+    }
+
+    fn finish(mut self, before: &Household) -> Result<Vec<Edit>, ChangeError> {
+        if !self.household.groups.keys().eq(before.groups.keys()) {
+            self.adapt_lists();
+        }
+        self.household.check();
+        if let Some(conflict) = self.household.conflicts.first() {
+            return Err(conflict.refusal());
+        }
+        let mut usage = self.household.usage().into_iter().zip(before.usage());
+        if let Some((usage, _)) =
+            usage.find(|(after, before)| after.count > after.limit.max(before.count))
+        {
+            return Err(ChangeError {
+                kind: ChangeErrorKind::Full,
+                cause: format!(
+                    "the limit of {} {} is reached: remove some",
+                    usage.limit, usage.plural
+                ),
+                remedy: None,
+            });
+        }
+        // What has lost must not apply again when its winner goes. Storing a loser can end another
+        // conflict too, because it then becomes the later one.
+        let mut changed = HashSet::from_iter(self.edits.iter().map(|edit| edit.key.clone()));
+        loop {
+            let is_touched = |conflict: &mut Conflict| {
+                conflict
+                    .winners
+                    .iter()
+                    .chain(&conflict.losers)
+                    .any(|key| changed.contains(key))
+            };
+            let touched = self.conflicts.extract_if(.., is_touched);
+            self.settled
+                .extend(touched.flat_map(|conflict| conflict.losers));
+            if self.settled.is_empty() {
+                return Ok(self.edits);
+            }
+            for key in self
+                .settled
+                .drain(..)
+                .filter(|key| changed.insert(key.clone()))
+            {
+                self.edits
+                    .push(self.household.correction(&key, self.now.instant));
+            }
+        }
+    }
+
+    fn store(&mut self, setting: &Setting, ends: Option<Instant>) {
+        self.edits.push(Edit::set(setting, ends, self.now.instant));
+    }
+
+    fn delete(&mut self, key: String) {
+        self.edits.push(Edit::delete(key));
+    }
+
+    /// Returns the group that `field` of the request names.
+    fn existing_group(&self, name: ClientName, field: &'static str) -> Result<&Group, ChangeError> {
+        self.household.group(name).ok_or_else(|| {
+            ChangeError::invalid(field, format!("there is no group {name}"))
+                .with_remedy(Remedy::CreateGroup(name))
+        })
+    }
+
+    /// Returns the end of a `subject` that starts now, such as a pause.
+    fn end_after(&self, duration: Duration, subject: &str) -> Result<Instant, ChangeError> {
+        if (Duration::from_secs(1)..=MAX_DURATION).contains(&duration) {
+            return Ok(self.now.instant + duration);
+        }
+        let hours = MAX_DURATION.as_secs() / 3_600;
+        let cause = format!("{subject} lasts from 1s to {hours}h: write a duration such as 5m");
+        Err(ChangeError::invalid("duration", cause))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,143 @@
+//! Creates, changes and removes groups.
+
+use std::time::{Duration, Instant};
+
+use portolan_clients::ClientName;
+
+use super::Draft;
+use crate::client::check_new_name;
+use crate::group::{Group, GroupOverride, default_name};
+use crate::offline::next_start_while_offline;
+use crate::{Audience, ChangeError, Remedy, Schedule, Setting, SettingKind, Stored, time_zone};
+
+/// New settings of a group. Those that are `None` stay as they are.
+#[derive(Clone, Debug, Default)]
+pub struct GroupChange {
+    /// Whether lists apply.
+    pub filtering: Option<bool>,
+    /// Whether search engines get their safe aliases.
+    pub safe_search: Option<bool>,
+    /// All offline times.
+    pub offline: Option<Vec<Schedule>>,
+    /// One offline time to add.
+    pub add_offline: Option<Schedule>,
+    /// One offline time to remove.
+    pub remove_offline: Option<Schedule>,
+    /// The name of the time zone, in any letter case.
+    pub time_zone: Option<String>,
+}
+
+impl Draft {
+    /// Creates or changes a group.
+    ///
+    /// # Errors
+    ///
+    /// Fails if its name or its time zone is invalid, or if it has too many offline times.
+    pub fn set_group(&mut self, name: ClientName, change: GroupChange) -> Result<(), ChangeError> {
+        let old = self.household.group(name).cloned();
+        if old.is_none() {
+            check_new_name(name).map_err(|cause| ChangeError::invalid("name", cause))?;
+        }
+        let old = old.unwrap_or_else(|| Group::new(name));
+        let zone = change.time_zone.as_deref().map(time_zone).transpose();
+        let zone = zone.map_err(|cause| ChangeError::invalid("time_zone", cause))?;
+        let zone = zone.and_then(|zone| zone.iana_name().map(str::to_owned));
+        let mut offline = change.offline.unwrap_or_else(|| old.offline.clone());
+        offline.retain(|schedule| {
+            ![change.remove_offline, change.add_offline].contains(&Some(*schedule))
+        });
+        offline.extend(change.add_offline);
+        let group = Group {
+            name,
+            filtering: change.filtering.unwrap_or(old.filtering),
+            safe_search: change.safe_search.unwrap_or(old.safe_search),
+            offline,
+            time_zone: zone.or_else(|| old.time_zone.clone()),
+        };
+        group
+            .check_schedules()
+            .map_err(|cause| ChangeError::invalid("offline", cause))?;
+        group.check_time_zone().map_err(|cause| {
+            ChangeError::invalid("time_zone", cause).with_remedy(Remedy::AddTimeZone)
+        })?;
+        // The end of a time online belongs to the schedule from before the change.
+        let is_online = |state: &Stored<GroupOverride>| state.group == name && !state.is_offline;
+        if (&group.offline, &group.time_zone) != (&old.offline, &old.time_zone)
+            && self.household.overrides.iter().any(is_online)
+        {
+            self.end_override(name);
+        }
+        self.store(&Setting::Group(group.clone()), None);
+        self.household
+            .groups
+            .insert(name, Stored::latest(group, None));
+        Ok(())
+    }
+
+    /// Takes a group offline for a time, or until it is brought online.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the group does not exist, or if the time is too short or too long.
+    pub fn take_offline(
+        &mut self,
+        name: ClientName,
+        duration: Option<Duration>,
+    ) -> Result<(), ChangeError> {
+        let ends = duration
+            .map(|duration| self.end_after(duration, "offline time"))
+            .transpose()?;
+        self.existing_group(name, "name")?;
+        self.set_override(name, true, ends);
+        Ok(())
+    }
+
+    /// Brings a group online until the next start of its schedule.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the group does not exist.
+    pub fn bring_online(&mut self, name: ClientName) -> Result<(), ChangeError> {
+        match next_start_while_offline(self.existing_group(name, "name")?, self.now) {
+            Some(start) => self.set_override(name, false, Some(start)),
+            None => self.end_override(name),
+        }
+        Ok(())
+    }
+
+    /// Removes a group with its rules, and returns whether there was one. The check refuses that while
+    /// it has clients or lists of its own.
+    ///
+    /// # Errors
+    ///
+    /// Fails for the default group.
+    pub fn remove_group(&mut self, name: ClientName) -> Result<bool, ChangeError> {
+        if name == default_name() {
+            return Err(ChangeError::invalid("name", "this group always exists")
+                .with_remedy(Remedy::ChangeGroup(name)));
+        } else if self.household.groups.remove(&name).is_none() {
+            return Ok(false);
+        }
+        self.household.removed_groups.insert(name, u64::MAX);
+        self.take_from(&Audience::Group(name), None);
+        self.end_override(name);
+        self.delete(SettingKind::Group.key(name));
+        Ok(true)
+    }
+
+    fn set_override(&mut self, group: ClientName, is_offline: bool, ends: Option<Instant>) {
+        let state = GroupOverride { group, is_offline };
+        self.store(&Setting::GroupOverride(state), ends);
+        self.household
+            .overrides
+            .retain(|other| other.group != group);
+        self.household.overrides.push(Stored::latest(state, ends));
+    }
+
+    fn end_override(&mut self, group: ClientName) {
+        self.delete(SettingKind::GroupOverride.key(group));
+        self.household
+            .overrides
+            .retain(|state| state.group != group);
+    }
+}

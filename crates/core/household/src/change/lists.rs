@@ -1,0 +1,210 @@
+//! Adds, removes, enables and disables lists.
+
+use portolan_clients::ClientName;
+
+use super::Draft;
+use crate::catalog::CATALOG;
+use crate::list::{GroupSelection, List, MAX_NAME_LENGTH};
+use crate::{ChangeError, ListLocation, ListUrl, ListUrlError, Setting, SettingKind, Stored};
+
+/// A list as a person asks for it.
+#[derive(Clone, Debug)]
+pub struct NewList {
+    /// The URL.
+    pub url: ListUrl,
+    /// The name, which by default is the end of the URL.
+    pub name: Option<String>,
+    /// Whether its names are allowed rather than blocked.
+    pub is_allowlist: bool,
+    /// The groups to which it applies.
+    pub groups: GroupSelection,
+    /// Whether a list with the same URL is refused instead of replaced.
+    pub is_new: bool,
+    /// The names and locations of the lists in the Corefile, from whose names its own must differ.
+    pub configured: Vec<(String, ListLocation)>,
+}
+
+const MAX_URL_BYTES: usize = 700;
+
+impl NewList {
+    /// Returns the request for a block list for all groups. `source` is a URL or a name from the catalog.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it is neither.
+    pub fn from_source(source: &str) -> Result<Self, ChangeError> {
+        let invalid = |cause: String| ChangeError::invalid("source", cause);
+        let entry = CATALOG
+            .iter()
+            .find(|entry| entry.name.eq_ignore_ascii_case(source));
+        let url = ListUrl::parse(entry.map_or(source, |entry| entry.url)).map_err(|error| match error {
+            ListUrlError::NotHttp => {
+                let names = Vec::from_iter(CATALOG.iter().map(|entry| entry.name)).join(", ");
+                invalid(format!("write a URL that starts with https://, or one of {names}; only the Corefile can name a file"))
+            }
+            error => invalid(error.to_string()),
+        })?;
+        if url.as_str().len() > MAX_URL_BYTES {
+            return Err(invalid(format!(
+                "a URL can have {MAX_URL_BYTES} bytes: use a shorter one"
+            )));
+        }
+        Ok(Self {
+            url,
+            name: None,
+            is_allowlist: false,
+            groups: GroupSelection::default(),
+            is_new: false,
+            configured: Vec::new(),
+        })
+    }
+}
+
+impl Draft {
+    /// Adds a list in place of any with the same URL, and returns its name.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a group is missing, the name is taken or invalid, or the list must not be replaced.
+    pub fn add_list(&mut self, new: NewList) -> Result<String, ChangeError> {
+        for group in new.groups.names() {
+            self.existing_group(*group, "groups")?;
+        }
+        let (same, others): (Vec<_>, Vec<_>) = self
+            .household
+            .lists
+            .iter()
+            .partition(|list| list.url == new.url);
+        let former = match same.first() {
+            Some(list) if new.is_new => {
+                let cause = format!(
+                    "the list {} has this URL: switch it on or off on a group's page",
+                    list.name
+                );
+                return Err(ChangeError::invalid("source", cause));
+            }
+            Some(list) if list.is_allowlist != new.is_allowlist => {
+                let cause = "this list exists with the opposite effect: remove it first";
+                return Err(ChangeError::invalid("source", cause));
+            }
+            same => same.map(|list| list.name.clone()),
+        };
+        let others = others
+            .iter()
+            .map(|list| (list.name.clone(), list.location()));
+        let (taken, locations): (Vec<_>, Vec<_>) = others.chain(new.configured).unzip();
+        let name = new.name.or_else(|| former.clone()).unwrap_or_else(|| {
+            ListLocation::Url(new.url.clone()).distinct_name(&Vec::from_iter(&locations))
+        });
+        let is_one_line =
+            !name.is_empty() && name == name.trim() && !name.contains(char::is_control);
+        if !is_one_line || name.chars().count() > MAX_NAME_LENGTH {
+            let cause = format!(
+                "give the list a name of one line with at most {MAX_NAME_LENGTH} characters"
+            );
+            return Err(ChangeError::invalid("name", cause));
+        } else if taken.contains(&name) {
+            let cause = format!("another list is called {name}: choose a different name");
+            return Err(ChangeError::invalid("name", cause));
+        }
+        if let Some(former) = former.filter(|former| *former != name) {
+            self.remove_list(&former);
+        }
+        let mut list = List::new(name.clone(), new.url);
+        (list.is_allowlist, list.groups) = (new.is_allowlist, new.groups);
+        self.set_list(list, "groups")?;
+        Ok(name)
+    }
+
+    /// Removes a list, and returns whether there was one.
+    pub fn remove_list(&mut self, name: &str) -> bool {
+        let existed = self.household.list(name).is_some();
+        self.household.lists.retain(|list| list.name != name);
+        self.delete(SettingKind::List.key(name));
+        existed
+    }
+
+    /// Enables or disables a list, and returns whether there is one.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the list does not fit into a setting any more.
+    pub fn switch_list(&mut self, name: &str, is_disabled: bool) -> Result<bool, ChangeError> {
+        let Some(mut list) = self.household.list(name).cloned() else {
+            return Ok(false);
+        };
+        if !self
+            .household
+            .groups()
+            .any(|group| list.groups.includes(group.name))
+        {
+            list.groups = GroupSelection::default();
+        }
+        list.is_disabled = is_disabled;
+        self.set_list(list, "name").map(|()| true)
+    }
+
+    /// Makes a list apply to a group or not, without affecting any other client. A list that loses its
+    /// last group is disabled instead. Returns whether there is such a list.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the group is missing, or if the list does not fit into a setting any more.
+    pub fn assign_list(
+        &mut self,
+        name: &str,
+        group: ClientName,
+        applies: bool,
+    ) -> Result<bool, ChangeError> {
+        self.existing_group(group, "group")?;
+        let Some(mut list) = self.household.list(name).cloned() else {
+            return Ok(false);
+        };
+        let others = Vec::from_iter(
+            self.household
+                .groups
+                .keys()
+                .copied()
+                .filter(|other| *other != group),
+        );
+        if !applies && !others.iter().any(|other| list.applies_to(*other)) {
+            list.is_disabled = true;
+        } else {
+            if std::mem::take(&mut list.is_disabled) {
+                others
+                    .into_iter()
+                    .for_each(|other| list.groups.set(other, false));
+            }
+            list.groups.set(group, applies);
+        }
+        self.set_list(list, "group").map(|()| true)
+    }
+
+    /// Brings the lists with exceptions up to date after a group was created or removed.
+    pub(super) fn adapt_lists(&mut self) {
+        let mut lists = std::mem::take(&mut self.household.lists);
+        for stored in &mut lists {
+            let mut list = stored.value.clone();
+            if let GroupSelection::AllExcept(exceptions) = &mut list.groups {
+                exceptions.retain(|group| self.household.groups.contains_key(group));
+                list.adapt_to(self.household.groups.keys().copied());
+            }
+            if list != stored.value {
+                self.store(&Setting::List(list.clone()), stored.ends);
+                stored.value = list;
+            }
+        }
+        self.household.lists = lists;
+    }
+
+    /// Stores a list. If it is too long, `field` of the request is at fault.
+    fn set_list(&mut self, mut list: List, field: &'static str) -> Result<(), ChangeError> {
+        list.adapt_to(self.household.groups.keys().copied());
+        list.check()
+            .map_err(|cause| ChangeError::invalid(field, cause))?;
+        self.store(&Setting::List(list.clone()), None);
+        self.household.lists.retain(|other| other.name != list.name);
+        self.household.lists.push(Stored::latest(list, None));
+        Ok(())
+    }
+}

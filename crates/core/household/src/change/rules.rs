@@ -1,0 +1,149 @@
+//! Adds and removes rules and pauses.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::Draft;
+use crate::pause::Pause;
+use crate::rule::{MAX_COMMENT_LENGTH, NamePattern, Rule, comment_key};
+use crate::{Audience, ChangeError, Setting, Stored};
+
+impl Draft {
+    /// Stores a rule in place of any other for the same names and clients, and returns that one.
+    ///
+    /// # Errors
+    ///
+    /// Fails if its group does not exist, or if its comment is too long.
+    pub fn set_rule(&mut self, rule: Rule) -> Result<Option<Rule>, ChangeError> {
+        self.check_audience(&rule.audience)?;
+        if rule.comment.chars().count() > MAX_COMMENT_LENGTH
+            || rule.comment.contains(char::is_control)
+        {
+            let cause = format!("write one line of at most {MAX_COMMENT_LENGTH} characters");
+            return Err(ChangeError::invalid("comment", cause));
+        }
+        let replaced = self.take_rules(|other| other.is_for(&rule.names, &rule.audience));
+        for other in replaced.iter().filter(|other| other.key() != rule.key()) {
+            self.delete_rule(other);
+        }
+        self.add_rule(rule, None);
+        Ok(replaced.first().map(|other| other.value.clone()))
+    }
+
+    /// Removes the rule for exactly these names and clients, and returns it.
+    pub fn forget_rule(&mut self, names: &NamePattern, audience: &Audience) -> Option<Rule> {
+        let removed = self.take_rules(|rule| rule.is_for(names, audience));
+        removed.iter().for_each(|rule| self.delete_rule(rule));
+        removed.first().map(|rule| rule.value.clone())
+    }
+
+    /// Pauses blocking, in place of any pause for the same clients.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the group does not exist, or if the pause is too short or too long.
+    pub fn pause(&mut self, audience: Audience, duration: Duration) -> Result<(), ChangeError> {
+        let until = self.end_after(duration, "a pause")?;
+        self.check_audience(&audience)?;
+        self.add_pause(Pause { audience, until });
+        Ok(())
+    }
+
+    /// Ends the pauses for `audiences`, or all pauses if one of them is all clients. Returns whether
+    /// there was one.
+    pub fn resume(&mut self, audiences: &[Audience]) -> bool {
+        let ends_all = audiences.contains(&Audience::All);
+        let ended = self
+            .household
+            .pauses
+            .extract_if(.., |pause| ends_all || audiences.contains(&pause.audience));
+        let ended = Vec::from_iter(ended.map(|pause| pause.value.audience));
+        // A pause may have ended only by this host's clock.
+        for audience in BTreeSet::from_iter(ended.iter().chain(audiences)) {
+            self.delete(Pause::key(audience));
+        }
+        !ended.is_empty()
+    }
+
+    /// Deletes the rules and the pause of a client or a group, and gives them to `heir` if there is one.
+    pub(super) fn take_from(&mut self, audience: &Audience, heir: Option<&Audience>) {
+        let rules = self.take_rules(|rule| rule.audience == *audience);
+        rules.iter().for_each(|rule| self.delete_rule(rule));
+        let pause = self
+            .household
+            .pauses
+            .iter()
+            .find(|pause| pause.audience == *audience);
+        let until = pause.map(|pause| pause.until);
+        self.resume(std::slice::from_ref(audience));
+        let Some(heir) = heir else {
+            return;
+        };
+        let names = foldhash::HashSet::from_iter(rules.iter().map(|rule| &rule.names));
+        for replaced in
+            self.take_rules(|rule| rule.audience == *heir && names.contains(&rule.names))
+        {
+            self.delete_rule(&replaced);
+        }
+        for rule in &rules {
+            let moved = Rule {
+                audience: heir.clone(),
+                ..rule.value.clone()
+            };
+            self.add_rule(moved, rule.ends);
+        }
+        if let Some(until) = until {
+            self.add_pause(Pause {
+                audience: heir.clone(),
+                until,
+            });
+        }
+    }
+
+    fn add_rule(&mut self, rule: Rule, ends: Option<Instant>) {
+        match rule.comment.clone() {
+            text if text.is_empty() => self.delete(comment_key(&rule.key())),
+            text => self.store(
+                &Setting::Comment {
+                    rule: rule.key(),
+                    text,
+                },
+                ends,
+            ),
+        }
+        self.store(&Setting::Rule(rule.clone()), ends);
+        self.household
+            .rules
+            .push(Arc::new(Stored::latest(rule, ends)));
+    }
+
+    fn add_pause(&mut self, pause: Pause) {
+        let ends = Some(pause.until);
+        self.store(&Setting::Pause(pause.clone()), ends);
+        self.household
+            .pauses
+            .retain(|other| other.audience != pause.audience);
+        self.household.pauses.push(Stored::latest(pause, ends));
+    }
+
+    /// Takes rules out of the household, without an edit.
+    fn take_rules(&mut self, is_wanted: impl Fn(&Rule) -> bool) -> Vec<Arc<Stored<Rule>>> {
+        self.household
+            .rules
+            .extract_if(.., |rule| is_wanted(rule))
+            .collect()
+    }
+
+    fn delete_rule(&mut self, rule: &Rule) {
+        self.delete(comment_key(&rule.key()));
+        self.delete(rule.key());
+    }
+
+    fn check_audience(&self, audience: &Audience) -> Result<(), ChangeError> {
+        let group = audience
+            .group()
+            .map(|name| self.existing_group(name, "group"));
+        group.transpose().map(drop)
+    }
+}

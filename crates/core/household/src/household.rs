@@ -1,0 +1,225 @@
+//! All settings of a household together.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use foldhash::HashMap;
+use portolan_clients::ClientName;
+use portolan_proto::{Name, Rtype};
+use portolan_state::{ActiveSetting, SettingsSnapshot};
+
+use crate::client::Client;
+use crate::group::{Group, GroupOverride, default_name};
+use crate::list::List;
+use crate::merge::LOST_PREFIX;
+use crate::offline::OfflinePeriods;
+use crate::pause::Pause;
+use crate::record::CustomRrset;
+use crate::rule::Rule;
+use crate::setting::SkippedPart;
+use crate::{Conflict, Edit, Moment, Setting, SettingKind, Stored};
+
+/// The settings that are in effect. They have passed the check, so no two contradict each other.
+///
+/// A setting that this release cannot read is ignored, because a later one may have written it.
+#[derive(Clone, Debug)]
+pub struct Household {
+    pub(crate) rules: Vec<Arc<Stored<Rule>>>,
+    pub(crate) pauses: Vec<Stored<Pause>>,
+    pub(crate) lists: Vec<Stored<List>>,
+    pub(crate) clients: Vec<Stored<Client>>,
+    pub(crate) groups: BTreeMap<ClientName, Stored<Group>>,
+    pub(crate) overrides: Vec<Stored<GroupOverride>>,
+    pub(crate) records: Vec<Stored<CustomRrset>>,
+    /// The groups that were removed, each with the version of its removal.
+    pub(crate) removed_groups: BTreeMap<ClientName, u64>,
+    /// The groups that have no setting, and exist only because other settings use them.
+    pub(crate) implied_groups: BTreeSet<ClientName>,
+    pub(crate) conflicts: Vec<Conflict>,
+    next_end: Option<Instant>,
+}
+
+impl Household {
+    /// Returns the household in the stored settings. All callers share it until a setting changes or
+    /// ends. With many settings, the first call takes too long for an asynchronous task.
+    pub fn of(settings: &SettingsSnapshot, now: Instant) -> Arc<Self> {
+        let is_current = |household: &Self| household.next_end.is_none_or(|end| now < end);
+        settings.derived(is_current, || {
+            let removed = settings.deleted_below(SettingKind::Group.prefix());
+            let removed =
+                removed.filter_map(|(name, version)| Some((ClientName::parse(name)?, version)));
+            Self::read(settings.active(now), removed.collect())
+        })
+    }
+
+    /// Reads settings in the order of their keys, and checks them.
+    pub(crate) fn read<'a>(
+        settings: impl Iterator<Item = ActiveSetting<'a>>,
+        removed_groups: BTreeMap<ClientName, u64>,
+    ) -> Self {
+        let mut household = Self {
+            rules: Vec::new(),
+            pauses: Vec::new(),
+            lists: Vec::new(),
+            clients: Vec::new(),
+            groups: BTreeMap::from([(
+                default_name(),
+                Stored::latest(Group::new(default_name()), None),
+            )]),
+            overrides: Vec::new(),
+            records: Vec::new(),
+            removed_groups,
+            implied_groups: BTreeSet::new(),
+            conflicts: Vec::new(),
+            next_end: None,
+        };
+        // The keys of comments sort before those of rules.
+        let mut comments = HashMap::default();
+        for stored in settings {
+            household.next_end = household.next_end.into_iter().chain(stored.expires).min();
+            match Setting::parse(&stored, &mut SkippedPart::default()) {
+                Ok(Setting::Comment { rule, text }) => drop(comments.insert(rule, text)),
+                Ok(Setting::Rule(mut rule)) => {
+                    rule.comment = comments.remove(stored.key).unwrap_or_default();
+                    household.rules.push(Arc::new(Stored::read(rule, &stored)));
+                }
+                Ok(Setting::Pause(pause)) => household.pauses.push(Stored::read(pause, &stored)),
+                Ok(Setting::List(list)) => household.lists.push(Stored::read(list, &stored)),
+                Ok(Setting::Client(client)) => {
+                    household.clients.push(Stored::read(client, &stored))
+                }
+                Ok(Setting::Group(group)) => drop(
+                    household
+                        .groups
+                        .insert(group.name, Stored::read(group, &stored)),
+                ),
+                Ok(Setting::GroupOverride(state)) => {
+                    household.overrides.push(Stored::read(state, &stored))
+                }
+                Ok(Setting::Records(records)) => {
+                    household.records.push(Stored::read(records, &stored))
+                }
+                Err(_) if stored.key.starts_with(LOST_PREFIX) => {
+                    household.conflicts.push(Conflict::recorded(&stored))
+                }
+                Err(_) => {}
+            }
+        }
+        household.check();
+        household
+    }
+
+    /// Returns the rules.
+    pub fn rules(&self) -> &[Arc<Stored<Rule>>] {
+        &self.rules
+    }
+
+    /// Returns the pauses.
+    #[inline]
+    pub fn pauses(&self) -> &[Stored<Pause>] {
+        &self.pauses
+    }
+
+    /// Returns the lists.
+    pub fn lists(&self) -> &[Stored<List>] {
+        &self.lists
+    }
+
+    /// Returns the list with a name.
+    pub fn list(&self, name: &str) -> Option<&List> {
+        self.lists
+            .iter()
+            .map(|list| &list.value)
+            .find(|list| list.name == name)
+    }
+
+    /// Returns the named clients.
+    pub fn clients(&self) -> &[Stored<Client>] {
+        &self.clients
+    }
+
+    /// Returns the client with a name.
+    pub fn client(&self, name: ClientName) -> Option<&Client> {
+        self.clients
+            .iter()
+            .map(|client| &client.value)
+            .find(|client| client.name == name)
+    }
+
+    /// Iterates over the named clients of a group.
+    pub fn clients_of(&self, group: ClientName) -> impl Iterator<Item = &Client> {
+        self.clients
+            .iter()
+            .map(|client| &client.value)
+            .filter(move |client| client.group == group)
+    }
+
+    /// Iterates over the groups, ordered by name.
+    pub fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.groups.values().map(|group| &group.value)
+    }
+
+    /// Returns the group with a name.
+    pub fn group(&self, name: ClientName) -> Option<&Group> {
+        self.groups.get(&name).map(|group| &group.value)
+    }
+
+    /// Returns the periods in which a group is offline in the days after `now`.
+    pub fn offline_periods(&self, group: &Group, now: Moment) -> OfflinePeriods {
+        let state = self
+            .overrides
+            .iter()
+            .find(|state| state.group == group.name);
+        OfflinePeriods::new(group, state, now)
+    }
+
+    /// Returns the custom records.
+    pub fn records(&self) -> &[Stored<CustomRrset>] {
+        &self.records
+    }
+
+    /// Returns the custom records of a name and type.
+    pub fn rrset(&self, name: &Name, rtype: Rtype) -> Option<&Stored<CustomRrset>> {
+        self.records
+            .iter()
+            .find(|records| records.rtype == rtype && records.name == *name)
+    }
+
+    /// Returns the changes that have lost to later ones, until someone dismisses them.
+    pub fn conflicts(&self) -> &[Conflict] {
+        &self.conflicts
+    }
+
+    /// Returns the next time at which a setting ends.
+    pub fn next_end(&self) -> Option<Instant> {
+        self.next_end
+    }
+
+    /// Returns the edit that makes the store say about `key` what is in effect. It is for the keys that
+    /// can lose a conflict, of which only lists, clients and groups can stay in part.
+    pub(crate) fn correction(&self, key: &str, now: Instant) -> Edit {
+        let kept = SettingKind::of(key).and_then(|(kind, name)| match kind {
+            SettingKind::List => {
+                let list = self.lists.iter().find(|list| list.name == name)?;
+                Some((Setting::List(list.value.clone()), list.ends))
+            }
+            SettingKind::Client => {
+                let client = self
+                    .clients
+                    .iter()
+                    .find(|client| client.name.as_str() == name)?;
+                Some((Setting::Client(client.value.clone()), client.ends))
+            }
+            SettingKind::Group => {
+                let group = self.groups.get(&ClientName::parse(name)?)?;
+                Some((Setting::Group(group.value.clone()), group.ends))
+            }
+            _ => None,
+        });
+        match kept {
+            Some((setting, ends)) => Edit::set(&setting, ends, now),
+            None => Edit::delete(key.to_owned()),
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! The lists that people add at run time. The key `block/list/NAME` has a [`ListValue`] in JSON.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use portolan_clients::ClientName;
+use portolan_state::MAX_VALUE_BYTES;
+use serde::{Deserialize, Serialize};
+
+use crate::client::parse_name;
+use crate::setting::{SkippedPart, UnknownFields, from_json, one_line, to_json};
+use crate::{ListLocation, ListUrl};
+
+/// A block list or an allow list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct List {
+    /// The name, which is one line.
+    pub name: String,
+    /// The URL. Only the Corefile can name a file.
+    pub url: ListUrl,
+    /// Whether its names are allowed rather than blocked.
+    pub is_allowlist: bool,
+    /// The groups to which it applies.
+    pub groups: GroupSelection,
+    /// Whether it is switched off for all of them.
+    pub is_disabled: bool,
+    /// The other groups, for a list with exceptions. Earlier releases know only [`GroupSelection::Only`].
+    remaining_groups: BTreeSet<ClientName>,
+}
+
+/// The groups to which a list applies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum GroupSelection {
+    /// All groups but these, including those that are created later.
+    AllExcept(BTreeSet<ClientName>),
+    /// Only these groups. That includes their clients which the Corefile exempts from other lists.
+    Only(BTreeSet<ClientName>),
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct ListValue {
+    url: String,
+    is_allowlist: bool,
+    /// The groups to which the list applies; empty for all. With exceptions, only earlier releases
+    /// use this field.
+    groups: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    except_groups: Vec<String>,
+    is_disabled: bool,
+    #[serde(flatten, skip_serializing)]
+    unknown: UnknownFields,
+}
+
+/// The maximum number of lists.
+pub const MAX_LISTS: usize = 200;
+
+/// The maximum number of characters in the name of a new list.
+pub const MAX_NAME_LENGTH: usize = 100;
+
+impl List {
+    /// Returns a block list for all groups.
+    pub fn new(name: String, url: ListUrl) -> Self {
+        Self {
+            name,
+            url,
+            is_allowlist: false,
+            groups: GroupSelection::default(),
+            is_disabled: false,
+            remaining_groups: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn parse(
+        name: &str,
+        value: &str,
+        skipped: &mut SkippedPart,
+    ) -> Result<Self, String> {
+        let value: ListValue = from_json(value)?;
+        skipped.add_fields(&value.unknown);
+        if one_line(name)?.is_empty() || name != name.trim() {
+            return Err("a list needs a name without spaces around it".to_owned());
+        }
+        let names = |texts: &[String]| {
+            texts
+                .iter()
+                .map(|text| parse_name(text))
+                .collect::<Result<BTreeSet<_>, _>>()
+        };
+        let (named, exceptions) = (names(&value.groups)?, names(&value.except_groups)?);
+        let (groups, remaining_groups) = match exceptions.is_empty() && !named.is_empty() {
+            true => (GroupSelection::Only(named), BTreeSet::new()),
+            false => (GroupSelection::AllExcept(exceptions), named),
+        };
+        Ok(Self {
+            name: name.to_owned(),
+            url: ListUrl::parse(&value.url).map_err(|error| error.to_string())?,
+            is_allowlist: value.is_allowlist,
+            groups,
+            is_disabled: value.is_disabled,
+            remaining_groups,
+        })
+    }
+
+    pub(crate) fn encode(&self) -> String {
+        let texts = |names: &BTreeSet<ClientName>| names.iter().map(ToString::to_string).collect();
+        let (groups, except_groups) = match &self.groups {
+            GroupSelection::Only(groups) => (texts(groups), Vec::new()),
+            GroupSelection::AllExcept(groups) => (texts(&self.remaining_groups), texts(groups)),
+        };
+        let mut value = ListValue {
+            url: self.url.as_str().to_owned(),
+            is_allowlist: self.is_allowlist,
+            groups,
+            except_groups,
+            is_disabled: self.is_disabled,
+            unknown: UnknownFields::new(),
+        };
+        // If the other groups do not fit, earlier releases get the choice that blocks more.
+        if !value.except_groups.is_empty() && to_json(&value).len() > MAX_VALUE_BYTES {
+            value.groups.truncate(usize::from(self.is_allowlist));
+        }
+        to_json(&value)
+    }
+
+    /// Checks that the list fits into one setting.
+    ///
+    /// # Errors
+    ///
+    /// Fails with a message if it does not.
+    pub fn check(&self) -> Result<(), String> {
+        match self.encode().len() > MAX_VALUE_BYTES {
+            true => Err(
+                "the URL of the list and the names of its groups are too long together".to_owned(),
+            ),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns whether the list is switched on for a group.
+    pub fn applies_to(&self, group: ClientName) -> bool {
+        !self.is_disabled && self.groups.includes(group)
+    }
+
+    /// Returns the URL as a location.
+    pub fn location(&self) -> ListLocation {
+        ListLocation::Url(self.url.clone())
+    }
+
+    /// Brings the list up to date with the groups that exist. One that no group uses is disabled,
+    /// because earlier releases would apply it to all.
+    pub(crate) fn adapt_to(&mut self, existing: impl Iterator<Item = ClientName>) {
+        let users = BTreeSet::from_iter(existing.filter(|group| self.groups.includes(*group)));
+        self.is_disabled |= users.is_empty();
+        self.remaining_groups = match &self.groups {
+            GroupSelection::AllExcept(exceptions) if !exceptions.is_empty() => users,
+            _ => BTreeSet::new(),
+        };
+    }
+
+    /// Returns whether two lists differ at most in what they store for earlier releases.
+    pub(crate) fn has_same_effect(&self, other: &Self) -> bool {
+        (&self.url, self.is_allowlist, &self.groups, self.is_disabled)
+            == (
+                &other.url,
+                other.is_allowlist,
+                &other.groups,
+                other.is_disabled,
+            )
+    }
+}
+
+impl GroupSelection {
+    /// Returns whether a group is selected.
+    pub fn includes(&self, group: ClientName) -> bool {
+        match self {
+            Self::AllExcept(exceptions) => !exceptions.contains(&group),
+            Self::Only(groups) => groups.contains(&group),
+        }
+    }
+
+    /// Returns whether a group is selected by its name.
+    pub fn chooses(&self, group: ClientName) -> bool {
+        matches!(self, Self::Only(groups) if groups.contains(&group))
+    }
+
+    /// Returns the groups that are named, whether as exceptions or as the only ones.
+    pub fn names(&self) -> &BTreeSet<ClientName> {
+        let (Self::AllExcept(names) | Self::Only(names)) = self;
+        names
+    }
+
+    /// Selects a group or not, without affecting any other.
+    pub(crate) fn set(&mut self, group: ClientName, is_selected: bool) {
+        let is_named = is_selected == matches!(self, Self::Only(_));
+        let (Self::AllExcept(names) | Self::Only(names)) = self;
+        match is_named {
+            true => names.insert(group),
+            false => names.remove(&group),
+        };
+    }
+}
+
+impl Default for GroupSelection {
+    fn default() -> Self {
+        Self::AllExcept(BTreeSet::new())
+    }
+}
+
+/// Writes the groups as a part of a sentence, such as `all groups except adults`.
+impl fmt::Display for GroupSelection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = Vec::from_iter(self.names().iter().map(ClientName::as_str)).join(", ");
+        match self {
+            Self::AllExcept(_) if names.is_empty() => f.write_str("all groups"),
+            Self::AllExcept(_) => write!(f, "all groups except {names}"),
+            Self::Only(_) => f.write_str(&names),
+        }
+    }
+}

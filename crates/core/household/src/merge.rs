@@ -1,0 +1,233 @@
+//! Completes a merge of another member's settings, and keeps a record of the changes that lose in it.
+//!
+//! The store decides between two values of one key, and then forgets the loser. The key
+//! `console/lost/ID` therefore keeps a description of it, for all members, until it is dismissed.
+
+use std::time::Instant;
+
+use portolan_clients::ClientName;
+use portolan_state::{ActiveSetting, LostChange, MAX_VALUE_BYTES, MergeOutcome, SettingEdits};
+
+use crate::conflict::ConflictKind;
+use crate::rule::{comment_key, dotted};
+use crate::setting::SkippedPart;
+use crate::{Audience, Household, Setting, SettingKind};
+
+/// The start of the keys of those descriptions. Backups leave out all keys below `console/`, also in
+/// earlier releases, whose restore would refuse an unknown key.
+pub(crate) const LOST_PREFIX: &str = "console/lost/";
+
+/// The number of descriptions that are kept. Further changes that lose are only logged.
+const MAX_LOST_CHANGES: usize = 100;
+
+/// One of two concurrent changes of a key.
+#[derive(Clone, Copy)]
+struct KeyChange<'a> {
+    /// The value, or `None` for a deletion.
+    value: Option<&'a str>,
+    member: &'a str,
+}
+
+/// Adds the edits that follow from a merge.
+pub fn review(merge: &MergeOutcome<'_>, edits: &mut SettingEdits) {
+    let mut room =
+        MAX_LOST_CHANGES.saturating_sub(merge.after.below(LOST_PREFIX, merge.now).count());
+    for lost in merge
+        .lost
+        .iter()
+        .filter(|lost| SettingKind::of(&lost.key).is_some())
+    {
+        if let Some(text) = settle(lost, merge, edits).filter(|_| room > 0) {
+            record(lost.id, text, edits);
+            room -= 1;
+        }
+    }
+    for (name, _) in merge.before.below(SettingKind::Group.prefix(), merge.now) {
+        let is_removed = merge
+            .after
+            .get(&SettingKind::Group.key(name), merge.now)
+            .is_none();
+        if let Some(group) = ClientName::parse(name).filter(|_| is_removed) {
+            restore_if_used(group, merge, edits);
+        }
+    }
+}
+
+/// Lets the later of two concurrent changes win, and describes the other. The store has kept a value
+/// against any deletion that had not seen it, even a later one.
+fn settle(lost: &LostChange, merge: &MergeOutcome<'_>, edits: &mut SettingEdits) -> Option<String> {
+    let kept = merge.after.get(&lost.key, merge.now);
+    let mut winner = KeyChange {
+        value: kept.map(|kept| kept.value),
+        member: kept.map_or("", |kept| kept.member),
+    };
+    let mut loser = KeyChange {
+        value: lost.value.as_deref(),
+        member: &lost.member,
+    };
+    match (
+        kept.filter(|_| lost.value.is_none()),
+        SettingKind::of(&lost.key)?,
+    ) {
+        (Some(kept), _) if kept.version < lost.version => {
+            edits.delete(lost.key.clone());
+            std::mem::swap(&mut winner, &mut loser);
+        }
+        (Some(_), (SettingKind::Group, name)) => restore(ClientName::parse(name)?, merge, edits),
+        _ => {}
+    }
+    describe(&lost.key, loser, winner, merge.now)
+}
+
+/// Takes back the removal of a group if a later change uses the group.
+fn restore_if_used(group: ClientName, merge: &MergeOutcome<'_>, edits: &mut SettingEdits) {
+    let after = Household::of(merge.after, merge.now);
+    let mut conflicts = after.conflicts.iter();
+    if conflicts
+        .any(|conflict| matches!(conflict.kind, ConflictKind::GroupKept(name) if name == group))
+    {
+        restore(group, merge, edits);
+        let text = format!(
+            "The group {group} was removed, but a later change uses it. It is back, with its settings."
+        );
+        record(
+            after
+                .removed_groups
+                .get(&group)
+                .copied()
+                .unwrap_or_default(),
+            text,
+            edits,
+        );
+    }
+}
+
+/// Stores again what the merge has deleted of a group. Only a member that sees the removal arrive still
+/// has those values.
+fn restore(group: ClientName, merge: &MergeOutcome<'_>, edits: &mut SettingEdits) {
+    let before = Household::of(merge.before, merge.now);
+    let rules = before
+        .rules
+        .iter()
+        .filter(|rule| rule.audience.group() == Some(group));
+    let rules = rules.flat_map(|rule| [comment_key(&rule.key()), rule.key()]);
+    let own = [
+        SettingKind::Group.key(group),
+        SettingKind::GroupOverride.key(group),
+    ];
+    for key in own.into_iter().chain(rules) {
+        if let (Some(old), None) = (
+            merge.before.get(&key, merge.now),
+            merge.after.get(&key, merge.now),
+        ) {
+            let lifetime = old
+                .expires
+                .map(|end| end.saturating_duration_since(merge.now));
+            edits.set(key, old.value, lifetime);
+        }
+    }
+}
+
+fn record(id: u64, mut text: String, edits: &mut SettingEdits) {
+    text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
+    edits.set(format!("{LOST_PREFIX}{id:016x}"), text, None);
+}
+
+/// Describes a change that has lost, unless it makes no difference to the household.
+fn describe(
+    key: &str,
+    loser: KeyChange<'_>,
+    winner: KeyChange<'_>,
+    now: Instant,
+) -> Option<String> {
+    let winner = winner.value.and_then(|value| parse(key, value, now));
+    let (change, setting) = match (loser.value, winner) {
+        (None, Some(Setting::Comment { .. }) | None) => return None,
+        (None, Some(winner)) => ("Its removal".to_owned(), winner),
+        (Some(value), winner) => {
+            let loser = parse(key, value, now)?;
+            if winner.is_some_and(|winner| has_same_effect(&loser, &winner)) {
+                return None;
+            }
+            (format!("The change to {}", content(&loser)), loser)
+        }
+    };
+    let (subject, member) = (subject(&setting), loser.member);
+    Some(format!(
+        "Two members changed {subject}. {change} on {member} has lost."
+    ))
+}
+
+fn parse(key: &str, value: &str, now: Instant) -> Option<Setting> {
+    let stored = ActiveSetting {
+        key,
+        value,
+        author: "",
+        member: "",
+        expires: Some(now),
+        version: 0,
+    };
+    Setting::parse(&stored, &mut SkippedPart::default()).ok()
+}
+
+fn has_same_effect(one: &Setting, other: &Setting) -> bool {
+    match (one, other) {
+        (Setting::List(one), Setting::List(other)) => one.has_same_effect(other),
+        (Setting::Records(one), Setting::Records(other)) => {
+            (one.ttl, &one.values) == (other.ttl, &other.values)
+        }
+        _ => one == other,
+    }
+}
+
+/// Names a setting, as in `the client tablet`.
+fn subject(setting: &Setting) -> String {
+    match setting {
+        Setting::Rule(rule) => format!("the rule for {} and {}", rule.names, rule.audience),
+        Setting::Comment { .. } => "the comment of a rule".to_owned(),
+        Setting::Pause(pause) => format!("the pause for {}", pause.audience),
+        Setting::List(list) => format!("the list {}", list.name),
+        Setting::Client(client) => format!("the client {}", client.name),
+        Setting::Group(group) => Audience::Group(group.name).to_string(),
+        Setting::GroupOverride(state) => format!("the state of the group {}", state.group),
+        Setting::Records(records) => {
+            format!("the {} records of {}", records.rtype, dotted(&records.name))
+        }
+    }
+}
+
+/// Describes the value of a setting, so that a person can enter it again.
+fn content(setting: &Setting) -> String {
+    let switch = |is_on| if is_on { "on" } else { "off" };
+    let text = match setting {
+        Setting::Comment { text, .. } => text.clone(),
+        Setting::Rule(_) | Setting::Pause(_) | Setting::GroupOverride(_) => setting.encode(),
+        Setting::List(list) if list.is_disabled => "disabled".to_owned(),
+        Setting::List(list) => format!("{} for {}", list.location(), list.groups),
+        Setting::Client(client) => {
+            let ids = client.ids.iter().map(ToString::to_string);
+            Vec::from_iter(ids.chain([format!("group {}", client.group)])).join(", ")
+        }
+        Setting::Group(group) => {
+            let options = [
+                format!("filtering {}", switch(group.filtering)),
+                format!("safe search {}", switch(group.safe_search)),
+            ];
+            let schedules = group
+                .offline
+                .iter()
+                .map(|schedule| format!("offline {schedule}"));
+            Vec::from_iter(
+                options
+                    .into_iter()
+                    .chain(schedules)
+                    .chain(group.time_zone.clone()),
+            )
+            .join(", ")
+        }
+        Setting::Records(records) => {
+            format!("{}, TTL {}", records.value_texts().join(", "), records.ttl)
+        }
+    };
+    format!("\"{text}\"")
+}

@@ -1,0 +1,333 @@
+//! A property test: whatever changes, restores and merges store can be listed, backed up, restored and
+//! removed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use portolan_clients::{ClientId, ClientName};
+use portolan_proto::Rdata;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::change::{ClientChange, Draft, GroupChange, NewList};
+use crate::expression::Expression;
+use crate::group::default_name;
+use crate::list::GroupSelection;
+use crate::record::CustomRrset;
+use crate::rule::{NamePattern, Rule, RuleAction};
+use crate::testing::{Member, TestBackup, moment, name};
+use crate::{Audience, ChangeError, Household, SettingKind};
+
+const GROUPS: [&str; 4] = ["default", "kids", "guests", "adults"];
+const CLIENTS: [&str; 3] = ["ipad", "tablet", "tv"];
+const IDS: [&str; 3] = ["192.0.2.7", "192.0.2.0/24", "02:00:00:00:00:07"];
+const SITES: [&str; 3] = ["a.test", "b.a.test", "c.test"];
+const LISTS: [&str; 3] = ["ads", "more ads", "x"];
+
+/// Settings that only the restore of an earlier release has accepted.
+const ODD_SETTINGS: [(&str, &str); 12] = [
+    (r"block/regex/^[\w-]+\.test$", "allow"),
+    (r"block/regex/^[\w\-]+\.test$", "deny"),
+    ("block/regex/^fe80: group:gone", "deny"),
+    ("block/rule/192.0.2.1.", "deny"),
+    ("block/comment/rule/192.0.2.1.", "an address"),
+    (
+        "block/list/copy",
+        r#"{"url":"HTTP://a.test/0","groups":["gone","kids"]}"#,
+    ),
+    (
+        "client/10.0.0.1",
+        r#"{"ids":["192.0.2.9/24","192.0.2.7"],"group":"10.0.0.2"}"#,
+    ),
+    ("group-state/kids", "online"),
+    ("group-state/gone", "offline"),
+    ("record/a.test. CNAME", r#"{"ttl":60,"values":["c.test"]}"#),
+    ("record/c.test. CNAME", r#"{"ttl":60,"values":["a.test"]}"#),
+    (
+        "record/a.test. AAAA",
+        r#"{"ttl":60,"values":["2001:db8::1"]}"#,
+    ),
+];
+
+struct Dice(StdRng);
+
+impl Dice {
+    fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
+        choices.choose(&mut self.0).unwrap()
+    }
+
+    fn name(&mut self, choices: &[&str]) -> ClientName {
+        name(self.pick(choices))
+    }
+
+    fn audience(&mut self) -> Audience {
+        match self.0.random_range(0..3) {
+            0 => Audience::All,
+            1 => Audience::Group(self.name(&GROUPS)),
+            _ => Audience::client(self.name(&CLIENTS)),
+        }
+    }
+
+    fn names(&mut self) -> NamePattern {
+        match self.0.random_range(0..3) {
+            0 => NamePattern::Subdomains(self.pick(&SITES).parse().unwrap()),
+            1 => NamePattern::Exact(self.pick(&SITES).parse().unwrap()),
+            _ => {
+                NamePattern::Regex(Expression::parse(self.pick(&[r"^[\w-]+\.test$", "."])).unwrap())
+            }
+        }
+    }
+
+    fn request(&mut self, draft: &mut Draft) -> Result<(), ChangeError> {
+        let (group, flag, hour) = (self.name(&GROUPS), self.0.random(), Duration::from_hours(1));
+        match self.0.random_range(0..17) {
+            0 | 1 => {
+                let action = if flag {
+                    RuleAction::Allow
+                } else {
+                    RuleAction::Deny
+                };
+                let comment = self.pick(&["", "why"]).to_owned();
+                draft.set_rule(Rule {
+                    action,
+                    names: self.names(),
+                    audience: self.audience(),
+                    comment,
+                })?;
+            }
+            2 => drop(draft.forget_rule(&self.names(), &self.audience())),
+            3 => draft.pause(self.audience(), hour)?,
+            4 | 5 => {
+                let change = ClientChange {
+                    ids: Vec::from_iter(ClientId::parse(self.pick(&IDS))),
+                    group: Some(group),
+                    creates_group: flag,
+                    from: self.0.random_ratio(1, 4).then(|| self.name(&CLIENTS)),
+                    ..ClientChange::default()
+                };
+                draft.set_client(self.name(&CLIENTS), change)?;
+            }
+            6 => _ = draft.remove_client(self.name(&CLIENTS), false),
+            7 => {
+                let (add_offline, time_zone) = (
+                    "9pm-7am".parse().ok().filter(|_| flag),
+                    Some("UTC".to_owned()),
+                );
+                draft.set_group(
+                    group,
+                    GroupChange {
+                        add_offline,
+                        time_zone,
+                        ..GroupChange::default()
+                    },
+                )?;
+            }
+            8 | 9 => _ = draft.remove_group(group)?,
+            10 if flag => draft.take_offline(group, Some(hour))?,
+            10 => draft.bring_online(group)?,
+            11 => {
+                let url = self.pick(&["http://a.test/0", "https://a.test/1?key"]);
+                let groups = if flag {
+                    GroupSelection::Only([group].into())
+                } else {
+                    GroupSelection::default()
+                };
+                draft.add_list(NewList {
+                    name: Some(self.pick(&LISTS).to_owned()),
+                    groups,
+                    ..NewList::from_source(url)?
+                })?;
+            }
+            12 => _ = draft.assign_list(self.pick(&LISTS), group, flag)?,
+            13 => _ = draft.switch_list(self.pick(&LISTS), flag)?,
+            14 | 15 => {
+                let value = match flag {
+                    true => Rdata::Cname(self.pick(&SITES).parse().unwrap()),
+                    false => Rdata::A([192, 0, 2, self.0.random()].into()),
+                };
+                let (name, rtype) = (self.pick(&SITES).parse().unwrap(), value.rtype());
+                let values = Vec::from_iter(self.0.random_ratio(3, 4).then_some(value));
+                draft.set_records(CustomRrset {
+                    name,
+                    rtype,
+                    ttl: 60,
+                    values,
+                    time: 1,
+                })?;
+            }
+            _ => drop(draft.dismiss_conflicts()),
+        }
+        Ok(())
+    }
+
+    fn edited(&mut self, mut file: TestBackup) -> TestBackup {
+        file.retain(|_, _| self.0.random_ratio(5, 6));
+        for (key, value) in ODD_SETTINGS
+            .sample(&mut self.0, 3)
+            .copied()
+            .collect::<Vec<_>>()
+        {
+            let lifetime = self.0.random_ratio(1, 4).then_some(Duration::from_hours(2));
+            file.insert(key.to_owned(), (value.to_owned(), lifetime));
+        }
+        file
+    }
+}
+
+/// Returns everything that decides an answer.
+fn meaning(household: &Household) -> BTreeSet<String> {
+    let groups = household.groups().map(|group| {
+        let lists = household
+            .lists()
+            .iter()
+            .filter(|list| list.applies_to(group.name));
+        let lists = BTreeSet::from_iter(
+            lists.map(|list| (list.url.as_str(), list.groups.chooses(group.name))),
+        );
+        format!(
+            "{group:?} {lists:?} {:?}",
+            household
+                .offline_periods(group, moment())
+                .state(moment().instant)
+        )
+    });
+    let rules = household
+        .rules()
+        .iter()
+        .map(|rule| format!("{} {:?} {:?}", rule.key(), rule.action, rule.ends));
+    let pauses = household
+        .pauses()
+        .iter()
+        .map(|pause| format!("{:?}", pause.value));
+    let clients = household
+        .clients()
+        .iter()
+        .map(|client| format!("{:?}", client.value));
+    let records = household
+        .records()
+        .iter()
+        .map(|records| format!("{:?}", records.value));
+    groups
+        .chain(rules)
+        .chain(pauses)
+        .chain(clients)
+        .chain(records)
+        .collect()
+}
+
+/// Removes each setting that is listed, once, by the name under which it is listed.
+async fn remove_all(member: &Member) {
+    let listed = member.household();
+    for rule in listed.rules() {
+        member
+            .change(|draft| Ok(draft.forget_rule(&rule.names, &rule.audience)))
+            .await
+            .unwrap();
+    }
+    member
+        .change(|draft| Ok(draft.resume(&[Audience::All])))
+        .await
+        .unwrap();
+    for list in listed.lists() {
+        assert!(
+            member
+                .change(|draft| Ok(draft.remove_list(&list.name)))
+                .await
+                .unwrap()
+        );
+    }
+    for client in listed.clients() {
+        assert!(
+            member
+                .change(|draft| Ok(draft.remove_client(client.name, false)))
+                .await
+                .unwrap()
+        );
+    }
+    for group in listed.groups().filter(|group| group.name != default_name()) {
+        member
+            .change(|draft| draft.remove_group(group.name))
+            .await
+            .unwrap();
+    }
+    member
+        .change(|draft| draft.bring_online(default_name()))
+        .await
+        .unwrap();
+    for records in listed.records() {
+        let deletion = CustomRrset {
+            values: Vec::new(),
+            ..records.value.clone()
+        };
+        member
+            .change(|draft| draft.set_records(deletion))
+            .await
+            .unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn whatever_is_stored_can_be_listed_backed_up_restored_and_removed() {
+    let mut conflicts = 0;
+    for seed in 0..300 {
+        let mut dice = Dice(StdRng::seed_from_u64(seed));
+        let members = [
+            Member::new("a").await,
+            Member::without_review("b").await,
+            Member::new("c").await,
+        ];
+        for _ in 0..60 {
+            let [member, other] = members
+                .iter()
+                .collect::<Vec<_>>()
+                .sample_array(&mut dice.0)
+                .unwrap();
+            // The order of the changes must follow from the seed, and not from the clock.
+            for earlier in &members {
+                if !std::ptr::eq(earlier, member) {
+                    member.overtake(earlier).await;
+                }
+            }
+            match dice.0.random_range(0..30) {
+                0..=2 => member.sync(other).await,
+                3 => drop(member.restore(dice.edited(other.back_up())).await.unwrap()),
+                _ => drop(member.change(|draft| dice.request(draft)).await),
+            }
+        }
+        let [a, b, c] = &members;
+        for _ in 0..3 {
+            a.sync(b).await;
+            b.sync(c).await;
+        }
+        let expected = meaning(&a.household());
+        assert_eq!(meaning(&c.household()), expected, "seed {seed}");
+        assert_eq!(a.conflicts(), c.conflicts(), "seed {seed}");
+        conflicts += a.conflicts().len();
+
+        let fresh = Member::new("d").await;
+        assert_eq!(
+            fresh.restore(a.back_up()).await,
+            Ok(Vec::new()),
+            "seed {seed}"
+        );
+        assert_eq!(meaning(&fresh.household()), expected, "seed {seed}");
+        b.change(|draft| Ok(draft.dismiss_conflicts()))
+            .await
+            .unwrap();
+        assert_eq!(
+            (meaning(&b.household()), b.conflicts()),
+            (expected, Vec::new()),
+            "seed {seed}"
+        );
+
+        remove_all(a).await;
+        let mut left = a.back_up();
+        // The default group cannot be removed, and a comment without its rule has no effect.
+        left.retain(|key, _| {
+            !key.ends_with("/default") && SettingKind::of(key).unwrap().0 != SettingKind::Comment
+        });
+        assert_eq!(left, TestBackup::new(), "seed {seed}");
+    }
+    assert!(conflicts > 300, "{conflicts}");
+}

@@ -1,0 +1,290 @@
+//! The kinds of keys, a setting of any kind, and the edits that store one.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Deref;
+use std::time::{Duration, Instant};
+
+use portolan_state::{ActiveSetting, SettingEdits};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+use crate::client::Client;
+use crate::group::{Group, GroupOverride};
+use crate::list::List;
+use crate::pause::Pause;
+use crate::record::CustomRrset;
+use crate::rule::{self, Rule};
+
+/// One entry of the stored settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Setting {
+    /// An allow or deny rule, without its comment.
+    Rule(Rule),
+    /// The comment of a rule.
+    Comment {
+        /// The key of the rule.
+        rule: String,
+        /// The text.
+        text: String,
+    },
+    /// A pause of blocking.
+    Pause(Pause),
+    /// A block list or an allow list.
+    List(List),
+    /// A named client.
+    Client(Client),
+    /// A group of clients.
+    Group(Group),
+    /// An exception to the schedule of a group.
+    GroupOverride(GroupOverride),
+    /// The custom records of a name and type.
+    Records(CustomRrset),
+}
+
+/// The settings whose keys have the same start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the labels describe the variants")]
+pub enum SettingKind {
+    Rule,
+    ExactRule,
+    RegexRule,
+    Comment,
+    Pause,
+    List,
+    Client,
+    Group,
+    GroupOverride,
+    Records,
+}
+
+/// A setting with the facts that the store keeps about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stored<T> {
+    /// The setting.
+    pub value: T,
+    /// The user or token that made the change.
+    pub author: Box<str>,
+    /// The time at which the setting ends, if it does.
+    pub ends: Option<Instant>,
+    /// A number that is higher for a later change.
+    pub(crate) version: u64,
+}
+
+/// A change to one key of the stored settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Edit {
+    /// The key.
+    pub key: String,
+    /// The new value, or `None` to delete the key.
+    pub value: Option<String>,
+    /// The time after which the value ends.
+    pub lifetime: Option<Duration>,
+}
+
+/// The first part of a value that was skipped because it is invalid or unknown.
+///
+/// The rest of such a value applies, because a member of a later release may have written it. A
+/// restore refuses it, because a misspelled field would silently get its default.
+#[derive(Debug, Default)]
+pub(crate) struct SkippedPart(pub(crate) Option<String>);
+
+/// The fields of a value in JSON that this release does not know.
+pub(crate) type UnknownFields = BTreeMap<String, IgnoredAny>;
+
+impl Setting {
+    /// Parses a stored setting. The error describes the mistake.
+    pub(crate) fn parse(
+        stored: &ActiveSetting<'_>,
+        skipped: &mut SkippedPart,
+    ) -> Result<Self, String> {
+        let (kind, name) = SettingKind::of(stored.key).ok_or("this release has no such setting")?;
+        let value = stored.value;
+        Ok(match kind {
+            SettingKind::Rule | SettingKind::ExactRule | SettingKind::RegexRule => {
+                Self::Rule(Rule::parse(kind, name, value)?)
+            }
+            SettingKind::Comment => Self::Comment {
+                rule: rule::commented_key(name),
+                text: one_line(value)?.to_owned(),
+            },
+            SettingKind::Pause => Self::Pause(Pause::parse(name, value, stored.expires)?),
+            SettingKind::List => Self::List(List::parse(name, value, skipped)?),
+            SettingKind::Client => Self::Client(Client::parse(name, value, skipped)?),
+            SettingKind::Group => Self::Group(Group::parse(name, value, skipped)?),
+            SettingKind::GroupOverride => Self::GroupOverride(GroupOverride::parse(name, value)?),
+            SettingKind::Records => Self::Records(CustomRrset::parse(name, value)?),
+        })
+    }
+
+    /// Returns the key under which the setting is stored.
+    pub fn key(&self) -> String {
+        match self {
+            Self::Rule(rule) => rule.key(),
+            Self::Comment { rule, .. } => rule::comment_key(rule),
+            Self::Pause(pause) => Pause::key(&pause.audience),
+            Self::List(list) => SettingKind::List.key(&list.name),
+            Self::Client(client) => SettingKind::Client.key(client.name),
+            Self::Group(group) => SettingKind::Group.key(group.name),
+            Self::GroupOverride(state) => SettingKind::GroupOverride.key(state.group),
+            Self::Records(records) => records.key(),
+        }
+    }
+
+    /// Returns the stored value.
+    pub fn encode(&self) -> String {
+        match self {
+            Self::Rule(rule) => rule.action.as_str().to_owned(),
+            Self::Comment { text, .. } => text.clone(),
+            Self::Pause(_) => Pause::VALUE.to_owned(),
+            Self::List(list) => list.encode(),
+            Self::Client(client) => client.encode(),
+            Self::Group(group) => group.encode(),
+            Self::GroupOverride(state) => state.encode().to_owned(),
+            Self::Records(records) => records.encode(),
+        }
+    }
+}
+
+impl SettingKind {
+    const ALL: [Self; 10] = [
+        Self::Rule,
+        Self::ExactRule,
+        Self::RegexRule,
+        Self::Comment,
+        Self::Pause,
+        Self::List,
+        Self::Client,
+        Self::Group,
+        Self::GroupOverride,
+        Self::Records,
+    ];
+
+    /// Returns the kind of a key and the rest of it, or `None` if it is no setting of a household.
+    pub fn of(key: &str) -> Option<(Self, &str)> {
+        let mut kinds = Self::ALL.into_iter();
+        kinds.find_map(|kind| Some((kind, key.strip_prefix(kind.prefix())?)))
+    }
+
+    /// Returns the start of the keys.
+    pub const fn prefix(self) -> &'static str {
+        match self {
+            Self::Rule => "block/rule/",
+            Self::ExactRule => "block/exact/",
+            Self::RegexRule => "block/regex/",
+            Self::Comment => "block/comment/",
+            Self::Pause => "block/pause/",
+            Self::List => "block/list/",
+            Self::Client => "client/",
+            Self::Group => "group/",
+            Self::GroupOverride => "group-state/",
+            Self::Records => "record/",
+        }
+    }
+
+    /// Returns the heading under which a restore reports the changes.
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Rule => "Rules",
+            Self::ExactRule => "Exact rules",
+            Self::RegexRule => "Regular expressions",
+            Self::Comment => "Comments",
+            Self::Pause => "Pauses",
+            Self::List => "Lists",
+            Self::Client => "Clients",
+            Self::Group => "Groups",
+            Self::GroupOverride => "Offline states",
+            Self::Records => "Custom records",
+        }
+    }
+
+    pub(crate) fn key(self, rest: impl fmt::Display) -> String {
+        format!("{}{rest}", self.prefix())
+    }
+}
+
+impl<T> Stored<T> {
+    pub(crate) fn read(value: T, stored: &ActiveSetting<'_>) -> Self {
+        Self {
+            value,
+            author: stored.author.into(),
+            ends: stored.expires,
+            version: stored.version,
+        }
+    }
+
+    /// Wraps a setting that is not stored yet, and so is later than all others.
+    pub(crate) fn latest(value: T, ends: Option<Instant>) -> Self {
+        Self {
+            value,
+            author: Box::default(),
+            ends,
+            version: u64::MAX,
+        }
+    }
+}
+
+impl<T> Deref for Stored<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.value
+    }
+}
+
+impl Edit {
+    pub(crate) fn set(setting: &Setting, ends: Option<Instant>, now: Instant) -> Self {
+        Self {
+            key: setting.key(),
+            value: Some(setting.encode()),
+            lifetime: ends.map(|end| end.saturating_duration_since(now)),
+        }
+    }
+
+    /// Returns the edit that deletes a key.
+    pub fn delete(key: String) -> Self {
+        Self {
+            key,
+            value: None,
+            lifetime: None,
+        }
+    }
+
+    /// Adds the edit to an update of the stored settings.
+    pub fn add_to(self, edits: &mut SettingEdits) {
+        match self.value {
+            Some(value) => edits.set(self.key, value, self.lifetime),
+            None => edits.delete(self.key),
+        }
+    }
+}
+
+impl SkippedPart {
+    /// Returns a part that is valid, and remembers the mistake in one that is not.
+    pub(crate) fn unless_valid<T>(&mut self, part: Result<T, String>) -> Option<T> {
+        part.map_err(|mistake| self.0.get_or_insert(mistake)).ok()
+    }
+
+    pub(crate) fn add_fields(&mut self, unknown: &UnknownFields) {
+        if let Some(field) = unknown.keys().next() {
+            self.0
+                .get_or_insert_with(|| format!("this release has no field {field:?}"));
+        }
+    }
+}
+
+pub(crate) fn from_json<'a, T: Deserialize<'a>>(value: &'a str) -> Result<T, String> {
+    serde_json::from_str(value).map_err(|error| format!("the value is invalid ({error})"))
+}
+
+pub(crate) fn to_json(value: &impl Serialize) -> String {
+    // Settings consist of strings, numbers and lists, whose serialization cannot fail.
+    serde_json::to_string(value).unwrap_or_default()
+}
+
+pub(crate) fn one_line(text: &str) -> Result<&str, String> {
+    match text.contains(char::is_control) {
+        true => Err("the text must be one line without control characters".to_owned()),
+        false => Ok(text),
+    }
+}

@@ -1,0 +1,205 @@
+//! The result of a change, and its wording for the command line and for the console.
+
+use portolan_console::http::error::RequestError;
+use portolan_console::http::parameters::UrlParameterError;
+use portolan_console::text::capitalize;
+use portolan_household::{ChangeError, ChangeErrorKind, Remedy};
+use portolan_state::SettingsError;
+
+use super::items::BlockChangeReport;
+
+/// What a request has done.
+#[derive(Debug, Default)]
+pub(super) struct ChangeReport {
+    /// Whether it was stored.
+    pub(super) changed: bool,
+    pub(super) text: String,
+    pub(super) warning: Option<Warning>,
+    /// The fields of the form that takes the change back; empty if there is none.
+    pub(super) undo: Vec<(&'static str, String)>,
+}
+
+/// The reason why a change has no effect, or not for all of its clients.
+#[derive(Clone, Debug)]
+pub(super) struct Warning {
+    /// The cause, in full sentences.
+    pub(super) cause: String,
+    pub(super) remedy: Option<Remedy>,
+}
+
+/// The reason why a request has changed nothing.
+#[derive(Debug)]
+pub(super) enum ChangeFailure {
+    Request(RequestError),
+    Refused(ChangeError),
+}
+
+/// The place in which a person reads a message.
+#[derive(Clone, Copy)]
+pub(super) enum Reader {
+    /// The command line, or another client of the API.
+    CommandLine,
+    Console,
+}
+
+impl ChangeReport {
+    pub(super) fn changed(text: String, warning: Option<Warning>) -> Self {
+        Self {
+            changed: true,
+            text,
+            warning,
+            undo: Vec::new(),
+        }
+    }
+
+    pub(super) fn unchanged(text: String) -> Self {
+        Self {
+            text,
+            ..Self::default()
+        }
+    }
+
+    /// Reports the removal of something, such as `group kids`.
+    pub(super) fn removed(existed: bool, subject: &str) -> Self {
+        match existed {
+            true => Self::changed(format!("The {subject} is removed."), None),
+            false => Self::unchanged(format!("There is no {subject}.")),
+        }
+    }
+
+    pub(super) fn with_undo(self, undo: Vec<(&'static str, String)>) -> Self {
+        Self { undo, ..self }
+    }
+}
+
+impl From<ChangeReport> for BlockChangeReport {
+    fn from(report: ChangeReport) -> Self {
+        Self {
+            changed: report.changed,
+            text: report.text,
+            warning: report
+                .warning
+                .map(|warning| warning.worded_for(Reader::CommandLine)),
+        }
+    }
+}
+
+impl Warning {
+    pub(super) fn new(cause: String) -> Self {
+        Self {
+            cause,
+            remedy: None,
+        }
+    }
+
+    pub(super) fn with_remedy(cause: String, remedy: Remedy) -> Self {
+        Self {
+            cause,
+            remedy: Some(remedy),
+        }
+    }
+
+    pub(super) fn worded_for(&self, reader: Reader) -> String {
+        match self.remedy {
+            Some(remedy) => format!("{} {}.", self.cause, capitalize(&reader.word(remedy))),
+            None => self.cause.clone(),
+        }
+    }
+}
+
+impl ChangeFailure {
+    pub(super) fn worded_for(self, reader: Reader) -> RequestError {
+        let ChangeError {
+            kind,
+            cause,
+            remedy,
+        } = match self {
+            Self::Request(error) => return error,
+            Self::Refused(error) => error,
+        };
+        let detail = match remedy {
+            Some(remedy) => format!("{cause}: {}", reader.word(remedy)),
+            None => cause,
+        };
+        match kind {
+            ChangeErrorKind::Invalid(parameter) => UrlParameterError::new(parameter, detail).into(),
+            ChangeErrorKind::Full => RequestError::Server {
+                status: 507,
+                detail,
+            },
+        }
+    }
+}
+
+impl From<ChangeError> for ChangeFailure {
+    fn from(error: ChangeError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<UrlParameterError> for ChangeFailure {
+    fn from(error: UrlParameterError) -> Self {
+        Self::Request(error.into())
+    }
+}
+
+impl From<SettingsError> for ChangeFailure {
+    fn from(error: SettingsError) -> Self {
+        Self::Request(error.into())
+    }
+}
+
+impl Reader {
+    fn word(self, remedy: Remedy) -> String {
+        match self {
+            Self::CommandLine => as_command(remedy),
+            Self::Console => as_step_in_the_console(remedy),
+        }
+    }
+}
+
+fn as_command(remedy: Remedy) -> String {
+    match remedy {
+        Remedy::CreateGroup(group) => format!("create it with portolan group set {group}"),
+        Remedy::ChangeGroup(group) => format!("change it with portolan group set {group}"),
+        Remedy::BringOnline(group) => format!("run portolan group online {group}"),
+        Remedy::AddTimeZone => "add one, as in --time-zone Europe/Berlin".to_owned(),
+        Remedy::AddClient(group) => {
+            format!("add one with portolan client set NAME ID --group {group}")
+        }
+        Remedy::MoveClient(client) => {
+            format!("move it first, with portolan client set {client} --group default")
+        }
+        Remedy::RemoveClient(client) => format!("run portolan client remove {client} first"),
+        Remedy::ChooseGroup(group) => format!("use --group {group}"),
+        Remedy::AllowForGroup(group) => {
+            format!("to allow the name for it too, add a rule with --group {group}")
+        }
+        Remedy::ShowDevices => "run portolan clients to list the devices".to_owned(),
+        Remedy::ShowBlocking => "run portolan block to see all lists and rules".to_owned(),
+        Remedy::Explain => "run portolan explain to see why".to_owned(),
+    }
+}
+
+fn as_step_in_the_console(remedy: Remedy) -> String {
+    match remedy {
+        Remedy::CreateGroup(_) => "add it on the page Clients".to_owned(),
+        Remedy::ChangeGroup(_) => "change its options instead".to_owned(),
+        Remedy::BringOnline(_) => "bring it online on its page".to_owned(),
+        Remedy::AddTimeZone => "enter one, such as Europe/Berlin".to_owned(),
+        Remedy::AddClient(_) => {
+            "open a device on the page Clients, and choose this group".to_owned()
+        }
+        Remedy::MoveClient(_) => "move it to another group first".to_owned(),
+        Remedy::RemoveClient(client) => {
+            format!("open {client} on the page Clients, and forget its name first")
+        }
+        Remedy::ChooseGroup(group) => format!("choose \"Group {group}\" instead"),
+        Remedy::AllowForGroup(_) => {
+            "to allow the name for it too, add a rule on its page".to_owned()
+        }
+        Remedy::ShowDevices => "the page Clients lists the devices".to_owned(),
+        Remedy::ShowBlocking => "the page Blocking shows all lists and rules".to_owned(),
+        Remedy::Explain => "enter the name on the overview to see why".to_owned(),
+    }
+}

@@ -1,0 +1,307 @@
+//! The parameters of each change. Their doc comments are also their descriptions in the API.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use portolan_clients::{ClientName, ClientPattern};
+use portolan_console::http::fields::{Parsed, Switch};
+use portolan_console::http::parameters::name;
+use portolan_console::text::display_name;
+use portolan_household::client::parse_name;
+use portolan_household::expression::Expression;
+use portolan_household::rule::{NamePattern, rule_name};
+use portolan_household::{ChangeError, Schedule};
+use portolan_proto::{Name, Rtype};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct AudienceParameters {
+    /// An address, a range, a MAC address or a client name; all clients without it.
+    pub(super) client: Option<Parsed<TypedClient>>,
+    /// The name of a group.
+    pub(super) group: Option<Parsed<ShortName>>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct NamesParameters {
+    /// A name, a URL, or a regular expression between slashes.
+    name: String,
+    /// `on` to leave out the subdomains.
+    exact: Option<Switch>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct CommentParameters {
+    /// A note for people.
+    pub(super) comment: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct PauseParameters {
+    /// The length of the pause, such as `5m`.
+    pub(super) duration: Parsed<TypedDuration>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct NoParameters {}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct NewListParameters {
+    /// A URL, or a name from the catalog.
+    pub(super) source: String,
+    /// The name of the list.
+    pub(super) name: Option<String>,
+    /// `on` for a list of names that are never blocked.
+    pub(super) allow: Option<Switch>,
+    /// The only groups to which the list applies, separated by commas; all that filter without it.
+    pub(super) groups: Option<Parsed<GroupNames>>,
+    /// The groups to which a list for all others does not apply, separated by commas.
+    pub(super) except_groups: Option<Parsed<GroupNames>>,
+    /// `on` to refuse a URL that another list has.
+    pub(super) new: Option<Switch>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ListParameters {
+    /// The name of the list.
+    pub(super) name: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct AssignmentParameters {
+    /// The name of the list.
+    pub(super) name: String,
+    /// The name of a group.
+    pub(super) group: Parsed<ShortName>,
+    /// `off` to take the list from the group.
+    pub(super) applies: Option<Switch>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct NameParameters {
+    /// The name of the client or the group.
+    pub(super) name: Parsed<ShortName>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ClientParameters {
+    /// The name of the client.
+    pub(super) name: Parsed<ShortName>,
+    /// Addresses, ranges, MAC addresses or current names, separated by commas.
+    pub(super) ids: Option<String>,
+    /// The name of a group.
+    pub(super) group: Option<Parsed<ShortName>>,
+    /// A group to use instead, which is created if it is missing.
+    pub(super) new_group: Option<Parsed<ShortName>>,
+    /// The present name of a client that is renamed, with its rules.
+    pub(super) from: Option<Parsed<ShortName>>,
+    /// `on` to refuse a name that is taken.
+    pub(super) new: Option<Switch>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct GroupParameters {
+    /// The name of the group.
+    pub(super) name: Parsed<ShortName>,
+    /// `off` to exempt the group from all lists, or `on`.
+    pub(super) filtering: Option<Switch>,
+    /// `on` or `off`.
+    pub(super) safe_search: Option<Switch>,
+    /// Schedules such as `sun-thu 21:00-07:00`, separated by semicolons, or `none`.
+    pub(super) offline: Option<Parsed<Schedules>>,
+    /// One schedule to add to the others.
+    pub(super) add_offline: Option<Parsed<Schedule>>,
+    /// One schedule to remove.
+    pub(super) remove_offline: Option<Parsed<Schedule>>,
+    /// A time zone such as `Europe/Berlin`.
+    pub(super) time_zone: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct OfflineParameters {
+    /// The name of the group.
+    pub(super) name: Parsed<ShortName>,
+    /// A time such as `2h`; until it is brought online without it.
+    pub(super) duration: Option<Parsed<TypedDuration>>,
+}
+
+/// The name of a client or a group.
+#[derive(Clone, Copy)]
+pub(super) struct ShortName(pub(super) ClientName);
+
+pub(super) struct GroupNames(pub(super) std::collections::BTreeSet<ClientName>);
+
+pub(super) struct Schedules(pub(super) Vec<Schedule>);
+
+/// A selection of clients, with the word that was typed for it.
+pub(super) struct TypedClient {
+    pub(super) pattern: ClientPattern,
+    pub(super) word: String,
+}
+
+/// A duration such as `5m`.
+#[derive(Clone, Copy)]
+pub(crate) struct TypedDuration(pub(super) Duration);
+
+impl NamesParameters {
+    /// Returns the names of a new rule.
+    pub(super) fn for_new_rule(&self) -> Result<NamePattern, ChangeError> {
+        self.parse()
+            .map_err(|cause| ChangeError::invalid("name", cause))
+    }
+
+    /// Returns the names of the rules that may be meant, the most likely first. A stored rule is found
+    /// as it is listed, even if a new one could not have its names.
+    pub(super) fn for_stored_rule(&self) -> Result<Vec<NamePattern>, ChangeError> {
+        let listed = match self.expression() {
+            Some(text) => Some(NamePattern::Regex(Expression::unchecked(text))),
+            None => Name::from_host(&self.name)
+                .ok()
+                .filter(|name| !name.is_wildcard())
+                .map(|name| self.pattern(name)),
+        };
+        let names = listed.map_or_else(|| self.for_new_rule(), Ok)?;
+        let exact = names.name().cloned().map(NamePattern::Exact);
+        Ok([names].into_iter().chain(exact).collect())
+    }
+
+    fn parse(&self) -> Result<NamePattern, String> {
+        let text = self.name.as_str();
+        if let Some(text) = self.expression() {
+            return Expression::parse(text)
+                .map(NamePattern::Regex)
+                .map_err(|error| error.to_string());
+        } else if text.starts_with('/') {
+            return Err(
+                r"write a regular expression between slashes, such as /^ads?\./".to_owned(),
+            );
+        } else if text.starts_with('*') && is_on(self.exact) {
+            return Err("an exact rule has no subdomains: remove the *".to_owned());
+        } else if text == "*" {
+            return Ok(NamePattern::Regex(Expression::everything()));
+        }
+        // A URL yields its host, because people paste them from the browser.
+        match name(text)? {
+            (name, Rtype::A) => Ok(self.pattern(rule_name(&display_name(&name))?)),
+            _ => Err(format!("{text:?} is an address, but a rule needs a name")),
+        }
+    }
+
+    fn expression(&self) -> Option<&str> {
+        self.name.strip_prefix('/')?.strip_suffix('/')
+    }
+
+    fn pattern(&self, name: Name) -> NamePattern {
+        match is_on(self.exact) {
+            true => NamePattern::Exact(name),
+            false => NamePattern::Subdomains(name),
+        }
+    }
+}
+
+impl FromStr for ShortName {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_name(text).map(Self)
+    }
+}
+
+impl FromStr for GroupNames {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        text.split(',')
+            .map(|name| parse_name(name.trim()))
+            .collect::<Result<_, _>>()
+            .map(Self)
+    }
+}
+
+impl FromStr for Schedules {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "none" => Ok(Self(Vec::new())),
+            _ => text
+                .split(';')
+                .map(str::parse)
+                .collect::<Result<_, _>>()
+                .map(Self),
+        }
+    }
+}
+
+impl FromStr for TypedClient {
+    type Err = <ClientPattern as FromStr>::Err;
+
+    fn from_str(word: &str) -> Result<Self, Self::Err> {
+        Ok(Self {
+            pattern: word.parse()?,
+            word: word.to_owned(),
+        })
+    }
+}
+
+impl FromStr for TypedDuration {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        // For a bare number, `humantime` would suggest milliseconds.
+        humantime::parse_duration(text)
+            .map(Self)
+            .map_err(|_| match text.parse::<u32>() {
+                Ok(number) => format!("the unit is missing: write {number}m for minutes"),
+                Err(_) => "write a duration such as 30s, 5m or 1h".to_owned(),
+            })
+    }
+}
+
+pub(super) fn is_on(switch: Option<Switch>) -> bool {
+    switch == Some(Switch(true))
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_console::http::fields::read;
+
+    use super::*;
+
+    fn names(fields: &str) -> NamesParameters {
+        read(fields).unwrap()
+    }
+
+    #[test]
+    fn a_rule_may_have_a_url_as_its_name() {
+        let names = names("name=https%3A%2F%2Fshop.example.org%2Fcart&exact=+").for_new_rule();
+        assert_eq!(
+            names,
+            Ok(NamePattern::Subdomains("shop.example.org".parse().unwrap()))
+        );
+    }
+
+    #[test]
+    fn a_mistake_in_the_names_of_a_new_rule_is_named() {
+        for (fields, cause) in [
+            ("name=192.0.2.1", "a rule needs a name"),
+            ("name=/ad(s/", "unclosed group"),
+            ("name=/ads", "between slashes"),
+            ("name=/a+b/", "no spaces"),
+            ("name=*.test&exact=on", "no subdomains"),
+        ] {
+            let error = names(fields).for_new_rule().unwrap_err();
+            assert!(error.cause.contains(cause), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_stored_rule_is_found_although_a_new_one_could_not_have_its_names() {
+        for text in ["192.0.2.1", "/^fe80:/", "/a;querytype=A/"] {
+            let names = names(&format!("name={text}"));
+            assert!(names.for_new_rule().is_err());
+            assert_eq!(names.for_stored_rule().unwrap()[0].to_string(), text);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! A group with everything that queries need of it.
+
+use std::sync::Arc;
+
+use portolan_household::group::Group;
+use portolan_household::offline::OfflinePeriods;
+
+use super::AddedList;
+use crate::list::SharedList;
+
+/// A group with its lists and its coming offline periods.
+#[derive(Debug)]
+pub(crate) struct IndexedGroup {
+    pub(crate) settings: Group,
+    /// The lists of the settings that apply to it.
+    pub(crate) lists: Vec<GroupList>,
+    pub(crate) offline: OfflinePeriods,
+}
+
+/// A list of the settings, as one group uses it.
+#[derive(Debug)]
+pub(crate) struct GroupList {
+    pub(crate) list: Arc<SharedList>,
+    pub(crate) is_allowlist: bool,
+    /// Whether the list is only for some groups, rather than for all with or without exceptions.
+    pub(crate) is_chosen: bool,
+}
+
+impl IndexedGroup {
+    pub(super) fn new(group: &Group, offline: OfflinePeriods, lists: &[AddedList]) -> Self {
+        let lists = lists
+            .iter()
+            .filter(|list| list.settings.applies_to(group.name));
+        let lists = lists.filter_map(|AddedList { settings, running }| {
+            Some(GroupList {
+                list: Arc::clone(&running.as_ref()?.list),
+                is_allowlist: settings.is_allowlist,
+                is_chosen: settings.groups.chooses(group.name),
+            })
+        });
+        Self {
+            settings: group.clone(),
+            lists: lists.collect(),
+            offline,
+        }
+    }
+}
