@@ -3,9 +3,7 @@
 use anyhow::ensure;
 use serde_json::json;
 
-use super::fixture::{
-    Household, SAMPLE, backup, command, ensure_refused, file_with, output, rules,
-};
+use super::fixture::{Household, SAMPLE, backup, command, ensure_refused, file_with, output};
 
 #[test]
 fn a_truncated_foreign_newer_or_oversized_file_changes_nothing() -> anyhow::Result<()> {
@@ -18,7 +16,8 @@ fn a_truncated_foreign_newer_or_oversized_file_changes_nothing() -> anyhow::Resu
     };
     let record =
         json!({"ttl": 60, "values": Vec::from_iter((0..16).map(|it| format!("192.0.2.{it}")))});
-    let records = (0..626).map(|it| (format!("record/n{it}.test. A"), record.to_string()));
+    let records = (0..1_251).map(|it| (format!("record/n{it}.test. A"), record.to_string()));
+    let regexes = (0..4_001).map(|number| (format!("block/regex/^r{number}x"), "deny".to_owned()));
     for (file, cause) in [
         (String::new(), "empty"),
         (SAMPLE.chars().take(SAMPLE.len() / 2).collect(), "truncated"),
@@ -36,8 +35,8 @@ fn a_truncated_foreign_newer_or_oversized_file_changes_nothing() -> anyhow::Resu
         (padded("settings", 70_000), "70000 settings"),
         (padded("zones", 10_000), "10000 zones"),
         (padded("records", 500_000), "500000 dynamic records"),
-        (file_with(rules(50_001, "test")).to_string(), "50001 rules"),
-        (file_with(records).to_string(), "10000 custom records"),
+        (file_with(regexes).to_string(), "4001 regular expressions"),
+        (file_with(records).to_string(), "20016 custom records"),
     ] {
         ensure_refused(server, file, cause)?;
     }

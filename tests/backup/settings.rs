@@ -107,7 +107,7 @@ fn a_household_at_the_limits_is_restored_and_saved() -> anyhow::Result<()> {
     ensure!(server.ports.address("h9999.home.arpa")? == Some(address(9_999).parse()?));
     server.kill()?;
     server.start_again()?;
-    ensure!(backup(server)?["settings"].as_array().map(Vec::len) == Some(62_000));
+    ensure!(backup(server)?["settings"].as_array().map(Vec::len) == Some(62_063));
     Ok(())
 }
 
@@ -120,22 +120,36 @@ fn settings_without_an_effect_are_restored_with_a_note() -> anyhow::Result<()> {
         ("client/b", r#"{"ids":["192.0.2.1"],"group":"default"}"#),
         ("record/a.test. A", r#"{"ttl":60,"values":["192.0.2.1"]}"#),
         ("record/a.test. CNAME", r#"{"ttl":60,"values":["b.test."]}"#),
-        ("record/b.test. CNAME", r#"{"ttl":60,"values":["a.test."]}"#),
+        ("record/b.test. CNAME", r#"{"ttl":60,"values":["c.test."]}"#),
+        ("record/c.test. CNAME", r#"{"ttl":60,"values":["b.test."]}"#),
     ];
     let file = file_with(settings.map(|(key, value)| (key.into(), value.into())));
     let report = restore(&server, &file)?;
     for note in [
         "add blocklist",
         "add custom-records",
-        "missing group gone",
         "Both a and b",
-        "beside its A",
+        "Its CNAME record is left out",
         "back to itself",
         "until the server stops",
     ] {
         ensure!(report.contains(note), "no {note:?} in {report}");
     }
-    ensure!(backup(&server)?["settings"] == file["settings"]);
+    let saved = backup(&server)?;
+    let keys = saved["settings"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|setting| &setting["key"]);
+    let expected = [
+        settings[0].0,
+        "client/a",
+        "client/b",
+        "group/gone",
+        "record/a.test. A",
+        "record/b.test. CNAME",
+    ];
+    ensure!(keys.eq(expected), "{saved}");
     Ok(())
 }
 

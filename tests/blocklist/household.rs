@@ -1,13 +1,16 @@
 //! Tests of the settings that a household changes while the server runs.
 
+mod confirmations;
 mod groups;
 mod lists;
 mod password;
 mod records;
+mod round_trip;
 mod rules;
 mod stored;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::http::{self, HttpResponse};
 use tempfile::TempDir;
 
 use super::fixture::FilteringServer;
@@ -51,6 +54,21 @@ impl FilteringServer {
         lines
             .iter()
             .try_for_each(|line| self.ensure_output(line, 0, ""))
+    }
+
+    /// Submits a form of the pages about blocking, as someone who has logged in.
+    fn submit_form(&self, fields: &str) -> anyhow::Result<HttpResponse> {
+        self.command("password", "correct-horse\n")?
+            .ensure_code(0)?;
+        let login = password::submit(self, "correct-horse")?;
+        let cookie = login
+            .field("set-cookie")
+            .and_then(|cookie| cookie.split(';').next());
+        let headers = [
+            password::ORIGIN,
+            &format!("Cookie: {}", cookie.context("no cookie")?),
+        ];
+        http::post_form(self.server.ports.health, "/block", &headers, fields)
     }
 
     fn add_kids(&self) -> anyhow::Result<()> {

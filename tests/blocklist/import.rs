@@ -4,7 +4,7 @@ mod adguard_home;
 mod bad_input;
 mod pi_hole;
 mod precedence;
-mod teleporter;
+pub(super) mod teleporter;
 
 use std::fs;
 

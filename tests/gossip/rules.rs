@@ -1,5 +1,6 @@
 //! Tests of the rules and pauses that the members of a cluster share.
 
+mod conflicts;
 mod firewall;
 mod fixture;
 mod household;

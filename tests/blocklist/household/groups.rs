@@ -129,3 +129,24 @@ fn dns64_synthesizes_the_address_of_the_safe_alias() -> anyhow::Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn the_console_words_a_refusal_without_commands_whatever_the_client_is_called() -> anyhow::Result<()>
+{
+    let site = FilteringServer::start("blocklist", &[])?;
+    site.change(&[
+        "group set servers",
+        "client set portolan 127.0.0.7 --group servers",
+    ])?;
+    let page = site.submit_form("action=groups/remove&name=servers")?;
+    let expected = "Nothing was changed: portolan is in the group: move it to another group first";
+    ensure!(
+        String::from_utf8_lossy(&page.body).contains(expected),
+        "{page:?}"
+    );
+    site.ensure_output(
+        "group remove servers",
+        1,
+        "portolan client set portolan --group default",
+    )
+}

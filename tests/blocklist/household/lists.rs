@@ -66,3 +66,39 @@ fn a_list_that_fails_or_is_in_the_corefile_is_not_confirmed() -> anyhow::Result<
         "The list plain/ads.txt is added",
     )
 }
+
+#[test]
+fn a_list_with_exceptions_keeps_exempt_clients_and_reaches_later_groups() -> anyhow::Result<()> {
+    const EXEMPT: u8 = 5;
+    let lists = ListServer::start()?;
+    lists.put("ads.txt", "||ads.example.org^\n")?;
+    let site = FilteringServer::start("blocklist {;except_clients 127.0.0.5;}", &[])?;
+    site.change(&[
+        "group set adults",
+        "client set phone 127.0.0.6 --group adults",
+    ])?;
+    let line = format!(
+        "block list add {} --except-group adults",
+        lists.url("ads.txt")
+    );
+    site.ensure_output(&line, 0, "It blocks names for all groups except adults.")?;
+    site.add_kids()?;
+    site.ensure_output("block", 0, "ads.txt (for all groups except adults)")?;
+    site.expect_from(TABLET, "ads.example.org", "")?;
+    site.expect_from(6, "", "ads.example.org")?;
+    site.expect_from(EXEMPT, "", "ads.example.org")?;
+
+    let page = site.submit_form("action=lists/assign&name=ads.txt&group=kids&applies=off")?;
+    ensure!(page.status == 303, "{page:?}");
+    site.expect("ads.example.org", "")?;
+    site.expect_from(TABLET, "", "ads.example.org")?;
+    site.expect_from(EXEMPT, "", "ads.example.org")?;
+
+    let again = lists.url("ads.txt").replace("http:", "HTTP:");
+    let page = site.submit_form(&format!("action=lists/add&source={again}"))?;
+    ensure!(
+        String::from_utf8_lossy(&page.body).contains("has this URL"),
+        "{page:?}"
+    );
+    site.expect_from(TABLET, "", "ads.example.org")
+}

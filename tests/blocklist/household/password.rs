@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::blocklist::fixture::FilteringServer;
 
-const ORIGIN: &str = "Origin: http://localhost";
+pub(super) const ORIGIN: &str = "Origin: http://localhost";
 
 pub(super) fn submit(site: &FilteringServer, password: &str) -> anyhow::Result<HttpResponse> {
     http::post_form(

@@ -1,6 +1,7 @@
-//! Tests of rules, and of what their confirmations say.
+//! Tests of rules.
 
 use super::TABLET;
+use crate::backup::fixture::file_with;
 use crate::blocklist::fixture::FilteringServer;
 
 #[test]
@@ -23,63 +24,6 @@ fn everything_can_be_blocked_for_a_group_except_some_names() -> anyhow::Result<(
     site.change(&["block forget /./ --group kids"])?;
     site.expect_from(TABLET, "", "example.net")?;
     site.ensure_output("block forget /./ --group kids", 5, "There is no rule")
-}
-
-#[test]
-fn a_change_without_an_effect_says_why() -> anyhow::Result<()> {
-    let directives = "hosts {;192.0.2.9 nas.example.org;fallthrough;};\
-                      rewrite name exact old.example.org new.example.org;\
-                      blocklist {;allow shop.example.org;}";
-    let site = FilteringServer::start(directives, &[])?;
-    site.add_kids()?;
-    for (line, expected) in [
-        (
-            "block deny nas.example.org",
-            "nas.example.org is answered by hosts",
-        ),
-        (
-            "block deny old.example.org",
-            "Add the rule for new.example.org instead",
-        ),
-        (
-            "block deny shop.example.org",
-            "The rule for shop.example.org at",
-        ),
-        ("block deny c.example.org --client kids", "Use --group kids"),
-        (
-            "block deny a.example.org --client tablet",
-            "are blocked for tablet.",
-        ),
-        ("block allow a.example.org", "stays blocked for tablet"),
-        (
-            "block allow a.example.org --group kids",
-            "has no effect now",
-        ),
-        ("block deny * --group kids", "a.example.org stays allowed"),
-        ("block deny tiktok", "such as tiktok.com"),
-        (
-            "group set always --offline 00:00-24:00 --time-zone UTC",
-            "The group always is offline.",
-        ),
-        ("group set guests", "The group guests has no clients"),
-        (
-            "client set tv 02:00:00:00:00:09",
-            "has not seen 02:00:00:00:00:09",
-        ),
-        ("group offline kids", "The group kids is offline."),
-        (
-            "block pause 5m --client tablet",
-            "which a pause does not change",
-        ),
-        ("block pause 1d", "for all clients for 1d."),
-        (
-            "block deny b.example.org --client 127.0.0.1",
-            "Blocking is paused for all clients",
-        ),
-    ] {
-        site.ensure_output(line, 0, expected)?;
-    }
-    Ok(())
 }
 
 #[test]
@@ -110,7 +54,7 @@ fn a_mistake_is_refused_with_its_fix_and_changes_nothing() -> anyhow::Result<()>
         ("client set tv 127.0.0.7", "belongs to tablet"),
         ("client set tv", "add its MAC address"),
         (
-            "group set kids --safe-search on --offline 9pm-7am",
+            "group set kids --safe-search on --offline 9-7",
             "HH:MM-HH:MM",
         ),
         ("group set kids --offline 21:00-07:00", "--time-zone"),
@@ -132,4 +76,36 @@ fn the_canary_names_get_nxdomain_in_every_mode() -> anyhow::Result<()> {
         FilteringServer::start(&directives, &[])?.expect(names, "")?;
     }
     Ok(())
+}
+
+#[test]
+fn an_expression_that_excludes_a_colon_blocks_in_a_list_and_as_a_rule() -> anyhow::Result<()> {
+    let site = FilteringServer::with_list("/^[^:]+\\.track\\.example$/\n")?;
+    site.change(&[r"block deny /^[^:]+\.own\.example$/"])?;
+    site.expect("a.track.example a.own.example", "own.example")
+}
+
+#[test]
+fn a_restored_rule_and_record_end_at_a_time_with_an_offset() -> anyhow::Result<()> {
+    let site = FilteringServer::start("blocklist;custom-records", &[])?;
+    let mut file = file_with(
+        [
+            ("block/regex/^game", "deny"),
+            ("block/rule/game.example.", "allow"),
+            (
+                "record/game2.example. A",
+                r#"{"ttl":60,"values":["192.0.2.7"]}"#,
+            ),
+        ]
+        .map(|(key, value)| (key.to_owned(), value.to_owned())),
+    );
+    // The lifetime counts from the creation of a file whose clock was ahead.
+    file["created"] = "2999-01-01T00:00:00Z".into();
+    for timed in [1, 2] {
+        file["settings"][timed]["ends"] = "2999-01-01T02:00:03+02:00".into();
+    }
+    site.command("restore -", &file.to_string())?
+        .ensure_code(0)?;
+    site.await_rules("game.example game2.example", "")?;
+    site.ensure_output("block forget game.example", 5, "There is no rule")
 }

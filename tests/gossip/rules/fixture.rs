@@ -10,7 +10,7 @@ use portolan_testkit::wait::{eventually, eventually_within};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cli::fixture::run;
+use crate::cli::fixture::{CommandOutput, run};
 use crate::support::portolan;
 
 /// The secret of the test clusters.
@@ -87,11 +87,15 @@ impl BlockingCluster {
 
     /// Runs a command that must succeed against one node, and returns its output.
     pub(super) fn command(&self, number: usize, line: &str) -> anyhow::Result<String> {
+        let ended = self.run(number, line)?;
+        ended.ensure_code(0).map(|()| ended.stdout)
+    }
+
+    pub(super) fn run(&self, number: usize, line: &str) -> anyhow::Result<CommandOutput> {
         let host = self.cluster.node(number).host();
         let line = format!("{line} --at portolan/{}", host.dns.port());
         let arguments: Vec<&str> = line.split(' ').collect();
-        let ended = host.enter(|| run(&arguments, &[]))?;
-        ended.ensure_code(0).map(|()| ended.stdout)
+        host.enter(|| run(&arguments, &[]))
     }
 
     /// Returns whether a node blocks `name`. Fails unless it either blocks or resolves the name.

@@ -1,0 +1,161 @@
+//! Tests of what the confirmation of a change says.
+
+use super::TABLET;
+use crate::blocklist::fixture::FilteringServer;
+use crate::blocklist::nginx::ListServer;
+
+#[test]
+fn a_change_without_an_effect_says_why() -> anyhow::Result<()> {
+    let directives = "hosts {;192.0.2.9 nas.example.org;fallthrough;};\
+                      rewrite name exact old.example.org new.example.org;\
+                      blocklist {;allow shop.example.org;}";
+    let site = FilteringServer::start(directives, &[])?;
+    site.add_kids()?;
+    for (line, expected) in [
+        (
+            "block deny nas.example.org",
+            "nas.example.org is answered by hosts",
+        ),
+        (
+            "block deny old.example.org",
+            "Add the rule for new.example.org instead",
+        ),
+        (
+            "block deny shop.example.org",
+            "The rule for shop.example.org at",
+        ),
+        ("block deny c.example.org --client kids", "Use --group kids"),
+        (
+            "block deny a.example.org --client tablet",
+            "are blocked for tablet.",
+        ),
+        ("block allow a.example.org", "stays blocked for tablet"),
+        (
+            "block allow a.example.org --group kids",
+            "has no effect now",
+        ),
+        ("block allow e.example.org", "itself was not blocked before"),
+        (
+            "block deny * --group kids",
+            "e.example.org stays allowed for the group kids",
+        ),
+        ("block deny tiktok", "such as tiktok.com"),
+        (
+            "group set always --offline 00:00-24:00 --time-zone UTC",
+            "The group always is offline.",
+        ),
+        ("group set guests", "The group guests has no clients"),
+        (
+            "client set tv 02:00:00:00:00:09",
+            "has not seen 02:00:00:00:00:09",
+        ),
+        ("group offline kids", "The group kids is offline."),
+        (
+            "block pause 5m --client tablet",
+            "which a pause does not change",
+        ),
+        ("block pause 1d", "for all clients for 1d."),
+        (
+            "block deny b.example.org --client 127.0.0.1",
+            "Blocking is paused for all clients",
+        ),
+    ] {
+        site.ensure_output(line, 0, expected)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_confirmation_names_each_audience_that_gets_no_other_answer() -> anyhow::Result<()> {
+    let site = FilteringServer::with_list("||ads.example.org^\n")?;
+    site.add_kids()?;
+    site.change(&[
+        "group set guests",
+        "client set visitor 127.0.0.8 --group guests",
+        "client set laptop 127.0.0.9",
+        "block deny shop.example.org --exact --group default",
+        "block deny shop.example.org --client visitor",
+    ])?;
+    for (line, expected) in [
+        (
+            "block allow shop.example.org",
+            "shop.example.org stays blocked for the group default and visitor.",
+        ),
+        (
+            "block deny shop.example.org",
+            "was already blocked for the group default and the group guests.",
+        ),
+        (
+            "block forget shop.example.org",
+            "stays blocked for the group default and visitor.",
+        ),
+        (
+            "block deny ads.example.org",
+            "ads.example.org was already blocked.",
+        ),
+        (
+            "block forget ads.example.org",
+            "ads.example.org stays blocked. The list ads.txt",
+        ),
+        (
+            r"block allow /^video\./ --group kids",
+            "are allowed for the group kids.",
+        ),
+        (
+            r"block deny /^video\./",
+            "stays allowed for the group kids.",
+        ),
+        ("group offline kids", "is offline"),
+        (
+            "block allow school.example.org",
+            "add a rule with --group kids",
+        ),
+        (
+            "block pause 5m",
+            "The group kids is offline, which a pause does not change.",
+        ),
+    ] {
+        site.ensure_output(line, 0, expected)?;
+    }
+    site.expect_from(TABLET, "school.example.org", "video.example.org")
+}
+
+#[test]
+fn a_list_for_a_group_without_filtering_is_not_confirmed() -> anyhow::Result<()> {
+    let lists = ListServer::start()?;
+    lists.put("ads.txt", "||ads.example.org^\n")?;
+    let site = FilteringServer::start("blocklist", &[])?;
+    site.change(&["group set kids", "group set adults --filtering off"])?;
+    let line = format!(
+        "block list add {} --group kids --group adults",
+        lists.url("ads.txt")
+    );
+    site.ensure_output(
+        &line,
+        0,
+        "It has no effect for the group adults, because filtering is off",
+    )
+}
+
+#[test]
+fn what_people_type_is_accepted_and_shown_as_it_is_stored() -> anyhow::Result<()> {
+    let site = FilteringServer::start("blocklist", &[])?;
+    for (line, expected) in [
+        (
+            "client set tv 192.0.2.12/24",
+            "selects the whole network 192.0.2.0/24. For one device, write only 192.0.2.12.",
+        ),
+        (
+            "block deny a.example --client 192.0.2.12/24",
+            "selects the whole network",
+        ),
+        ("client set tv 02000000000A", "tv (02:00:00:00:00:0a)"),
+        (
+            "group set kids --offline weekdays~9pm-7am --time-zone utc",
+            "mon-fri 21:00-07:00 (UTC)",
+        ),
+    ] {
+        site.ensure_output(line, 0, expected)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! Tests of changes that two members make while they cannot reach each other.
+
+use anyhow::ensure;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+
+use super::fixture::BlockingCluster;
+use super::{ADS, GAMES, SHOP};
+use crate::gossip::fixture::on_loopback;
+use crate::gossip::mixed_versions::with_old;
+use crate::releases::with_each_release;
+
+/// Makes the `first` changes on node 0 while node 1 is stopped, and then the `second` on node 1 alone.
+fn change_apart(site: &mut BlockingCluster, first: &[&str], second: &[&str]) -> anyhow::Result<()> {
+    site.node(1).stop()?;
+    first
+        .iter()
+        .try_for_each(|line| site.command(0, line).map(drop))?;
+    site.node(0).stop()?;
+    site.start(1)?;
+    second
+        .iter()
+        .try_for_each(|line| site.command(1, line).map(drop))?;
+    site.start(0)
+}
+
+fn await_status(site: &BlockingCluster, number: usize, expected: &[&str]) -> anyhow::Result<()> {
+    eventually(|| {
+        let status = site.run(number, "status")?.stdout;
+        ensure!(
+            expected.iter().all(|text| status.contains(text)),
+            "{status}"
+        );
+        Ok(())
+    })
+}
+
+#[test]
+fn all_members_take_the_later_change_and_show_the_other_until_it_is_dismissed() -> anyhow::Result<()>
+{
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    site.cluster.start()?;
+    site.command(0, "group set kids")?;
+    site.block(0, &format!("deny {GAMES} --group kids"))?;
+    site.block(0, &format!("deny {ADS}"))?;
+    site.await_rules(1, &[ADS], &[GAMES], TEST_TIMEOUT)?;
+    change_apart(
+        &mut site,
+        &[
+            "client set ipad 127.0.0.0/8",
+            "group remove kids",
+            "block allow shop.example.org",
+        ],
+        &[
+            "client set tablet 127.0.0.0/8 --group kids",
+            "block deny shop.example.org",
+        ],
+    )?;
+    let lost = [
+        "Both tablet and ipad were given the ID 127.0.0.0/8. It belongs to tablet.",
+        "The group kids was removed, but a later change uses it. It is back, with its settings.",
+        "The change to \"allow\" on node1 has lost.",
+    ];
+    for number in [0, 1] {
+        site.await_rules(number, &[GAMES, SHOP], &[], TEST_TIMEOUT)?;
+        await_status(&site, number, &lost)?;
+        site.await_problem(number, "change_lost")?;
+        for public in ["/api/v1/status", "/"] {
+            let page = site.node(number).get(public)?.1;
+            ensure!(!page.contains("ipad") && !page.contains(SHOP), "{page}");
+        }
+    }
+    site.node(1).kill()?;
+    site.start(1)?;
+    await_status(&site, 1, &lost)?;
+
+    ensure!(
+        site.command(1, "dismiss")?
+            .contains("Dismissed 3 lost changes.")
+    );
+    site.node(0)
+        .await_line(&["problem cleared", "change_lost"])?;
+    site.await_rules(0, &[GAMES, SHOP], &[], TEST_TIMEOUT)
+}
+
+#[test]
+#[ignore = "needs the released versions: just old-member"]
+fn a_member_of_a_release_applies_a_list_with_exceptions_and_follows_a_dismissal()
+-> anyhow::Result<()> {
+    with_each_release(|release| {
+        if !release.has_settings {
+            return Ok(());
+        }
+        let lists = crate::blocklist::nginx::ListServer::start()?;
+        lists.put("ads.txt", format!("||{ADS}^\n"))?;
+        let (cluster, _programs) = with_old(release, 2, &[0])?;
+        let mut site = BlockingCluster::new(cluster)?;
+        site.cluster.start()?;
+        site.command(1, "group set adults")?;
+        site.block(
+            1,
+            &format!("list add {} --except-group adults", lists.url("ads.txt")),
+        )?;
+        site.command(1, "group set kids")?;
+        for (group, blocked, resolved) in [("kids", &[ADS][..], &[][..]), ("adults", &[], &[ADS])] {
+            site.command(1, &format!("client set all 127.0.0.0/8 --group {group}"))?;
+            site.await_rules(0, blocked, resolved, TEST_TIMEOUT)?;
+        }
+
+        change_apart(
+            &mut site,
+            &[
+                "client set ipad 127.0.0.0/9 --group adults",
+                "block allow shop.example.org",
+            ],
+            &[
+                "client set tablet 127.0.0.0/9 --group kids",
+                "block deny shop.example.org",
+            ],
+        )?;
+        await_status(&site, 1, &["It belongs to tablet."])?;
+        site.command(1, "dismiss")?;
+        site.await_rules(0, &[ADS, SHOP], &[], TEST_TIMEOUT)
+    })
+}
