@@ -35,6 +35,21 @@ const PAGES: [&str; 12] = [
     "/cluster",
 ];
 
+/// Changes, each with the one that takes it back.
+const CHANGES: [(&str, &str); 5] = [
+    ("allow?name=example.net", "forget?name=example.net"),
+    (
+        "allow?name=site1.example.net&group=group1",
+        "forget?name=site1.example.net&group=group1",
+    ),
+    ("allow?name=/^zone/", "forget?name=/^zone/"),
+    ("pause?duration=5m", "resume"),
+    (
+        "clients/set?name=device1&group=group2",
+        "clients/set?name=device1&group=group1",
+    ),
+];
+
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const CLIENTS: u32 = 2_000;
 const HOURS: u64 = 90 * 24;
@@ -92,6 +107,52 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
         }
         let latency = latency_during(&server, || (0..rounds).try_for_each(|_| fetch()))?;
         table.row(format!("{path} | {:.1} | {latency:.2}", median(times)));
+    }
+    table.print()?;
+    measure_changes(&server, rounds)
+}
+
+/// Measures whole changes, which include storing, indexing and the confirmation.
+fn measure_changes(server: &MeasuredServer, rounds: usize) -> anyhow::Result<()> {
+    let mut table = Table::new(
+        "changes to that household",
+        "change | ms of processor time | longest wait for /health meanwhile, in ms",
+    );
+    for (change, reverse) in CHANGES {
+        let post = |path: &str| {
+            send(
+                server,
+                HttpRequest::new("POST", &format!("/api/v1/block/{path}")),
+            )
+        };
+        let (mut times, mut longest_wait) = (Vec::new(), Duration::ZERO);
+        for _ in 0..rounds {
+            let before = server.processor_time()?;
+            post(change)?;
+            times.push(milliseconds(
+                server.processor_time()?.saturating_sub(before),
+            ));
+            post(reverse)?;
+        }
+        std::thread::scope(|scope| {
+            let changing = scope.spawn(|| {
+                (0..rounds).try_for_each(|_| post(change).and_then(|_| post(reverse)).map(drop))
+            });
+            while !changing.is_finished() {
+                let start = clock();
+                server.get("/health")?;
+                longest_wait = longest_wait.max(start.elapsed());
+                pause(Duration::from_millis(5));
+            }
+            changing
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })?;
+        table.row(format!(
+            "{change} | {:.1} | {:.1}",
+            median(times),
+            milliseconds(longest_wait)
+        ));
     }
     table.print()
 }
@@ -163,13 +224,14 @@ fn backup() -> Value {
                 .map(|(key, value)| json!({"key": key, "value": value})),
         );
     };
+    // The limits leave room for the one rule that a change adds.
     add(48_000, &|number| {
         (
             format!("block/rule/site{number}.example.net."),
             "deny".into(),
         )
     });
-    add(2_000, &|number| {
+    add(1_999, &|number| {
         (format!("block/regex/^game{number}x"), "deny".into())
     });
     add(63, &|number| (format!("group/group{number}"), "{}".into()));
