@@ -463,11 +463,12 @@ fn truncation_differences(
     }
     let sections = whole.sections.iter().zip(&ours.sections);
     for (name, (whole, ours)) in SECTIONS.into_iter().zip(sections) {
-        let (whole, ours) = (contents(whole), contents(ours));
-        let there: BTreeSet<_> = ours.iter().map(|(_, content)| rrset_key(content)).collect();
-        let sets = whole
-            .iter()
-            .filter(|(_, it)| there.contains(&rrset_key(it)));
+        // BIND repeats an NSEC3 record that proves two things, which depends on the zone's random
+        // salt, and only the first copy may fit.
+        let [whole, ours]: [BTreeSet<_>; 2] =
+            [whole, ours].map(|records| records.iter().map(ParsedRecord::content).collect());
+        let there: BTreeSet<_> = ours.iter().map(rrset_key).collect();
+        let sets = whole.iter().filter(|it| there.contains(&rrset_key(it)));
         if !sets.eq(&ours) {
             what.push(name);
         }
