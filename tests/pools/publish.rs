@@ -31,7 +31,11 @@ fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Resu
     mock.control("gandi", "add home.example.org A 192.0.2.66")?;
     reload("dry_run; interval 10s", 2)?;
     await_metric(&site, "state_in_sync", 0.0)?;
-    ensure!(json(&site, "/raw")?["record_state"]["in_sync"] == false);
+    // The metric may still be that of the cycle before the reload, whose record is then withdrawn.
+    eventually(|| {
+        ensure!(json(&site, "/raw")?["record_state"]["in_sync"] == false);
+        Ok(())
+    })?;
     reload("", 3)?;
     mock.await_values("gandi", "home", "A 192.0.2.1")?;
     await_metric(&site, "state_in_sync", 1.0)?;
