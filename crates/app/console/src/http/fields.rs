@@ -23,6 +23,8 @@ const MAX_VALUE_LEN: usize = 1_100;
 #[derive(Clone, Debug, Default)]
 pub struct Fields {
     values: BTreeMap<String, String>,
+    /// The names of the fields that count as absent. An unknown one is still a mistake.
+    empty: Vec<String>,
     /// The names that were asked for so far, which the error for an unknown field lists.
     known: Vec<String>,
 }
@@ -45,6 +47,9 @@ impl Fields {
         let mut fields = Self::default();
         for (name, value) in Self::parse_verbatim(text)?.values {
             fields.set(&name, value);
+            if !fields.values.contains_key(&name) {
+                fields.empty.push(name);
+            }
         }
         Ok(fields)
     }
@@ -86,7 +91,8 @@ impl Fields {
         let schemas = fields_of::<T>();
         let values = self.remove(&schemas);
         // A misspelled field is a better explanation than the field that is missing as a result.
-        match self.values.keys().next() {
+        let unknown = self.empty.iter().filter(|name| !self.known.contains(name));
+        match self.values.keys().chain(unknown).next() {
             None => deserialize(&schemas, &values),
             Some(name) if self.known.is_empty() => Err(UrlParameterError::new(
                 name,
