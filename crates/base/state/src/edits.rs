@@ -39,4 +39,27 @@ impl SettingEdits {
             ..self.template.clone()
         });
     }
+
+    /// Like [`Self::set`] or [`Self::delete`], for an edit that no person has asked for. It loses against
+    /// any later change on another member, because it counts as made at the [version](crate::ActiveSetting::version)
+    /// `as_of`, or else together with the entry that it replaces.
+    pub fn amend(
+        &mut self,
+        key: String,
+        value: Option<String>,
+        lifetime: Option<Duration>,
+        as_of: Option<u64>,
+    ) {
+        let lifetime_ms = lifetime.map(milliseconds);
+        self.records.push(SettingRecord {
+            key,
+            value,
+            lifetime_ms,
+            remaining_ms: lifetime_ms,
+            first_version: as_of,
+            // The store fills in the checksum.
+            amends: Some(0),
+            ..self.template.clone()
+        });
+    }
 }

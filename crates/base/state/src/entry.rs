@@ -57,6 +57,9 @@ pub struct SettingRecord {
     /// The version with which the entry was written, if it has been raised above another since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first_version: Option<u64>,
+    /// The checksum of the entry that this one [amends](crate::SettingEdits::amend), if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) amends: Option<u64>,
 }
 
 /// An entry in memory.
@@ -154,6 +157,23 @@ impl SettingEntry {
             Some(history) => (Some(history), self.record.history_start),
             None => (Some(Vec::new()), Some(self.record.version)),
         };
+    }
+
+    /// Makes `record`, which amends this entry, only just later than it.
+    pub(crate) fn pass_version_to(&self, record: &mut SettingRecord) {
+        record.version = (self.record.version + 1).min(MAX_VERSION);
+        record.first_version.get_or_insert(self.first_version());
+        record.amends = Some(self.record.amends.unwrap_or(self.checksum));
+        record.member.clone_from(&self.record.member);
+        record.author.clone_from(&self.record.author);
+    }
+
+    /// Returns whether this entry only amends one that the writer of `other` had seen.
+    pub(crate) fn amends_one_seen_by(&self, other: &Self) -> bool {
+        let seen = other.record.history.as_deref().unwrap_or_default();
+        self.record
+            .amends
+            .is_some_and(|amended| seen.contains(&amended))
     }
 
     /// Returns the history of an entry that replaces this one.

@@ -42,11 +42,19 @@ pub struct LostChange {
     pub member: String,
     /// The user or token that made it.
     pub author: String,
+    /// Whether a person's change has lost. It has not if it had ended anyway, or if one of the two
+    /// only amended what the other replaces.
+    pub matters: bool,
 }
 
 impl LostChange {
     /// Returns both changes if an entry from another member is concurrent with a known one.
-    pub(crate) fn candidates(known: &SettingEntry, received: &SettingEntry) -> Option<[Self; 2]> {
+    pub(crate) fn candidates(
+        known: &SettingEntry,
+        received: &SettingEntry,
+        now: Instant,
+    ) -> Option<[Self; 2]> {
+        let is_amendment = known.amends_one_seen_by(received) || received.amends_one_seen_by(known);
         let change = |entry: &SettingEntry| Self {
             id: entry.checksum,
             key: entry.record.key.clone(),
@@ -54,6 +62,7 @@ impl LostChange {
             version: entry.first_version(),
             member: entry.record.member.clone(),
             author: entry.record.author.clone(),
+            matters: !is_amendment && entry.expires.is_none_or(|end| now < end),
         };
         known
             .conflicts_with(received)

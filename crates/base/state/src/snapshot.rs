@@ -173,6 +173,9 @@ impl SettingsSnapshot {
         };
         if let Some(previous) = self.entry(&record.key) {
             previous.pass_history_to(&mut record);
+            if record.amends.is_some() {
+                previous.pass_version_to(&mut record);
+            }
         }
         record
     }

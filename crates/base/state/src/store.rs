@@ -107,15 +107,18 @@ impl SettingsStore {
             return 0;
         }
         let mut next = SettingsSnapshot::clone(&before);
-        let conflict =
-            |entry: &SettingEntry| LostChange::candidates(before.entry(&entry.record.key)?, entry);
+        let conflict = |entry: &SettingEntry| {
+            LostChange::candidates(before.entry(&entry.record.key)?, entry, now())
+        };
         let conflicts = Vec::from_iter(entries.iter().filter_map(conflict));
         let mut changed = next.merge(entries, now());
         let lost = Vec::from_iter(conflicts.into_iter().filter_map(|[known, received]| {
             let has_won = next.entry(&received.key)?.record.value == received.value;
             Some(if has_won { known } else { received })
         }));
-        lost.iter().for_each(|change| change.log(policy));
+        lost.iter()
+            .filter(|change| change.matters)
+            .for_each(|change| change.log(policy));
         // An entry may have been evicted as soon as it was added.
         changed.retain(|key| before.entry(key).is_some() || next.entry(key).is_some());
         if changed.is_empty() {
