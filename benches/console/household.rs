@@ -113,7 +113,7 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
 }
 
 /// Measures whole changes, which include storing, indexing and the confirmation.
-fn measure_changes(server: &MeasuredServer, rounds: usize) -> anyhow::Result<()> {
+fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
     let mut table = Table::new(
         "changes to that household",
         "change | ms of processor time | longest wait for /health meanwhile, in ms",
