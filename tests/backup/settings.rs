@@ -129,7 +129,7 @@ fn settings_without_an_effect_are_restored_with_a_note() -> anyhow::Result<()> {
         "add blocklist",
         "add custom-records",
         "Both a and b",
-        "Its CNAME record is left out",
+        "both an alias and an address",
         "back to itself",
         "until the server stops",
     ] {
@@ -144,7 +144,6 @@ fn settings_without_an_effect_are_restored_with_a_note() -> anyhow::Result<()> {
     let expected = [
         settings[0].0,
         "client/a",
-        "client/b",
         "group/gone",
         "record/a.test. A",
         "record/b.test. CNAME",

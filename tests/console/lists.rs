@@ -79,6 +79,8 @@ fn responses_match_the_openapi_description() -> anyhow::Result<()> {
             "/publish/confirm" | "/publish/take-over" => continue,
             // This needs the token; see `blocklist::household::password`.
             "/password" => continue,
+            // This needs the token; see `blocklist::household::stored`.
+            "/dismiss" => continue,
             // These need the token; see `backup::console`.
             "/backup" | "/restore" => continue,
             // This needs the token; see `clients::console`.

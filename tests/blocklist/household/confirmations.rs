@@ -29,12 +29,18 @@ fn a_change_without_an_effect_says_why() -> anyhow::Result<()> {
             "block deny a.example.org --client tablet",
             "are blocked for tablet.",
         ),
-        ("block allow a.example.org", "stays blocked for tablet"),
+        (
+            "block allow a.example.org",
+            "stays blocked for the group kids",
+        ),
         (
             "block allow a.example.org --group kids",
             "has no effect now",
         ),
-        ("block allow e.example.org", "itself was not blocked before"),
+        (
+            "block allow e.example.org",
+            "No list or rule blocked e.example.org directly",
+        ),
         (
             "block deny * --group kids",
             "e.example.org stays allowed for the group kids",
@@ -79,15 +85,15 @@ fn a_confirmation_names_each_audience_that_gets_no_other_answer() -> anyhow::Res
     for (line, expected) in [
         (
             "block allow shop.example.org",
-            "shop.example.org stays blocked for the group default and visitor.",
+            "shop.example.org stays blocked for the groups default and guests.",
         ),
         (
             "block deny shop.example.org",
-            "was already blocked for the group default and the group guests.",
+            "was already blocked for the groups default and guests.",
         ),
         (
             "block forget shop.example.org",
-            "stays blocked for the group default and visitor.",
+            "stays blocked for the groups default and guests.",
         ),
         (
             "block deny ads.example.org",
@@ -95,7 +101,7 @@ fn a_confirmation_names_each_audience_that_gets_no_other_answer() -> anyhow::Res
         ),
         (
             "block forget ads.example.org",
-            "ads.example.org stays blocked. The list ads.txt",
+            "ads.example.org stays blocked. A rule in ads.txt",
         ),
         (
             r"block allow /^video\./ --group kids",
@@ -154,6 +160,56 @@ fn what_people_type_is_accepted_and_shown_as_it_is_stored() -> anyhow::Result<()
             "group set kids --offline weekdays~9pm-7am --time-zone utc",
             "mon-fri 21:00-07:00 (UTC)",
         ),
+    ] {
+        site.ensure_output(line, 0, expected)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_confirmation_names_single_clients_that_the_corefile_treats_differently() -> anyhow::Result<()>
+{
+    let lists = ListServer::start()?;
+    lists.put("ads.txt", "||ads.example.org^\n")?;
+    let site =
+        FilteringServer::start("custom-records;blocklist {;except_clients 127.0.0.5;}", &[])?;
+    site.add_kids()?;
+    site.change(&[
+        "client set work 127.0.0.5",
+        "record set alias.home.arpa CNAME www.example.org",
+    ])?;
+    let add_list = format!("block list add {}", lists.url("ads.txt"));
+    for (line, expected) in [
+        (
+            "block deny a.example.org",
+            "a.example.org stays allowed for work.",
+        ),
+        ("block deny a.example.org", "This rule already existed."),
+        (
+            r"block allow /^a\.example\.org$/",
+            "is stored, but has no effect now.",
+        ),
+        (
+            r"block allow /^(a|bb)\.example\.org$/",
+            "a.example.org stays blocked for all clients",
+        ),
+        (
+            "block deny alias.home.arpa",
+            "rules apply only to forwarded names",
+        ),
+        (
+            &add_list,
+            "This has no effect for work. The Corefile exempts them",
+        ),
+        (
+            "block pause 5m --client tablet",
+            "Blocking is paused for tablet for 5m.",
+        ),
+        (
+            "block pause 5m",
+            "It was already paused for the group kids.",
+        ),
+        (&add_list, "This has no effect. Blocking is paused"),
     ] {
         site.ensure_output(line, 0, expected)?;
     }

@@ -58,7 +58,7 @@ fn all_members_take_the_later_change_and_show_the_other_until_it_is_dismissed() 
     let lost = [
         "Both tablet and ipad were given the ID 127.0.0.0/8. It belongs to tablet.",
         "The group kids was removed, but a later change uses it. It is back, with its settings.",
-        "The change to \"allow\" on node1 has lost.",
+        "The earlier value \"allow\" from node1 is discarded.",
     ];
     for number in [0, 1] {
         site.await_rules(number, &[GAMES, SHOP], &[], TEST_TIMEOUT)?;

@@ -56,7 +56,7 @@ impl Console {
             for part in console.backup_parts() {
                 backup.zones.extend(part.zones()?);
             }
-            backup.settings = settings::save(&settings);
+            backup.settings = settings::for_backup(&settings);
             let members = console.0.clusters.members();
 let is_alone = !members.is_empty() && members.iter().all(|member| member.state != "alive");
 if is_alone && backup.is_empty() {

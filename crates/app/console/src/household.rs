@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use askama::Template;
 use portolan_household::change::Draft;
+use portolan_household::merge::MAX_LOST_CHANGES;
 use portolan_household::{ChangeError, Conflict, Household, Moment};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::clock::{now, unix_time};
@@ -13,10 +13,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::http::error::RequestError;
+use crate::http::fields::read_or_default;
 use crate::http::parameters::expect_none;
 use crate::http::{handler, respond};
 use crate::page::notice::Notice;
-use crate::page::render;
 use crate::text::count;
 use crate::{Console, scan};
 
@@ -25,20 +25,20 @@ use crate::{Console, scan};
 pub struct DismissalReport {
     /// The result in a sentence.
     pub text: String,
-    /// The descriptions of the first 20 of them.
+    /// Their descriptions. One request dismisses at most 100.
     pub dismissed: Vec<String>,
 }
 
-#[derive(Template)]
-#[template(path = "lost.html")]
-struct LostChangesBanner {
-    descriptions: Vec<String>,
+#[derive(Default, Deserialize)]
+struct DismissalForm {
+    /// The number of lost changes on the page.
+    shown: usize,
 }
 
 const CHANGE_LOST: ProblemKind = ProblemKind::warning("change_lost");
 
-/// The number of lost changes that are shown at once.
-const MAX_DESCRIPTIONS: usize = 20;
+/// The number of lost changes that are shown and dismissed at once.
+const MAX_DESCRIPTIONS: usize = MAX_LOST_CHANGES;
 
 impl Console {
     /// Returns the household in the current settings.
@@ -95,12 +95,6 @@ impl Console {
         described.await.unwrap_or_default()
     }
 
-    /// Returns the HTML that shows those changes, with the button that dismisses them.
-    pub(crate) async fn lost_changes_banner(&self, request: &AdminRequest) -> Option<String> {
-        let descriptions = self.lost_changes(request).await;
-        (!descriptions.is_empty()).then(|| render(&LostChangesBanner { descriptions }))
-    }
-
     async fn dismiss(&self, request: &AdminRequest) -> Result<DismissalReport, RequestError> {
         expect_none(&request.query)?;
         // A conflict may be only the first half of another member's changes.
@@ -114,13 +108,13 @@ impl Console {
             true => Vec::new(),
             false => {
                 self.change_household(&author, |draft| {
-                    Ok::<_, RequestError>(draft.dismiss_conflicts())
+                    Ok::<_, RequestError>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
                 })
                 .await?
             }
         };
         let text = match conflicts.len() {
-            0 => "No change has lost.".to_owned(),
+            0 => "There are no lost changes to dismiss.".to_owned(),
             number => format!("Dismissed {}.", count(number, "lost change")),
         };
         let dismissed = describe(&conflicts);
@@ -138,10 +132,16 @@ impl Console {
     }
 
     async fn submit_dismissal(&self, request: &AdminRequest) -> AdminResponse {
+        let shown = read_or_default::<DismissalForm>(&request.body).shown;
         match self.dismiss(request).await {
-            Ok(report) => {
+            Ok(DismissalReport {
+                mut text,
+                dismissed,
+            }) => {
                 // Another change may have lost since the page was loaded.
-                let text = [vec![report.text], report.dismissed].concat().join(" ");
+                if dismissed.len() != shown {
+                    text = [vec![text], dismissed].concat().join(" ");
+                }
                 self.redirect_with(
                     request,
                     "",
@@ -182,10 +182,10 @@ pub(crate) async fn report_lost_changes(settings: SharedSettings) {
 fn problem(lost: usize) -> Problem {
     let title = format!("{} of the settings had no effect.", count(lost, "change"));
     Problem::new(CHANGE_LOST, "", title)
-        .with_detail("Two members were changed in ways that contradict each other, and only one change can apply.")
+        .with_detail("Two changes contradict each other, usually from different members, and only the later one applies.")
         .with_remedy(
-            "Read what has lost, in the console after logging in or with portolan status as root. Repeat \
-             what you need, and then dismiss it there or with portolan dismiss.",
+            "Repeat what you still want, and then dismiss the list in the console or with portolan dismiss. \
+             Only root and users who have logged in see it.",
         )
 }
 
@@ -195,4 +195,16 @@ fn describe(conflicts: &[Conflict]) -> Vec<String> {
         .take(MAX_DESCRIPTIONS)
         .map(ToString::to_string)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_household::merge::LOST_PREFIX;
+
+    use crate::password::PRIVATE_PREFIX;
+
+    #[test]
+    fn backups_leave_out_the_descriptions_of_lost_changes() {
+        assert!(LOST_PREFIX.starts_with(PRIVATE_PREFIX));
+    }
 }

@@ -71,6 +71,7 @@ struct HomePage<'a> {
     frame: PageLayout,
     /// The headline with the server's state.
     headline: PageHeadline,
+    lost_changes: &'a [String],
     /// The name that prefills the query field.
     question: &'a str,
     /// The container label to suggest if there are no names yet.
@@ -117,6 +118,7 @@ pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePag
             ..frame.with_title(&status.title)
         },
         headline: PageHeadline::from_status(status),
+        lost_changes: &status.lost_changes,
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
         history: history.map_or("", |history| &history.html),

@@ -7,7 +7,7 @@ use portolan_state::ActiveSetting;
 
 use crate::rule::NamePattern;
 use crate::setting::SkippedPart;
-use crate::{Edit, Household, Setting, SettingKind};
+use crate::{Conflict, Edit, Household, Setting, SettingKind};
 
 /// One setting of a backup.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +73,10 @@ pub fn check(settings: &[SavedSetting<'_>], now: Instant) -> Result<CheckedBacku
         key: key.to_owned(),
         cause,
     };
-    for setting in settings.clone() {
+    for setting in settings
+        .clone()
+        .filter(|setting| Conflict::of_invalid_list(setting).is_none())
+    {
         check_setting(&setting).map_err(|cause| invalid(setting.key, cause))?;
     }
     let current = settings.filter(|setting| setting.expires.is_none_or(|end| now < end));
@@ -114,7 +117,7 @@ pub fn check(settings: &[SavedSetting<'_>], now: Instant) -> Result<CheckedBacku
 
 impl Household {
     /// Returns the edits after which the stored settings mean the same without their versions. They
-    /// leave out what has lost a conflict, and give each group a setting.
+    /// leave out what has lost a conflict and the comments of no rule, and give each group a setting.
     pub fn corrections(&self, now: Instant) -> Vec<Edit> {
         let losers = self
             .conflicts
@@ -124,7 +127,11 @@ impl Household {
             .implied_groups
             .iter()
             .map(|group| SettingKind::Group.key(group));
-        let keys = BTreeSet::from_iter(losers.chain(implied));
+        let keys = BTreeSet::from_iter(
+            losers
+                .chain(implied)
+                .chain(self.stray_comments.iter().cloned()),
+        );
         keys.iter().map(|key| self.correction(key, now)).collect()
     }
 }

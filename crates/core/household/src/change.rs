@@ -6,15 +6,18 @@ mod lists;
 mod records;
 mod rules;
 
+use std::hash::BuildHasher as _;
 use std::time::{Duration, Instant};
 
 use foldhash::HashSet;
+use foldhash::fast::FixedState;
 use portolan_clients::ClientName;
 
 pub use self::clients::ClientChange;
 pub use self::groups::GroupChange;
 pub use self::lists::NewList;
 use crate::group::Group;
+use crate::merge::{MAX_LOST_CHANGES, description};
 use crate::pause::MAX_DURATION;
 use crate::{ChangeError, ChangeErrorKind, Conflict, Edit, Household, Moment, Remedy, Setting};
 
@@ -70,11 +73,15 @@ impl Draft {
         &self.household
     }
 
-    /// Deletes what has lost in all conflicts, and returns them.
-    pub fn dismiss_conflicts(&mut self) -> Vec<Conflict> {
-        let losers = self.conflicts.iter().flat_map(|conflict| &conflict.losers);
-        self.settled.extend(losers.cloned());
-        std::mem::take(&mut self.conflicts)
+    /// Deletes what has lost in the first conflicts, up to `limit` of them, and returns those.
+    pub fn dismiss_conflicts(&mut self, limit: usize) -> Vec<Conflict> {
+        let dismissed = Vec::from_iter(self.conflicts.drain(..limit.min(self.conflicts.len())));
+        self.settled.extend(
+            dismissed
+                .iter()
+                .flat_map(|conflict| conflict.losers.iter().cloned()),
+        );
+        dismissed
     }
 
     fn finish(mut self, before: &Household) -> Result<Vec<Edit>, ChangeError> {
@@ -98,9 +105,19 @@ impl Draft {
                 remedy: None,
             });
         }
-        // What has lost must not apply again when its winner goes. Storing a loser can end another
-        // conflict too, because it then becomes the later one.
+        self.settle_touched_conflicts();
+        Ok(self.edits)
+    }
+
+    /// Deletes what has lost in the conflicts whose settings are changed, so that it does not apply
+    /// again when its winner goes. Each of them leaves its description, which nobody may have seen yet.
+    fn settle_touched_conflicts(&mut self) {
         let mut changed = HashSet::from_iter(self.edits.iter().map(|edit| edit.key.clone()));
+        let described = self
+            .conflicts
+            .iter()
+            .filter(|conflict| !conflict.is_between_keys());
+        let mut room = MAX_LOST_CHANGES.saturating_sub(described.count());
         loop {
             let is_touched = |conflict: &mut Conflict| {
                 conflict
@@ -109,11 +126,17 @@ impl Draft {
                     .chain(&conflict.losers)
                     .any(|key| changed.contains(key))
             };
-            let touched = self.conflicts.extract_if(.., is_touched);
-            self.settled
-                .extend(touched.flat_map(|conflict| conflict.losers));
+            for conflict in self.conflicts.extract_if(.., is_touched) {
+                if room > 0 {
+                    let text = conflict.to_string();
+                    self.edits
+                        .push(description(FixedState::default().hash_one(&text), text));
+                    room -= 1;
+                }
+                self.settled.extend(conflict.losers);
+            }
             if self.settled.is_empty() {
-                return Ok(self.edits);
+                return;
             }
             for key in self
                 .settled

@@ -6,7 +6,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::collections::hash_map::Entry;
 
 use foldhash::{HashMap, HashSet};
 use portolan_clients::ClientName;
@@ -34,8 +33,8 @@ impl Household {
     pub(crate) fn check(&mut self) {
         self.check_urls();
         self.check_spellings();
-        self.check_groups();
         self.check_ids();
+        self.check_groups();
         self.check_records();
     }
 
@@ -175,7 +174,7 @@ impl Household {
         for Stored { value: list, .. } in self
             .lists
             .iter_mut()
-            .filter(|list| list.groups.chooses(group))
+            .filter(|list| list.groups.names_explicitly(group))
         {
             list.groups.set(group, false);
             if list.groups.names().is_empty() {
@@ -183,11 +182,15 @@ impl Household {
             }
             lists.push(list.name.clone());
         }
-        let others = keys.len() - clients.len() - lists.len();
-        let rules = self
-            .rules
-            .extract_if(.., |rule| rule.audience.group() == Some(group));
-        keys.extend(rules.map(|rule| comment_key(&rule.key())));
+        let rules = Vec::from_iter(
+            self.rules
+                .extract_if(.., |rule| rule.audience.group() == Some(group)),
+        );
+        keys.extend(rules.iter().map(|rule| comment_key(&rule.key())));
+        let rules = rules
+            .iter()
+            .map(|rule| format!("{} {}", rule.action.as_str(), rule.names))
+            .collect();
         self.pauses
             .retain(|pause| pause.audience.group() != Some(group));
         self.overrides.retain(|state| state.group != group);
@@ -196,7 +199,7 @@ impl Household {
                 group,
                 clients,
                 lists,
-                others,
+                rules,
             },
             winners: vec![SettingKind::Group.key(group)],
             losers: keys,
@@ -204,28 +207,30 @@ impl Household {
     }
 
     fn check_ids(&mut self) {
-        let mut owners = HashMap::default();
+        let (mut owners, mut gone) = (HashMap::default(), HashSet::default());
         let mut clients = Vec::from_iter(&mut self.clients);
         clients.sort_by_key(|client| Reverse(client.version));
         for Stored { value: client, .. } in clients {
             let name = client.name;
-            client.ids.retain(|&id| match owners.entry(id) {
-                Entry::Vacant(free) => *free.insert(name) == name,
-                Entry::Occupied(taken) => {
-                    let winner = *taken.get();
-                    self.conflicts.extend((winner != name).then(|| Conflict {
-                        kind: ConflictKind::SharedId {
-                            id,
-                            winner,
-                            loser: name,
-                        },
-                        winners: vec![SettingKind::Client.key(winner)],
-                        losers: vec![SettingKind::Client.key(name)],
-                    }));
-                    false
-                }
-            });
+            let lost = Vec::from_iter(
+                client
+                    .ids
+                    .extract_if(.., |id| *owners.entry(*id).or_insert(name) != name),
+            );
+            if !lost.is_empty() && client.ids.is_empty() {
+                gone.insert(name);
+            }
+            self.conflicts.extend(lost.into_iter().map(|id| Conflict {
+                kind: ConflictKind::SharedId {
+                    id,
+                    winner: owners[&id],
+                    loser: Box::new(client.clone()),
+                },
+                winners: vec![SettingKind::Client.key(owners[&id])],
+                losers: vec![SettingKind::Client.key(name)],
+            }));
         }
+        self.clients.retain(|client| !gone.contains(&client.name));
     }
 
     fn check_records(&mut self) {
@@ -242,7 +247,7 @@ impl Household {
             let winners = beside.into_iter().chain(in_loop);
             lost.insert((name.clone(), rtype));
             self.conflicts.push(Conflict {
-                kind: ConflictKind::Records(name.clone(), rtype, error),
+                kind: ConflictKind::Records(Box::new(records.value.clone()), error),
                 winners: winners
                     .map(|(name, rtype)| CustomRrset::key_of(name, rtype))
                     .collect(),

@@ -1,6 +1,7 @@
 //! The clients that people name at run time. The key `client/NAME` has a [`ClientValue`] in JSON.
 
 use portolan_clients::{ClientId, ClientName, ClientPattern};
+use portolan_proto::MAX_LABEL;
 use serde::{Deserialize, Serialize};
 
 use crate::setting::{SkippedPart, UnknownFields, from_json, to_json};
@@ -40,14 +41,14 @@ impl Client {
         skipped.add_fields(&value.unknown);
         let ids = value.ids.iter().filter_map(|text| {
             let invalid = || format!("{text:?} is not an address, a range or a MAC address");
-            skipped.unless_valid(ClientId::parse(text).ok_or_else(invalid))
+            skipped.keep_valid(ClientId::parse(text).ok_or_else(invalid))
         });
         let client = Self {
             name: parse_name(name)?,
             ids: ids.collect(),
             group: parse_name(&value.group)?,
         };
-        skipped.unless_valid(client.check());
+        skipped.keep_valid(client.check());
         Ok(client)
     }
 
@@ -86,5 +87,7 @@ fn name_advice(text: &str) -> String {
     let example = ClientName::sanitized(text.as_bytes())
         .filter(|name| text.is_ascii() && name.as_str() != text && !text.contains(':'));
     let example = example.as_ref().map_or("kids-tablet", ClientName::as_str);
-    format!("write a name of at most 63 letters from a to z, digits and hyphens, such as {example}")
+    format!(
+        "write a name of at most {MAX_LABEL} letters from a to z, digits and hyphens, such as {example}"
+    )
 }

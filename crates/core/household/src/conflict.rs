@@ -3,12 +3,13 @@
 use std::fmt;
 
 use portolan_clients::{ClientId, ClientName};
-use portolan_proto::{Name, Rtype};
 use portolan_state::ActiveSetting;
 
-use crate::record::CustomRecordError;
+use crate::client::Client;
+use crate::list::List;
+use crate::record::{CustomRecordError, CustomRrset};
 use crate::rule::{Rule, dotted};
-use crate::{ChangeError, Remedy};
+use crate::{ChangeError, Remedy, SettingKind};
 
 /// A change that has no effect, because a later one contradicts it. It is displayed as sentences,
 /// which may name clients and sites.
@@ -23,12 +24,14 @@ pub struct Conflict {
 
 #[derive(Clone, Debug)]
 pub(crate) enum ConflictKind {
-    /// Two clients have one ID.
+    /// Two clients have one ID. The loser has only the IDs that it keeps, and is gone without any.
     SharedId {
         id: ClientId,
         winner: ClientName,
-        loser: ClientName,
+        loser: Box<Client>,
     },
+    /// The list with this name has a URL that cannot be downloaded.
+    InvalidList(String),
     /// Two lists have one URL.
     SharedUrl { winner: String, loser: String },
     /// Two spellings of one regular expression have opposite rules. This one has lost.
@@ -38,12 +41,12 @@ pub(crate) enum ConflictKind {
         group: ClientName,
         clients: Vec<ClientName>,
         lists: Vec<String>,
-        others: usize,
+        rules: Vec<String>,
     },
     /// A group was used after its removal.
     GroupKept(ClientName),
-    /// The records of this name and type do not fit beside later ones.
-    Records(Name, Rtype, CustomRecordError),
+    /// These records do not fit beside later ones.
+    Records(Box<CustomRrset>, CustomRecordError),
     /// Two members have changed the same key. The merge has stored this description.
     Recorded(String),
 }
@@ -60,12 +63,27 @@ impl Conflict {
         }
     }
 
+    /// Returns the conflict for a list that an earlier release has stored with an invalid URL.
+    pub(crate) fn of_invalid_list(stored: &ActiveSetting<'_>) -> Option<Self> {
+        let (kind, name) = SettingKind::of(stored.key)?;
+        (kind == SettingKind::List && List::has_invalid_server(stored.value)).then(|| Self {
+            kind: ConflictKind::InvalidList(name.replace(char::is_control, " ")),
+            winners: Vec::new(),
+            losers: vec![stored.key.to_owned()],
+        })
+    }
+
+    /// Returns whether the loser is still stored, because it has another key than the winner.
+    pub fn is_between_keys(&self) -> bool {
+        !matches!(self.kind, ConflictKind::Recorded(_))
+    }
+
     /// Returns the refusal of a change that would cause this conflict.
     pub(crate) fn refusal(&self) -> ChangeError {
         match &self.kind {
             ConflictKind::SharedId { id, loser, .. } => {
-                ChangeError::invalid("ids", format!("{id} belongs to {loser}"))
-                    .with_remedy(Remedy::RemoveClient(*loser))
+                ChangeError::invalid("ids", format!("{id} belongs to {}", loser.name))
+                    .with_remedy(Remedy::RemoveClient(loser.name))
             }
             ConflictKind::GroupRemoved { clients, lists, .. } => {
                 match (clients.first(), lists.first()) {
@@ -92,10 +110,24 @@ impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.kind {
             ConflictKind::SharedId { id, winner, loser } => {
+                let Client { name, ids, group } = &**loser;
                 write!(
                     f,
-                    "Both {winner} and {loser} were given the ID {id}. It belongs to {winner}."
-                )
+                    "Both {winner} and {name} were given the ID {id}. It belongs to {winner}."
+                )?;
+                match ids.is_empty() {
+                    true => write!(
+                        f,
+                        " The client {name}, which was in the group {group}, is gone."
+                    ),
+                    false => write!(
+                        f,
+                        " The client {name} in the group {group} keeps its other IDs."
+                    ),
+                }
+            }
+            ConflictKind::InvalidList(name) => {
+                write!(f, "The list {name} has an invalid URL, so it is left out.")
             }
             ConflictKind::SharedUrl { winner, loser } => {
                 write!(
@@ -115,7 +147,7 @@ impl fmt::Display for Conflict {
                 group,
                 clients,
                 lists,
-                others,
+                rules,
             } => {
                 write!(f, "The group {group} was removed while it was in use.")?;
                 if !clients.is_empty() {
@@ -126,29 +158,34 @@ impl fmt::Display for Conflict {
                     )?;
                 }
                 if !lists.is_empty() {
-                    write!(f, " These lists were for it: {}.", listed(lists))?;
+                    write!(
+                        f,
+                        " These lists were for it, and are disabled if they had no other group: {}.",
+                        listed(lists)
+                    )?;
                 }
-                match others {
-                    0 => Ok(()),
-                    _ => f.write_str(" Its rules and other settings are gone."),
+                if !rules.is_empty() {
+                    write!(f, " These rules for it are gone: {}.", listed(rules))?;
                 }
+                Ok(())
             }
             ConflictKind::GroupKept(group) => write!(
                 f,
                 "The group {group} was removed, but a later change uses it. It is back, without its earlier offline times, safe search and rules."
             ),
-            ConflictKind::Records(name, _, CustomRecordError::AliasLoop) => {
+            ConflictKind::Records(records, error) => {
+                let (name, rtype, values) = (
+                    dotted(&records.name),
+                    records.rtype,
+                    records.value_texts().join(", "),
+                );
+                let cause = match error {
+                    CustomRecordError::AliasLoop => "would lead back to itself",
+                    _ => "was given both an alias and an address",
+                };
                 write!(
                     f,
-                    "The alias {} would lead back to itself, so it is left out.",
-                    dotted(name)
-                )
-            }
-            ConflictKind::Records(name, rtype, _) => {
-                write!(
-                    f,
-                    "{} was given both an alias and an address. Its {rtype} record is left out.",
-                    dotted(name)
+                    "{name} {cause}, so its record \"{rtype} {values}\" is left out."
                 )
             }
             ConflictKind::Recorded(text) => f.write_str(text),

@@ -44,6 +44,8 @@ pub enum Remedy {
     ChooseGroup(ClientName),
     /// Allow the same name for this group.
     AllowForGroup(ClientName),
+    /// Change the groups of a list that exists.
+    AssignList,
     /// Look at the devices that the server has seen.
     ShowDevices,
     /// Look at the lists and the rules.

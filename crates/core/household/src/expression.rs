@@ -11,7 +11,7 @@ pub use self::syntax::ExpressionSyntax;
 /// A regular expression that matches a name without its final dot, in any letter case.
 ///
 /// Two expressions are equal if they differ only in what Go's syntax lets people leave unescaped.
-/// Each keeps its own spelling, because that is a part of its key.
+/// A stored one keeps its spelling, because that is a part of its key.
 #[derive(Clone, Debug)]
 pub struct Expression {
     text: Box<str>,
@@ -26,8 +26,14 @@ pub enum ExpressionError {
     #[error("a regular expression can have {MAX_EXPRESSION_BYTES} bytes: split it")]
     TooLong,
     /// The expression has white space, or matches only addresses.
-    #[error("no name matches this, because names have no spaces and are not addresses")]
+    #[error("no name matches this, because names have no spaces or colons and are not addresses")]
     MatchesNoName,
+    /// The expression requires a dot at the end.
+    #[error("names are matched without their final dot: remove it")]
+    FinalDot,
+    /// The expression has a character that is not ASCII.
+    #[error("names with other letters than a to z are matched in their xn-- form: write that")]
+    NotAscii,
     /// The expression has one of Pi-hole's options, such as `;querytype=A`.
     #[error("Pi-hole's extensions are not supported: remove the part from the semicolon on")]
     PiHoleOption,
@@ -60,11 +66,17 @@ impl Expression {
             return Err(invalid("the expression is empty"));
         } else if text.len() > MAX_EXPRESSION_BYTES {
             return Err(ExpressionError::TooLong);
-        } else if text.contains(|it: char| it.is_whitespace() || it.is_control()) {
+        } else if text
+            .contains(|character: char| character.is_whitespace() || character.is_control())
+        {
             return Err(ExpressionError::MatchesNoName);
         }
         let syntax = expression.syntax()?;
-        if syntax.has_pi_hole_option() {
+        if !text.is_ascii() {
+            Err(ExpressionError::NotAscii)
+        } else if syntax.suffix().ends_with('.') {
+            Err(ExpressionError::FinalDot)
+        } else if syntax.has_pi_hole_option() {
             Err(ExpressionError::PiHoleOption)
         } else if syntax.matches_only_addresses() {
             Err(ExpressionError::MatchesNoName)
@@ -89,7 +101,7 @@ impl Expression {
         Self::unchecked(".")
     }
 
-    /// Returns the text as it was written.
+    /// Returns the text as it is stored.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -198,6 +210,8 @@ mod tests {
             ("ad(s", "unclosed group"),
             (r"\Q\E", "empty"),
             ("a b", "no spaces"),
+            (r"^a\.test\.$", "final dot"),
+            ("bücher", "xn--"),
             ("^fe80:", "not addresses"),
             ("ads;querytype=A", "Pi-hole"),
             ("(a{200}){200}", "too complex"),

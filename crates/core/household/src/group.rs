@@ -78,7 +78,7 @@ impl Group {
         let offline = value
             .offline
             .iter()
-            .filter_map(|text| skipped.unless_valid(text.parse()));
+            .filter_map(|text| skipped.keep_valid(text.parse()));
         let group = Self {
             name: parse_name(name)?,
             filtering: value.filtering,
@@ -86,8 +86,8 @@ impl Group {
             offline: offline.collect(),
             time_zone: value.time_zone,
         };
-        skipped.unless_valid(group.check_schedules());
-        skipped.unless_valid(group.check_time_zone());
+        skipped.keep_valid(group.check_schedules());
+        skipped.keep_valid(group.check_time_zone());
         Ok(group)
     }
 

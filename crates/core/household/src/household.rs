@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use foldhash::HashMap;
 use portolan_clients::ClientName;
 use portolan_proto::{Name, Rtype};
 use portolan_state::{ActiveSetting, SettingsSnapshot};
@@ -16,7 +15,7 @@ use crate::merge::LOST_PREFIX;
 use crate::offline::OfflinePeriods;
 use crate::pause::Pause;
 use crate::record::CustomRrset;
-use crate::rule::Rule;
+use crate::rule::{Rule, comment_key};
 use crate::setting::SkippedPart;
 use crate::{Conflict, Edit, Moment, Setting, SettingKind, Stored};
 
@@ -37,6 +36,8 @@ pub struct Household {
     /// The groups that have no setting, and exist only because other settings use them.
     pub(crate) implied_groups: BTreeSet<ClientName>,
     pub(crate) conflicts: Vec<Conflict>,
+    /// The keys of the comments whose rules are gone.
+    pub(crate) stray_comments: Vec<String>,
     next_end: Option<Instant>,
 }
 
@@ -72,14 +73,17 @@ impl Household {
             removed_groups,
             implied_groups: BTreeSet::new(),
             conflicts: Vec::new(),
+            stray_comments: Vec::new(),
             next_end: None,
         };
         // The keys of comments sort before those of rules.
-        let mut comments = HashMap::default();
+        let mut comments = BTreeMap::new();
         for stored in settings {
             household.next_end = household.next_end.into_iter().chain(stored.expires).min();
             match Setting::parse(&stored, &mut SkippedPart::default()) {
-                Ok(Setting::Comment { rule, text }) => drop(comments.insert(rule, text)),
+                Ok(Setting::Comment { rule, text }) => {
+                    comments.insert(rule, text);
+                }
                 Ok(Setting::Rule(mut rule)) => {
                     rule.comment = comments.remove(stored.key).unwrap_or_default();
                     household.rules.push(Arc::new(Stored::read(rule, &stored)));
@@ -89,11 +93,11 @@ impl Household {
                 Ok(Setting::Client(client)) => {
                     household.clients.push(Stored::read(client, &stored))
                 }
-                Ok(Setting::Group(group)) => drop(
+                Ok(Setting::Group(group)) => {
                     household
                         .groups
-                        .insert(group.name, Stored::read(group, &stored)),
-                ),
+                        .insert(group.name, Stored::read(group, &stored));
+                }
                 Ok(Setting::GroupOverride(state)) => {
                     household.overrides.push(Stored::read(state, &stored))
                 }
@@ -103,9 +107,14 @@ impl Household {
                 Err(_) if stored.key.starts_with(LOST_PREFIX) => {
                     household.conflicts.push(Conflict::recorded(&stored))
                 }
-                Err(_) => {}
+                Err(_) => household
+                    .conflicts
+                    .extend(Conflict::of_invalid_list(&stored)),
             }
         }
+        household
+            .stray_comments
+            .extend(comments.keys().map(|rule| comment_key(rule)));
         household.check();
         household
     }
@@ -217,9 +226,10 @@ impl Household {
             }
             _ => None,
         });
-        match kept {
+        let edit = match kept {
             Some((setting, ends)) => Edit::set(&setting, ends, now),
             None => Edit::delete(key.to_owned()),
-        }
+        };
+        edit.into_amendment()
     }
 }

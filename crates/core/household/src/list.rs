@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::parse_name;
 use crate::setting::{SkippedPart, UnknownFields, from_json, one_line, to_json};
-use crate::{ListLocation, ListUrl};
+use crate::{ListLocation, ListUrl, ListUrlError};
 
 /// A block list or an allow list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +58,9 @@ pub const MAX_LISTS: usize = 200;
 /// The maximum number of characters in the name of a new list.
 pub const MAX_NAME_LENGTH: usize = 100;
 
+/// The name that stands for no group.
+const NO_GROUP: &str = "-";
+
 impl List {
     /// Returns a block list for all groups.
     pub fn new(name: String, url: ListUrl) -> Self {
@@ -99,6 +102,14 @@ impl List {
             groups,
             is_disabled: value.is_disabled,
             remaining_groups,
+        })
+    }
+
+    /// Returns whether a stored value has a URL with a host such as `192.0.2.256`, which earlier releases
+    /// accepted and could never download.
+    pub(crate) fn has_invalid_server(value: &str) -> bool {
+        from_json(value).is_ok_and(|value: ListValue| {
+            ListUrl::parse(&value.url) == Err(ListUrlError::InvalidServer)
         })
     }
 
@@ -147,15 +158,17 @@ impl List {
         ListLocation::Url(self.url.clone())
     }
 
-    /// Brings the list up to date with the groups that exist. One that no group uses is disabled,
-    /// because earlier releases would apply it to all.
+    /// Brings what earlier releases read of the list up to date with the groups that exist.
     pub(crate) fn adapt_to(&mut self, existing: impl Iterator<Item = ClientName>) {
-        let users = BTreeSet::from_iter(existing.filter(|group| self.groups.includes(*group)));
-        self.is_disabled |= users.is_empty();
-        self.remaining_groups = match &self.groups {
-            GroupSelection::AllExcept(exceptions) if !exceptions.is_empty() => users,
-            _ => BTreeSet::new(),
-        };
+        self.remaining_groups.clear();
+        if matches!(&self.groups, GroupSelection::AllExcept(exceptions) if !exceptions.is_empty()) {
+            self.remaining_groups
+                .extend(existing.filter(|group| self.groups.includes(*group)));
+            // They would apply a list without any group to all.
+            if self.remaining_groups.is_empty() {
+                self.remaining_groups.extend(ClientName::parse(NO_GROUP));
+            }
+        }
     }
 
     /// Returns whether two lists differ at most in what they store for earlier releases.
@@ -180,7 +193,7 @@ impl GroupSelection {
     }
 
     /// Returns whether a group is selected by its name.
-    pub fn chooses(&self, group: ClientName) -> bool {
+    pub fn names_explicitly(&self, group: ClientName) -> bool {
         matches!(self, Self::Only(groups) if groups.contains(&group))
     }
 

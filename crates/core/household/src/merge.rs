@@ -9,16 +9,17 @@ use portolan_clients::ClientName;
 use portolan_state::{ActiveSetting, LostChange, MAX_VALUE_BYTES, MergeOutcome, SettingEdits};
 
 use crate::conflict::ConflictKind;
+use crate::pause::Pause;
 use crate::rule::{comment_key, dotted};
 use crate::setting::SkippedPart;
-use crate::{Audience, Household, Setting, SettingKind};
+use crate::{Audience, Edit, Household, Setting, SettingKind};
 
 /// The start of the keys of those descriptions. Backups leave out all keys below `console/`, also in
 /// earlier releases, whose restore would refuse an unknown key.
-pub(crate) const LOST_PREFIX: &str = "console/lost/";
+pub const LOST_PREFIX: &str = "console/lost/";
 
 /// The number of descriptions that are kept. Further changes that lose are only logged.
-const MAX_LOST_CHANGES: usize = 100;
+pub const MAX_LOST_CHANGES: usize = 100;
 
 /// One of two concurrent changes of a key.
 #[derive(Clone, Copy)]
@@ -30,27 +31,28 @@ struct KeyChange<'a> {
 
 /// Adds the edits that follow from a merge.
 pub fn review(merge: &MergeOutcome<'_>, edits: &mut SettingEdits) {
-    let mut room =
-        MAX_LOST_CHANGES.saturating_sub(merge.after.below(LOST_PREFIX, merge.now).count());
+    let mut descriptions = Vec::new();
     for lost in merge
         .lost
         .iter()
         .filter(|lost| SettingKind::of(&lost.key).is_some())
     {
-        if let Some(text) = settle(lost, merge, edits).filter(|_| room > 0) {
-            record(lost.id, text, edits);
-            room -= 1;
-        }
+        let text = settle(lost, merge, edits).filter(|_| lost.matters);
+        descriptions.extend(text.map(|text| description(lost.id, text)));
     }
     for (name, _) in merge.before.below(SettingKind::Group.prefix(), merge.now) {
         let is_removed = merge
             .after
             .get(&SettingKind::Group.key(name), merge.now)
             .is_none();
-        if let Some(group) = ClientName::parse(name).filter(|_| is_removed) {
-            restore_if_used(group, merge, edits);
-        }
+        let group = ClientName::parse(name).filter(|_| is_removed);
+        descriptions.extend(group.and_then(|group| restore_if_used(group, merge, edits)));
     }
+    let room = MAX_LOST_CHANGES.saturating_sub(merge.after.below(LOST_PREFIX, merge.now).count());
+    descriptions
+        .into_iter()
+        .take(room)
+        .for_each(|edit| edit.add_to(edits));
 }
 
 /// Lets the later of two concurrent changes win, and describes the other. The store has kept a value
@@ -70,7 +72,7 @@ fn settle(lost: &LostChange, merge: &MergeOutcome<'_>, edits: &mut SettingEdits)
         SettingKind::of(&lost.key)?,
     ) {
         (Some(kept), _) if kept.version < lost.version => {
-            edits.delete(lost.key.clone());
+            edits.amend(lost.key.clone(), None, None, Some(lost.version));
             std::mem::swap(&mut winner, &mut loser);
         }
         (Some(_), (SettingKind::Group, name)) => restore(ClientName::parse(name)?, merge, edits),
@@ -79,27 +81,21 @@ fn settle(lost: &LostChange, merge: &MergeOutcome<'_>, edits: &mut SettingEdits)
     describe(&lost.key, loser, winner, merge.now)
 }
 
-/// Takes back the removal of a group if a later change uses the group.
-fn restore_if_used(group: ClientName, merge: &MergeOutcome<'_>, edits: &mut SettingEdits) {
+/// Takes back the removal of a group if a later change uses the group, and returns the description.
+fn restore_if_used(
+    group: ClientName,
+    merge: &MergeOutcome<'_>,
+    edits: &mut SettingEdits,
+) -> Option<Edit> {
     let after = Household::of(merge.after, merge.now);
     let mut conflicts = after.conflicts.iter();
-    if conflicts
-        .any(|conflict| matches!(conflict.kind, ConflictKind::GroupKept(name) if name == group))
-    {
-        restore(group, merge, edits);
-        let text = format!(
-            "The group {group} was removed, but a later change uses it. It is back, with its settings."
-        );
-        record(
-            after
-                .removed_groups
-                .get(&group)
-                .copied()
-                .unwrap_or_default(),
-            text,
-            edits,
-        );
-    }
+    conflicts
+        .find(|conflict| matches!(conflict.kind, ConflictKind::GroupKept(name) if name == group))?;
+    restore(group, merge, edits);
+    let text = format!(
+        "The group {group} was removed, but a later change uses it. It is back, with its settings."
+    );
+    Some(description(*after.removed_groups.get(&group)?, text))
 }
 
 /// Stores again what the merge has deleted of a group. Only a member that sees the removal arrive still
@@ -111,26 +107,50 @@ fn restore(group: ClientName, merge: &MergeOutcome<'_>, edits: &mut SettingEdits
         .iter()
         .filter(|rule| rule.audience.group() == Some(group));
     let rules = rules.flat_map(|rule| [comment_key(&rule.key()), rule.key()]);
+    let lists = before
+        .lists
+        .iter()
+        .filter(|list| list.groups.names().contains(&group) && !list.groups.includes(group));
+    let lists = lists.map(|list| SettingKind::List.key(&list.name));
     let own = [
         SettingKind::Group.key(group),
         SettingKind::GroupOverride.key(group),
+        Pause::key(&Audience::Group(group)),
     ];
-    for key in own.into_iter().chain(rules) {
-        if let (Some(old), None) = (
+    for key in own.into_iter().chain(rules).chain(lists) {
+        let (Some(old), new) = (
             merge.before.get(&key, merge.now),
             merge.after.get(&key, merge.now),
-        ) {
+        ) else {
+            continue;
+        };
+        // The removal only amends a list that has the group as an exception, which keeps its version.
+        let is_lost = match new {
+            Some(new) => new.version == old.version && new.value != old.value,
+            None => !key.starts_with(SettingKind::List.prefix()),
+        };
+        if is_lost {
             let lifetime = old
                 .expires
                 .map(|end| end.saturating_duration_since(merge.now));
-            edits.set(key, old.value, lifetime);
+            // With its old version, the store would take it for the value that was deleted.
+            edits.amend(
+                key,
+                Some(old.value.to_owned()),
+                lifetime,
+                Some(old.version + 1),
+            );
         }
     }
 }
 
-fn record(id: u64, mut text: String, edits: &mut SettingEdits) {
+/// Returns the edit that stores the description of a change that has lost.
+pub(crate) fn description(id: u64, mut text: String) -> Edit {
     text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
-    edits.set(format!("{LOST_PREFIX}{id:016x}"), text, None);
+    Edit {
+        value: Some(text),
+        ..Edit::delete(format!("{LOST_PREFIX}{id:016x}"))
+    }
 }
 
 /// Describes a change that has lost, unless it makes no difference to the household.
@@ -143,18 +163,18 @@ fn describe(
     let winner = winner.value.and_then(|value| parse(key, value, now));
     let (change, setting) = match (loser.value, winner) {
         (None, Some(Setting::Comment { .. }) | None) => return None,
-        (None, Some(winner)) => ("Its removal".to_owned(), winner),
+        (None, Some(winner)) => ("removal".to_owned(), winner),
         (Some(value), winner) => {
             let loser = parse(key, value, now)?;
             if winner.is_some_and(|winner| has_same_effect(&loser, &winner)) {
                 return None;
             }
-            (format!("The change to {}", content(&loser)), loser)
+            (format!("value {}", content(&loser)), loser)
         }
     };
     let (subject, member) = (subject(&setting), loser.member);
     Some(format!(
-        "Two members changed {subject}. {change} on {member} has lost."
+        "Two members changed {subject}. The earlier {change} from {member} is discarded."
     ))
 }
 
@@ -183,7 +203,7 @@ fn has_same_effect(one: &Setting, other: &Setting) -> bool {
 /// Names a setting, as in `the client tablet`.
 fn subject(setting: &Setting) -> String {
     match setting {
-        Setting::Rule(rule) => format!("the rule for {} and {}", rule.names, rule.audience),
+        Setting::Rule(rule) => format!("the rule for {} ({})", rule.names, rule.audience),
         Setting::Comment { .. } => "the comment of a rule".to_owned(),
         Setting::Pause(pause) => format!("the pause for {}", pause.audience),
         Setting::List(list) => format!("the list {}", list.name),

@@ -17,7 +17,7 @@ use crate::list::GroupSelection;
 use crate::record::CustomRrset;
 use crate::rule::{NamePattern, Rule, RuleAction};
 use crate::testing::{Member, TestBackup, moment, name};
-use crate::{Audience, ChangeError, Household, SettingKind};
+use crate::{Audience, ChangeError, Household};
 
 const GROUPS: [&str; 4] = ["default", "kids", "guests", "adults"];
 const CLIENTS: [&str; 3] = ["ipad", "tablet", "tv"];
@@ -156,7 +156,7 @@ impl Dice {
                     time: 1,
                 })?;
             }
-            _ => drop(draft.dismiss_conflicts()),
+            _ => drop(draft.dismiss_conflicts(usize::MAX)),
         }
         Ok(())
     }
@@ -183,7 +183,7 @@ fn meaning(household: &Household) -> BTreeSet<String> {
             .iter()
             .filter(|list| list.applies_to(group.name));
         let lists = BTreeSet::from_iter(
-            lists.map(|list| (list.url.as_str(), list.groups.chooses(group.name))),
+            lists.map(|list| (list.url.as_str(), list.groups.names_explicitly(group.name))),
         );
         format!(
             "{group:?} {lists:?} {:?}",
@@ -312,7 +312,7 @@ async fn whatever_is_stored_can_be_listed_backed_up_restored_and_removed() {
             "seed {seed}"
         );
         assert_eq!(meaning(&fresh.household()), expected, "seed {seed}");
-        b.change(|draft| Ok(draft.dismiss_conflicts()))
+        b.change(|draft| Ok(draft.dismiss_conflicts(usize::MAX)))
             .await
             .unwrap();
         assert_eq!(
@@ -323,10 +323,8 @@ async fn whatever_is_stored_can_be_listed_backed_up_restored_and_removed() {
 
         remove_all(a).await;
         let mut left = a.back_up();
-        // The default group cannot be removed, and a comment without its rule has no effect.
-        left.retain(|key, _| {
-            !key.ends_with("/default") && SettingKind::of(key).unwrap().0 != SettingKind::Comment
-        });
+        // The default group cannot be removed.
+        left.remove("group/default");
         assert_eq!(left, TestBackup::new(), "seed {seed}");
     }
     assert!(conflicts > 300, "{conflicts}");

@@ -1,4 +1,4 @@
-//! Weekly offline times, such as `sun-thu 21:00-07:00`, and the time zones in which they apply.
+//! Weekly offline times, such as `sun-thu 21:00-07:00`.
 
 use std::fmt;
 use std::ops::Range;
@@ -70,7 +70,9 @@ impl FromStr for Schedule {
     fn from_str(text: &str) -> Result<Self, String> {
         let shown: String = text.chars().take(60).collect();
         let invalid = |cause: &str| {
-            format!("{shown:?} {cause}: write [DAYS ]HH:MM-HH:MM, such as 'sun-thu 21:00-07:00'")
+            format!(
+                "{shown:?} {cause}: write [DAYS ]HH:MM-HH:MM, such as 'sun-thu 21:00-07:00' or 'weekdays 9pm-7am'"
+            )
         };
         // Phones replace hyphens with dashes.
         let text = text.to_lowercase().replace(['–', '—'], "-");

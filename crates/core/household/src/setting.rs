@@ -12,9 +12,10 @@ use serde::{Deserialize, Serialize};
 use crate::client::Client;
 use crate::group::{Group, GroupOverride};
 use crate::list::List;
+use crate::merge::LOST_PREFIX;
 use crate::pause::Pause;
 use crate::record::CustomRrset;
-use crate::rule::{self, Rule};
+use crate::rule::{self, NamePattern, Rule};
 
 /// One entry of the stored settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +81,8 @@ pub struct Edit {
     pub value: Option<String>,
     /// The time after which the value ends.
     pub lifetime: Option<Duration>,
+    /// Whether it only follows from other changes, and so must not overtake a person's change of the key.
+    pub is_amendment: bool,
 }
 
 /// The first part of a value that was skipped because it is invalid or unknown.
@@ -238,6 +241,7 @@ impl Edit {
             key: setting.key(),
             value: Some(setting.encode()),
             lifetime: ends.map(|end| end.saturating_duration_since(now)),
+            is_amendment: false,
         }
     }
 
@@ -247,12 +251,21 @@ impl Edit {
             key,
             value: None,
             lifetime: None,
+            is_amendment: false,
+        }
+    }
+
+    pub(crate) fn into_amendment(self) -> Self {
+        Self {
+            is_amendment: true,
+            ..self
         }
     }
 
     /// Adds the edit to an update of the stored settings.
     pub fn add_to(self, edits: &mut SettingEdits) {
         match self.value {
+            value if self.is_amendment => edits.amend(self.key, value, self.lifetime, None),
             Some(value) => edits.set(self.key, value, self.lifetime),
             None => edits.delete(self.key),
         }
@@ -261,7 +274,7 @@ impl Edit {
 
 impl SkippedPart {
     /// Returns a part that is valid, and remembers the mistake in one that is not.
-    pub(crate) fn unless_valid<T>(&mut self, part: Result<T, String>) -> Option<T> {
+    pub(crate) fn keep_valid<T>(&mut self, part: Result<T, String>) -> Option<T> {
         part.map_err(|mistake| self.0.get_or_insert(mistake)).ok()
     }
 
@@ -270,6 +283,19 @@ impl SkippedPart {
             self.0
                 .get_or_insert_with(|| format!("this release has no field {field:?}"));
         }
+    }
+}
+
+/// Returns whether the first release that shared settings would ignore one that affects answers or logins.
+/// It knew only rules for names with their subdomains, and pauses, and no groups.
+pub fn needs_later_release(stored: &ActiveSetting<'_>) -> bool {
+    match Setting::parse(stored, &mut SkippedPart::default()) {
+        Ok(Setting::Rule(rule)) => {
+            !matches!(rule.names, NamePattern::Subdomains(_)) || rule.audience.group().is_some()
+        }
+        Ok(Setting::Pause(pause)) => pause.audience.group().is_some(),
+        Ok(Setting::Comment { .. }) => false,
+        _ => !stored.key.starts_with(LOST_PREFIX),
     }
 }
 

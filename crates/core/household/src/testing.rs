@@ -76,6 +76,7 @@ impl Member {
             key: key.to_string(),
             value: Some(value.to_string()),
             lifetime: None,
+            is_amendment: false,
         };
         self.store(entries.iter().map(edit).collect()).await;
     }
@@ -90,7 +91,8 @@ impl Member {
 
     /// Makes this member's next change later than all of another's so far, whatever the clock says.
     pub(crate) async fn overtake(&self, other: &Self) {
-        while self.0.snapshot().version() <= other.0.snapshot().version() {
+        // An amendment is a few versions later than what it amends.
+        while self.0.snapshot().version() <= other.0.snapshot().version() + 4 {
             self.set(&[("console/tick", "")]).await;
         }
     }
@@ -147,6 +149,7 @@ impl Member {
             key,
             value: Some(value),
             lifetime,
+            is_amendment: false,
         });
         self.store(values.chain(deletions).collect()).await;
         Ok(checked.notes)
@@ -179,6 +182,7 @@ fn corrected(mut file: TestBackup, corrections: Vec<Edit>) -> TestBackup {
         key,
         value,
         lifetime,
+        ..
     } in corrections
     {
         match value {

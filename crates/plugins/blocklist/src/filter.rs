@@ -230,6 +230,13 @@ impl<'a> ClientFilter<'a> {
         is_loading
     }
 
+    /// Returns whether the list at a location applies.
+    pub(crate) fn uses_list(&self, location: &ListLocation) -> bool {
+        let mut is_used = false;
+        self.for_each_list(|used| is_used |= used.list.location == *location);
+        is_used
+    }
+
     /// Returns the directive whose properties apply to the settings: the client's first, or else
     /// the block's first.
     #[inline]

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
+use url::{Position, Url};
+
 /// The notes of an import, without repetitions.
 #[derive(Default)]
 pub(super) struct ImportNotes {
@@ -61,10 +63,44 @@ pub(super) fn one_line(text: &str, length: usize) -> String {
 }
 
 /// Returns a URL without its user name, password and query.
-pub(super) fn without_secrets(url: &str) -> String {
-    let url = match (url.split_once("://"), url.rsplit_once('@')) {
-        (Some((scheme, _)), Some((_, rest))) => format!("{scheme}://...@{rest}"),
-        _ => url.to_owned(),
-    };
-    url.split('?').next().unwrap_or_default().to_owned()
+pub(super) fn without_secrets(text: &str) -> String {
+    match Url::parse(text) {
+        Ok(url) if url.has_host() => {
+            let has_credentials = !url.username().is_empty() || url.password().is_some();
+            let mark = if has_credentials { "...@" } else { "" };
+            format!(
+                "{}://{mark}{}",
+                url.scheme(),
+                &url[Position::BeforeHost..Position::AfterPath]
+            )
+        }
+        // In any other text, a secret could be before the last `@` or after the first `?`.
+        _ => {
+            let text = text.split('?').next().unwrap_or_default();
+            text.rsplit_once('@')
+                .map_or_else(|| text.to_owned(), |(_, rest)| format!("...@{rest}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_secret_in_a_url_reaches_a_note() {
+        for (url, expected) in [
+            ("https://me:secret@a.test/ads", "https://...@a.test/ads"),
+            (
+                "https://a.test/ads?mail=me@b.test&token=secret",
+                "https://a.test/ads",
+            ),
+            (
+                "https://me:secret@a.test:port/ads?secret",
+                "...@a.test:port/ads",
+            ),
+        ] {
+            assert_eq!(without_secrets(url), expected);
+        }
+    }
 }

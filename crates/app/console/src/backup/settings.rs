@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
 use portolan_household::backup::{self, RestoreError, SavedSetting};
-use portolan_household::{Edit, Household, SettingKind};
+use portolan_household::{Conflict, Edit, Household, SettingKind};
 use portolan_runtime::clock::{now, wall_time};
 use portolan_state::{
     ActiveSetting, MAX_KEY_BYTES, MAX_LIFETIME, MAX_SETTINGS, MAX_VALUE_BYTES, SettingsError,
@@ -24,7 +24,7 @@ pub(super) struct SettingValues(BTreeMap<String, (String, Option<Instant>)>);
 const END_TOLERANCE: Duration = Duration::from_secs(2);
 
 /// Returns the settings that belong into a backup. This blocks.
-pub(super) fn save(settings: &SettingsSnapshot) -> Vec<BackupSetting> {
+pub(super) fn for_backup(settings: &SettingsSnapshot) -> Vec<BackupSetting> {
     let (now, time) = (now(), wall_time());
     let values = public(settings, now).map(|setting| (setting.key, setting.value, setting.expires));
     let values = SettingValues::new(values, Household::of(settings, now).corrections(now), now);
@@ -70,6 +70,14 @@ pub(super) fn check(
         RestoreError::TooMany { .. } => failure(400, error),
     })?;
     report.notes.extend(checked.notes);
+    if Household::of(current, now)
+        .conflicts()
+        .iter()
+        .any(Conflict::is_between_keys)
+    {
+        let note = "A restore also removes the settings that have lost a conflict, which are not listed elsewhere.";
+        report.notes.push(note.to_owned());
+    }
     let saved = saved
         .iter()
         .map(|setting| (setting.key, setting.value, setting.ends));
@@ -97,6 +105,7 @@ impl SettingValues {
             key,
             value,
             lifetime,
+            ..
         } in corrections
         {
             match value {
@@ -131,6 +140,7 @@ impl SettingValues {
                     key: key.clone(),
                     value: Some(value.clone()),
                     lifetime,
+                    is_amendment: false,
                 });
             }
         }

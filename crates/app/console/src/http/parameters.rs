@@ -10,6 +10,7 @@ use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use url::Url;
 
 use super::fields::{self, Fields, Parsed};
 use super::list::{ListPage, PageRequest};
@@ -263,7 +264,8 @@ impl FromStr for ExplainClientParam {
 /// and a URL yields its host.
 pub fn name(text: &str) -> Result<(Name, Rtype), String> {
     let text = text.trim();
-    let rest = text.split_once("://").map_or(text, |(_, rest)| rest);
+    let from_url = url_host(text);
+    let rest = from_url.as_deref().unwrap_or(text);
     let host = rest.split(['/', '?', '#']).next().unwrap_or(rest);
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     if let Ok(address) = bare.parse::<IpAddr>() {
@@ -275,6 +277,11 @@ pub fn name(text: &str) -> Result<(Name, Rtype), String> {
     };
     let name = Name::from_ascii_or_idn(host).map_err(|error| error.to_string())?;
     Ok((name, Rtype::A))
+}
+
+/// Returns the host of a text that is a URL.
+pub fn url_host(text: &str) -> Option<String> {
+    Some(Url::parse(text).ok()?.host_str()?.to_owned())
 }
 
 impl FromStr for Limit {

@@ -69,7 +69,7 @@ pub struct ServerStatus {
     /// The number of pauses that apply only to some clients.
     #[serde(default)]
     pub client_pauses: usize,
-    /// The first 20 changes of the settings that have lost to others and are not dismissed. Only
+    /// The first 100 changes of the settings that have lost to others and are not dismissed. Only
     /// authorized requests receive them.
     #[serde(default)]
     pub lost_changes: Vec<String>,

@@ -250,10 +250,9 @@ impl SettingsSender {
 
 /// Returns whether there is a setting that a member of level 0 ignores. Comments do not matter.
 fn needs_level_one(settings: &SettingsSnapshot) -> bool {
-    let known = ["block/rule/", "block/pause/", "block/comment/"];
-    settings.active(now()).any(|setting| {
-        setting.key.contains("group:") || !known.iter().any(|it| setting.key.starts_with(it))
-    })
+    settings
+        .active(now())
+        .any(|setting| portolan_household::needs_later_release(&setting))
 }
 
 /// Marks the settings as complete once they equal those of another member, or no member has

@@ -77,7 +77,7 @@ impl Draft {
         }
         if let Some(from) = from {
             self.remove_client(from, true);
-            self.take_from(&Audience::client(from), Some(&Audience::client(name)));
+            self.move_rules_and_pause(&Audience::client(from), Some(&Audience::client(name)));
         }
         self.store(&Setting::Client(client.clone()), None);
         self.household.clients.retain(|other| other.name != name);
@@ -93,7 +93,7 @@ impl Draft {
         self.household.clients.retain(|client| client.name != name);
         self.delete(SettingKind::Client.key(name));
         if existed && !keeps_rules {
-            self.take_from(&Audience::client(name), None);
+            self.move_rules_and_pause(&Audience::client(name), None);
         }
         existed
     }

@@ -119,7 +119,7 @@ impl Draft {
             return Ok(false);
         }
         self.household.removed_groups.insert(name, u64::MAX);
-        self.take_from(&Audience::Group(name), None);
+        self.move_rules_and_pause(&Audience::Group(name), None);
         self.end_override(name);
         self.delete(SettingKind::Group.key(name));
         Ok(true)

@@ -5,7 +5,9 @@ use portolan_clients::ClientName;
 use super::Draft;
 use crate::catalog::CATALOG;
 use crate::list::{GroupSelection, List, MAX_NAME_LENGTH};
-use crate::{ChangeError, ListLocation, ListUrl, ListUrlError, Setting, SettingKind, Stored};
+use crate::{
+    ChangeError, Edit, ListLocation, ListUrl, ListUrlError, Remedy, Setting, SettingKind, Stored,
+};
 
 /// A list as a person asks for it.
 #[derive(Clone, Debug)]
@@ -68,7 +70,12 @@ impl Draft {
     /// Fails if a group is missing, the name is taken or invalid, or the list must not be replaced.
     pub fn add_list(&mut self, new: NewList) -> Result<String, ChangeError> {
         for group in new.groups.names() {
-            self.existing_group(*group, "groups")?;
+            let field = if new.groups.includes(*group) {
+                "groups"
+            } else {
+                "except_groups"
+            };
+            self.existing_group(*group, field)?;
         }
         let (same, others): (Vec<_>, Vec<_>) = self
             .household
@@ -77,11 +84,8 @@ impl Draft {
             .partition(|list| list.url == new.url);
         let former = match same.first() {
             Some(list) if new.is_new => {
-                let cause = format!(
-                    "the list {} has this URL: switch it on or off on a group's page",
-                    list.name
-                );
-                return Err(ChangeError::invalid("source", cause));
+                let cause = format!("the list {} has this URL", list.name);
+                return Err(ChangeError::invalid("source", cause).with_remedy(Remedy::AssignList));
             }
             Some(list) if list.is_allowlist != new.is_allowlist => {
                 let cause = "this list exists with the opposite effect: remove it first";
@@ -133,13 +137,6 @@ impl Draft {
         let Some(mut list) = self.household.list(name).cloned() else {
             return Ok(false);
         };
-        if !self
-            .household
-            .groups()
-            .any(|group| list.groups.includes(group.name))
-        {
-            list.groups = GroupSelection::default();
-        }
         list.is_disabled = is_disabled;
         self.set_list(list, "name").map(|()| true)
     }
@@ -190,7 +187,8 @@ impl Draft {
                 list.adapt_to(self.household.groups.keys().copied());
             }
             if list != stored.value {
-                self.store(&Setting::List(list.clone()), stored.ends);
+                let edit = Edit::set(&Setting::List(list.clone()), stored.ends, self.now.instant);
+                self.edits.push(edit.into_amendment());
                 stored.value = list;
             }
         }

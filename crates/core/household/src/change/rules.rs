@@ -66,8 +66,12 @@ impl Draft {
         !ended.is_empty()
     }
 
-    /// Deletes the rules and the pause of a client or a group, and gives them to `heir` if there is one.
-    pub(super) fn take_from(&mut self, audience: &Audience, heir: Option<&Audience>) {
+    /// Deletes the rules and the pause of a client or a group, and gives them to `new_audience` if there is one.
+    pub(super) fn move_rules_and_pause(
+        &mut self,
+        audience: &Audience,
+        new_audience: Option<&Audience>,
+    ) {
         let rules = self.take_rules(|rule| rule.audience == *audience);
         rules.iter().for_each(|rule| self.delete_rule(rule));
         let pause = self
@@ -77,25 +81,25 @@ impl Draft {
             .find(|pause| pause.audience == *audience);
         let until = pause.map(|pause| pause.until);
         self.resume(std::slice::from_ref(audience));
-        let Some(heir) = heir else {
+        let Some(new_audience) = new_audience else {
             return;
         };
         let names = foldhash::HashSet::from_iter(rules.iter().map(|rule| &rule.names));
         for replaced in
-            self.take_rules(|rule| rule.audience == *heir && names.contains(&rule.names))
+            self.take_rules(|rule| rule.audience == *new_audience && names.contains(&rule.names))
         {
             self.delete_rule(&replaced);
         }
         for rule in &rules {
             let moved = Rule {
-                audience: heir.clone(),
+                audience: new_audience.clone(),
                 ..rule.value.clone()
             };
             self.add_rule(moved, rule.ends);
         }
         if let Some(until) = until {
             self.add_pause(Pause {
-                audience: heir.clone(),
+                audience: new_audience.clone(),
                 until,
             });
         }

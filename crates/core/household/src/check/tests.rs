@@ -1,9 +1,12 @@
+use std::time::Duration;
+
 use portolan_proto::{Rdata, Rtype};
 
 use crate::change::{GroupChange, NewList};
 use crate::expression::Expression;
+use crate::list::GroupSelection;
 use crate::record::CustomRrset;
-use crate::rule::{NamePattern, RuleAction};
+use crate::rule::{NamePattern, Rule, RuleAction};
 use crate::testing::{Member, deny, name};
 use crate::{Audience, ChangeError};
 
@@ -43,7 +46,7 @@ async fn set_record(member: &Member, owner: &str, value: &str) -> Result<(), Cha
 
 async fn dismiss(member: &Member) {
     member
-        .change(|draft| Ok(draft.dismiss_conflicts()))
+        .change(|draft| Ok(draft.dismiss_conflicts(usize::MAX)))
         .await
         .unwrap();
 }
@@ -57,23 +60,25 @@ async fn a_device_with_two_names_takes_the_later_one_until_the_other_is_dismisse
         b.add_client(second, MAC, "default").await.unwrap();
         a.sync(&b).await;
         for member in [&a, &b] {
-            let ids = [first, second]
-                .map(|client| member.household().client(name(client)).unwrap().ids.len());
-            assert_eq!(ids, [0, 1]);
             assert_eq!(
-                member.conflicts(),
-                [format!(
-                    "Both {second} and {first} were given the ID {MAC}. It belongs to {second}."
-                )]
+                Vec::from_iter(
+                    member
+                        .household()
+                        .clients()
+                        .iter()
+                        .map(|client| client.name)
+                ),
+                [name(second)]
             );
+            let expected = format!(
+                "Both {second} and {first} were given the ID {MAC}. It belongs to {second}. The client {first}, which was in the group default, is gone."
+            );
+            assert_eq!(member.conflicts(), [expected]);
         }
         dismiss(&a).await;
         a.sync(&b).await;
         assert_eq!(b.conflicts(), [""; 0]);
-        assert_eq!(
-            b.value(&format!("client/{first}")).unwrap(),
-            r#"{"ids":[],"group":"default"}"#
-        );
+        assert_eq!(b.value(&format!("client/{first}")), None);
     }
 }
 
@@ -105,7 +110,8 @@ async fn of_an_address_and_an_alias_the_later_applies_and_the_other_does_not_ret
             ..household.records()[0].value.clone()
         };
         a.change(|draft| draft.set_records(deletion)).await.unwrap();
-        assert!(a.household().records().is_empty() && a.conflicts().is_empty());
+        assert!(a.household().records().is_empty());
+        assert!(a.conflicts()[0].contains("both an alias and an address"));
     }
 }
 
@@ -125,7 +131,7 @@ async fn a_loop_of_aliases_loses_its_earliest_link() {
     a.sync(&b).await;
     assert_eq!(
         a.conflicts(),
-        ["The alias one.test would lead back to itself, so it is left out."]
+        ["one.test would lead back to itself, so its record \"CNAME two.test.\" is left out."]
     );
 }
 
@@ -250,7 +256,7 @@ async fn the_loser_of_two_changes_to_one_setting_is_described_on_all_members() {
     b.add_client("tablet", MAC, "default").await.unwrap();
     a.sync(&b).await;
     let expected = format!(
-        "Two members changed the client tablet. The change to \"{MAC}, group kids\" on a has lost."
+        "Two members changed the client tablet. The earlier value \"{MAC}, group kids\" from a is discarded."
     );
     assert_eq!(
         [a.conflicts(), b.conflicts()],
@@ -308,13 +314,145 @@ async fn of_a_change_and_a_removal_of_one_group_the_later_applies_in_full() {
             (expected, expected)
         );
         let loser = if removal_is_later {
-            "on b has lost."
+            "from b is discarded."
         } else {
-            "Its removal on a has lost."
+            "removal from a is discarded."
         };
         assert!(
             matches!(&conflicts[..], [only] if only.ends_with(loser)),
             "{conflicts:?}"
         );
     }
+}
+
+async fn add_list_except(member: &Member, group: &str) {
+    let list = NewList {
+        groups: GroupSelection::AllExcept([name(group)].into()),
+        ..NewList::from_source("https://a.test/ads").unwrap()
+    };
+    member.change(|draft| draft.add_list(list)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_new_group_does_not_undo_an_earlier_change_of_a_list_with_exceptions() {
+    for removes in [true, false] {
+        let (a, b) = pair().await;
+        a.add_group("adults").await;
+        add_list_except(&a, "adults").await;
+        a.sync(&b).await;
+        // An amendment is one version later than the list.
+        for _ in 0..3 {
+            a.set(&[("console/tick", "")]).await;
+        }
+        let changed = a.change(|draft| {
+            if removes {
+                Ok(draft.remove_list("ads"))
+            } else {
+                draft.switch_list("ads", true)
+            }
+        });
+        changed.await.unwrap();
+        b.overtake(&a).await;
+        b.add_group("guests").await;
+        b.add_group("kids").await;
+        a.sync(&b).await;
+        assert_eq!(
+            b.household().list("ads").map(|list| list.is_disabled),
+            (!removes).then_some(true)
+        );
+        assert_eq!(b.conflicts(), [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn a_group_that_comes_back_is_an_exception_again() {
+    let (a, b) = pair().await;
+    add_kids(&a, &b).await;
+    add_list_except(&a, "kids").await;
+    a.sync(&b).await;
+    a.change(|draft| draft.remove_group(name("kids")))
+        .await
+        .unwrap();
+    b.overtake(&a).await;
+    b.add_client("tablet", MAC, "kids").await.unwrap();
+    a.sync(&b).await;
+    assert!(!a.household().list("ads").unwrap().applies_to(name("kids")));
+}
+
+#[tokio::test]
+async fn what_follows_from_a_merge_does_not_overtake_a_third_member() {
+    let ((a, b), c) = (pair().await, Member::new("c").await);
+    let rule = deny("a.test", Audience::All);
+    a.change(|draft| {
+        draft.set_rule(Rule {
+            action: RuleAction::Allow,
+            ..rule.clone()
+        })
+    })
+    .await
+    .unwrap();
+    add_kids(&a, &b).await;
+    a.sync(&c).await;
+    a.change(|draft| draft.set_rule(rule.clone()))
+        .await
+        .unwrap();
+    b.overtake(&a).await;
+    let removed = b.change(|draft| {
+        draft.forget_rule(&rule.names, &Audience::All);
+        draft.remove_group(name("kids"))
+    });
+    removed.await.unwrap();
+    c.overtake(&b).await;
+    let latest = c.change(|draft| {
+        draft.set_rule(rule.clone())?;
+        draft.set_group(
+            name("kids"),
+            GroupChange {
+                filtering: Some(false),
+                ..GroupChange::default()
+            },
+        )
+    });
+    latest.await.unwrap();
+    a.overtake(&c).await;
+    a.add_client("tablet", MAC, "kids").await.unwrap();
+    a.sync(&b).await;
+    a.sync(&c).await;
+    let household = a.household();
+    assert!(household.rules().iter().any(|stored| stored.value == rule));
+    assert!(!household.group(name("kids")).unwrap().filtering);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_that_has_ended_anyway_is_not_reported() {
+    let (a, b) = pair().await;
+    a.change(|draft| draft.pause(Audience::All, Duration::from_secs(2)))
+        .await
+        .unwrap();
+    b.overtake(&a).await;
+    b.change(|draft| draft.pause(Audience::All, Duration::from_hours(1)))
+        .await
+        .unwrap();
+    b.change(|draft| Ok(draft.resume(&[Audience::All])))
+        .await
+        .unwrap();
+    tokio::time::advance(Duration::from_secs(3)).await;
+    a.sync(&b).await;
+    assert_eq!(a.conflicts(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_list_of_an_earlier_release_with_an_invalid_host_is_reported_and_prevents_no_restore() {
+    let (member, entry) = (
+        Member::new("a").await,
+        ("block/list/typo", r#"{"url":"http://192.0.2.256/ads"}"#),
+    );
+    let expected = ["The list typo has an invalid URL, so it is left out."];
+    member.set(&[entry]).await;
+    assert_eq!(member.conflicts(), expected);
+    let notes = member
+        .restore([(entry.0.to_owned(), (entry.1.to_owned(), None))].into())
+        .await;
+    assert_eq!(notes.unwrap(), expected);
+    assert_eq!(member.value(entry.0), None);
 }

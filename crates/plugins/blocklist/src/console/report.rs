@@ -99,6 +99,17 @@ impl Warning {
         }
     }
 
+    /// Puts the cause of `first`, which has no remedy, before another warning.
+    pub(super) fn join(first: Option<Self>, second: Option<Self>) -> Option<Self> {
+        match (first, second) {
+            (Some(first), Some(second)) => Some(Self {
+                cause: format!("{} {}", first.cause, second.cause),
+                ..second
+            }),
+            (first, second) => first.or(second),
+        }
+    }
+
     pub(super) fn worded_for(&self, reader: Reader) -> String {
         match self.remedy {
             Some(remedy) => format!("{} {}.", self.cause, capitalize(&reader.word(remedy))),
@@ -175,6 +186,7 @@ fn as_command(remedy: Remedy) -> String {
         Remedy::AllowForGroup(group) => {
             format!("to allow the name for it too, add a rule with --group {group}")
         }
+        Remedy::AssignList => "leave out the parameter new to replace it".to_owned(),
         Remedy::ShowDevices => "run portolan clients to list the devices".to_owned(),
         Remedy::ShowBlocking => "run portolan block to see all lists and rules".to_owned(),
         Remedy::Explain => "run portolan explain to see why".to_owned(),
@@ -198,6 +210,7 @@ fn as_step_in_the_console(remedy: Remedy) -> String {
         Remedy::AllowForGroup(_) => {
             "to allow the name for it too, add a rule on its page".to_owned()
         }
+        Remedy::AssignList => "switch it on or off on a group's page".to_owned(),
         Remedy::ShowDevices => "the page Clients lists the devices".to_owned(),
         Remedy::ShowBlocking => "the page Blocking shows all lists and rules".to_owned(),
         Remedy::Explain => "enter the name on the overview to see why".to_owned(),

@@ -182,10 +182,14 @@ impl NamesParameters {
             return Ok(NamePattern::Regex(Expression::everything()));
         }
         // A URL yields its host, because people paste them from the browser.
-        match name(text)? {
-            (name, Rtype::A) => Ok(self.pattern(rule_name(&display_name(&name))?)),
-            _ => Err(format!("{text:?} is an address, but a rule needs a name")),
-        }
+        let host = match name(text) {
+            Ok((name, Rtype::A)) => rule_name(&display_name(&name)).ok(),
+            Ok(_) => return Err(format!("{text:?} is an address, but a rule needs a name")),
+            Err(_) => None,
+        };
+        host.map(|host| self.pattern(host)).ok_or_else(|| {
+            format!("{text:.100} is not a domain name: write a name such as example.org, or a regular expression between slashes")
+        })
     }
 
     fn expression(&self) -> Option<&str> {

@@ -230,13 +230,11 @@ impl BlockPauseItem {
 impl GroupItem {
     pub(super) fn settings_sentence(&self) -> String {
         let [filtering, safe_search] = [self.filtering, self.safe_search].map(on_or_off);
-        let schedule = match self.schedule.is_empty() {
-            true => "no offline times".to_owned(),
-            false => format!("the offline times {}", self.schedule_text()),
-        };
-        format!(
-            "The settings are filtering {filtering}, safe search {safe_search}, and {schedule}."
-        )
+        let options = format!("Filtering is {filtering}, and safe search is {safe_search}.");
+        match self.schedule.is_empty() {
+            true => options,
+            false => format!("{options} The offline times are {}.", self.schedule_text()),
+        }
     }
 
     pub(super) fn state_sentence(&self) -> String {

@@ -35,7 +35,7 @@ impl IndexedGroup {
             Some(GroupList {
                 list: Arc::clone(&running.as_ref()?.list),
                 is_allowlist: settings.is_allowlist,
-                is_chosen: settings.groups.chooses(group.name),
+                is_chosen: settings.groups.names_explicitly(group.name),
             })
         });
         Self {

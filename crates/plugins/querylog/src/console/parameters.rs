@@ -123,10 +123,7 @@ fn take_filter(fields: &mut Fields) -> Result<HistoryFilter, UrlParameterError> 
 
 /// Replaces a URL with its host, because people paste them from the browser.
 fn search_text(text: String) -> String {
-    match parameters::name(&text) {
-        Ok((host, _)) if text.contains("://") => without_final_dot(&host.to_string()).to_owned(),
-        _ => text,
-    }
+    parameters::url_host(&text).map_or(text, |host| without_final_dot(&host).to_owned())
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::http::parameters::UrlParameterError;
 pub const DEFAULT_TTL: u32 = 300;
 
 /// The largest TTL (RFC 2181 §8).
-pub const MAX_TTL: u32 = 0x7fff_ffff;
+pub const MAX_TTL: u32 = portolan_corefile::values::MAX_TTL;
 
 /// The maximum length of one string of a TXT record, in bytes (RFC 1035 §3.3).
 const MAX_STRING_LENGTH: usize = 255;

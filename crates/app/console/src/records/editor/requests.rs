@@ -44,8 +44,8 @@ pub(super) struct ModifyRequest {
 impl Console {
     /// Responds with a dynamic RRset and its entity tag.
     pub(super) fn get_rrset(&self, request: &AdminRequest) -> Result<AdminResponse, RequestError> {
-        let layout = self.handles().active_config.load();
-        let target = RrsetTarget::find(self, &layout, requested(request)?)?;
+        let config = self.handles().active_config.load();
+        let target = RrsetTarget::find(self, &config, requested(request)?)?;
         let Some(set) = target.rrset()? else {
             let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
             let detail = format!("{name} has no dynamic {rtype} records");
@@ -66,8 +66,8 @@ impl Console {
         method: RouteMethod,
         request: &AdminRequest,
     ) -> Result<AdminResponse, RequestError> {
-        let layout = self.handles().active_config.load().clone();
-        let target = RrsetTarget::find(self, &layout, requested(request)?)?;
+        let config = self.handles().active_config.load().clone();
+        let target = RrsetTarget::find(self, &config, requested(request)?)?;
         let action = match method {
             RouteMethod::Put => replacement(&target, &request.body)?,
             RouteMethod::Patch => modification(target.rtype, &request.body)?,

@@ -61,7 +61,10 @@ impl ChangeRequest {
             .confirm(mac.as_ref(), move |trial| trial.naming_obstacle(&client))
             .await?;
         let warning = words.into_iter().find_map(host_bits_warning);
-        Ok(ChangeReport::changed(text, warning.or(obstacle)))
+        Ok(ChangeReport::changed(
+            text,
+            Warning::join(warning, obstacle),
+        ))
     }
 
     pub(super) async fn remove_client(

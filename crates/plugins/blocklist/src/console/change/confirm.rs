@@ -1,12 +1,13 @@
 //! Finds out whether a change has the effect that was asked for, by trying it for real clients.
 //!
-//! Clients of one group get the same decision unless a rule or a pause selects them, so a few stand
-//! for each audience. That keeps the cost far below the product of the rules and the clients.
+//! `comparison` chooses the clients. `rules` tries a query for each, and `settings` looks at what applies
+//! to each.
 
+mod comparison;
 mod rules;
 mod settings;
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientPattern};
@@ -37,20 +38,19 @@ pub(super) struct Trial {
 struct TrialClient {
     identity: ClientIdentity,
     group: ClientName,
+    /// Whether its address is only a guess, so that a view may treat it unlike the real clients.
+    is_assumed: bool,
 }
 
 /// What a change does, beyond what was asked for.
 #[derive(Default)]
 pub(super) struct Effect {
     /// Whether it has its effect for none of its clients.
-    pub(super) is_void: bool,
+    pub(super) has_no_effect: bool,
     /// A sentence with a leading space about the clients that had the result before; or nothing.
     pub(super) note: String,
     pub(super) warning: Option<Warning>,
 }
-
-/// The number of clients of one audience for which a change is tried.
-const MAX_TRIED_CLIENTS: usize = 4;
 
 /// The number of audiences that a sentence names.
 const MAX_NAMED_AUDIENCES: usize = 6;
@@ -88,16 +88,19 @@ impl ChangeRequest {
         }
         let examined = scan::run(move || {
             let directory = &trial.console.handles().clients;
-            let assumed = addresses
-                .into_iter()
-                .map(|address| directory.by_address(address));
-            let clients = directory
+            let known = directory
                 .identities()
                 .into_iter()
+                .map(|identity| (identity, is_link_local(identity.address)));
+            let assumed = addresses
+                .into_iter()
+                .map(|address| (directory.by_address(address), true));
+            let clients = known
                 .chain(assumed)
-                .map(|identity| TrialClient {
+                .map(|(identity, is_assumed)| TrialClient {
                     group: trial.after.group_of(Some(&identity)).settings.name,
                     identity,
+                    is_assumed,
                 });
             trial.clients = clients.collect();
             examine(&trial)
@@ -160,18 +163,6 @@ impl Trial {
         }
     }
 
-    /// Returns the parts of an audience that can get different decisions because of their groups.
-    fn parts_of(&self, audience: &Audience) -> Vec<Audience> {
-        match audience {
-            Audience::All => self
-                .after
-                .groups()
-                .map(|group| Audience::Group(group.settings.name))
-                .collect(),
-            _ => vec![audience.clone()],
-        }
-    }
-
     fn is_recent(&self, pattern: &ClientPattern) -> bool {
         self.recent
             .iter()
@@ -195,19 +186,39 @@ impl TrialClient {
 }
 
 impl Effect {
-    fn void(warning: Warning) -> Self {
+    fn none_because(warning: Warning) -> Self {
         Self {
-            is_void: true,
+            has_no_effect: true,
             note: String::new(),
             warning: Some(warning),
         }
     }
 }
 
-/// Joins audiences for a sentence.
-fn named<'a>(audiences: impl IntoIterator<Item = &'a Audience>) -> String {
-    join_abridged(
-        &Vec::from_iter(audiences.into_iter().map(ToString::to_string)),
-        MAX_NAMED_AUDIENCES,
-    )
+/// Joins audiences for a sentence, as in `tablet and the groups kids and guests`.
+pub(super) fn join_audiences<'a>(audiences: impl IntoIterator<Item = &'a Audience>) -> String {
+    let (groups, others): (Vec<&Audience>, Vec<_>) = audiences
+        .into_iter()
+        .partition(|audience| audience.group().is_some());
+    let groups = Vec::from_iter(
+        groups
+            .iter()
+            .filter_map(|audience| Some(audience.group()?.to_string())),
+    );
+    let groups = match &groups[..] {
+        [] => None,
+        [only] => Some(format!("the group {only}")),
+        names => Some(format!(
+            "the groups {}",
+            join_abridged(names, MAX_NAMED_AUDIENCES)
+        )),
+    };
+    let others = Vec::from_iter(others.iter().map(ToString::to_string));
+    let others = (!others.is_empty()).then(|| join_abridged(&others, MAX_NAMED_AUDIENCES));
+    Vec::from_iter(others.into_iter().chain(groups)).join(" and ")
+}
+
+/// A client that is known only by its MAC address has such an address.
+fn is_link_local(address: IpAddr) -> bool {
+    matches!(address, IpAddr::V6(address) if address.is_unicast_link_local())
 }

@@ -8,8 +8,9 @@ use portolan_console::http::fields::Parsed;
 use portolan_console::text::count;
 use portolan_household::change::NewList;
 use portolan_household::list::GroupSelection;
-use portolan_household::{ChangeError, ListLocation, Remedy};
+use portolan_household::{Audience, ChangeError, ListLocation, Remedy};
 
+use super::confirm::join_audiences;
 use super::{ChangeRequest, ChangeResult};
 use crate::console::report::{ChangeReport, Warning};
 use crate::console::requests::{
@@ -153,7 +154,10 @@ impl ChangeRequest {
             "blocks"
         };
         let groups = match &settings.groups {
-            only @ GroupSelection::Only(_) => format!("only {only}"),
+            GroupSelection::Only(names) => {
+                let groups = Vec::from_iter(names.iter().copied().map(Audience::Group));
+                format!("only {}", join_audiences(&groups))
+            }
             all if all.names().is_empty() => "every group that filters".to_owned(),
             with_exceptions => with_exceptions.to_string(),
         };

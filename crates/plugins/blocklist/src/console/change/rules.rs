@@ -46,11 +46,15 @@ impl ChangeRequest {
             comment: comment.unwrap_or_default(),
         };
         let stored = rule.clone();
-        let undo = match self.store(|draft| draft.set_rule(stored)).await? {
-            Some(replaced) => BlockRuleItem::new(&replaced, "").addition_fields(),
+        let replaced = self.store(|draft| draft.set_rule(stored)).await?;
+        let undo = match &replaced {
+            Some(replaced) => BlockRuleItem::new(replaced, "").addition_fields(),
             None => BlockRuleItem::new(&rule, "").removal_fields(),
         };
-        let effect = self.confirm_rule(&rule).await?;
+        let mut effect = self.confirm_rule(&rule).await?;
+        if replaced.is_some_and(|replaced| replaced.action == action) {
+            effect.note = " This rule already existed.".to_owned();
+        }
         let Rule {
             names, audience, ..
         } = &rule;
@@ -62,7 +66,7 @@ impl ChangeRequest {
             }
             NamePattern::Regex(_) => format!("The names that match {names} are"),
         };
-        let text = match effect.is_void {
+        let text = match effect.has_no_effect {
             true => format!(
                 "The {} rule for {names} and {audience} is stored, but has no effect now.",
                 action.as_str()
@@ -70,7 +74,7 @@ impl ChangeRequest {
             false => format!("{subject} {} for {audience}.", action.effect()),
         };
         let text = format!("{text}{note}{}", effect.note);
-        Ok(ChangeReport::changed(text, warning.or(effect.warning)).with_undo(undo))
+        Ok(ChangeReport::changed(text, Warning::join(warning, effect.warning)).with_undo(undo))
     }
 
     pub(super) async fn forget_rule(
@@ -113,13 +117,19 @@ impl ChangeRequest {
         let effect = self
             .confirm(audience.pattern(), move |trial| trial.pause_effect(&tried))
             .await?;
-        let text = match effect.is_void {
+        let text = match effect.has_no_effect {
             true => format!(
                 "The pause of {length} for {audience} is stored, but has no effect now.{note}"
             ),
-            false => format!("Blocking is paused for {audience} for {length}.{note}"),
+            false => format!(
+                "Blocking is paused for {audience} for {length}.{note}{}",
+                effect.note
+            ),
         };
-        Ok(ChangeReport::changed(text, warning.or(effect.warning)))
+        Ok(ChangeReport::changed(
+            text,
+            Warning::join(warning, effect.warning),
+        ))
     }
 
     pub(super) async fn resume(&self, audience: AudienceParameters) -> ChangeResult<ChangeReport> {

@@ -7,30 +7,19 @@ use portolan_household::{Audience, Remedy};
 use portolan_proto::{Name, Rcode, Rtype};
 use portolan_server::{BlockedResponse, QueryTrace, TraceStepOutcome};
 
-use super::{Effect, MAX_TRIED_CLIENTS, Trial, TrialClient, named};
+use super::comparison::{Comparison, Obstacle, Success};
+use super::{Effect, Trial, TrialClient};
 use crate::console::change::{ChangeRequest, ChangeResult};
 use crate::console::explain::BlockingSubject;
 use crate::console::report::Warning;
 use crate::explanation::{BlockExplainQuery, BlockExplanation};
 use crate::subject::CheckedName;
 
-/// The decisions about one name for the parts of a rule's audience.
-#[derive(Default)]
-struct Comparison {
-    /// The number of parts that get what the rule asks for only since the change.
-    changed: usize,
-    /// The parts that got it before too.
-    unchanged: Vec<Audience>,
-    /// The parts that do not get it.
-    failed: Vec<(Audience, Obstacle)>,
-}
-
-/// The reason why a query does not get what a rule asks for.
-enum Obstacle {
-    /// The query does not reach the rules, or reaches them under another name.
-    Path(Warning),
-    /// The decision about this query is another one.
-    Decision(BlockExplainQuery),
+/// The name with which a rule is tried.
+struct SampleName {
+    name: Name,
+    /// Whether it stands for all names of the rule. One alternative of a regular expression does not.
+    is_typical: bool,
 }
 
 /// The number of audiences with rules or pauses of their own that are tried.
@@ -49,40 +38,36 @@ impl ChangeRequest {
         let examined = self.confirm(rule.audience.pattern(), move |trial| {
             match trial.missing_clients(&tried.audience, tried.action == RuleAction::Allow) {
                 Some(warning) => Err(warning),
-                None => Ok((trial.compare(&tried), trial.longer_exception(&tried))),
+                None => Ok((trial.compare_rule(&tried), trial.longer_exceptions(&tried))),
             }
         });
-        let (comparison, exception) = match examined.await? {
+        let ((comparison, is_typical), exceptions) = match examined.await? {
             Ok(found) => found,
-            Err(warning) => return Ok(Effect::void(warning)),
+            Err(warning) => return Ok(Effect::none_because(warning)),
         };
         let top_level = rule.names.name().filter(|name| name.label_count() == 1).map(|name| {
             let name = display_name(name);
             Warning::new(format!("{name} is a top-level domain. For a site, write its whole name, such as {name}.com."))
         });
-        let is_void = comparison.is_void();
-        let failure = match comparison.failed.first() {
-            Some((_, obstacle)) if is_void => Some(self.describe(obstacle, rule).await),
-            _ => self.describe_failures(&comparison, rule).await,
-        };
-        let scope = comparison.scope(&comparison.unchanged);
-        // One example says nothing about the other names of a regular expression.
-        let note = match (
-            rule.names
-                .name()
-                .filter(|_| !comparison.unchanged.is_empty()),
-            rule.action,
-        ) {
-            (None, _) => String::new(),
-            (Some(_), RuleAction::Deny) => format!(" {} was already blocked{scope}.", rule.names),
-            (Some(_), RuleAction::Allow) => {
-                format!(" {} itself was not blocked before{scope}.", rule.names)
+        let has_no_effect = comparison.has_no_effect() && is_typical;
+        let warning = match comparison.failed.first() {
+            Some((_, obstacle)) if has_no_effect => Some(self.describe(obstacle, rule).await),
+            Some(_) if is_typical || exceptions.is_none() => {
+                self.describe_failures(&comparison, rule).await
             }
+            _ => exceptions.or(top_level),
+        };
+        // One example says nothing about the other names of a regular expression.
+        let (names, scope) = (&rule.names, comparison.unchanged_scope());
+        let note = match rule.action {
+            _ if names.name().is_none() || comparison.unchanged.is_empty() => String::new(),
+            RuleAction::Deny => format!(" {names} was already blocked{scope}."),
+            RuleAction::Allow => format!(" No list or rule blocked {names} directly{scope}."),
         };
         Ok(Effect {
-            is_void,
+            has_no_effect,
             note,
-            warning: failure.or(exception).or(top_level),
+            warning,
         })
     }
 
@@ -96,11 +81,10 @@ impl ChangeRequest {
             ..removed.clone()
         };
         let tried = wanted.clone();
-        let mut comparison = self
-            .confirm(removed.audience.pattern(), move |trial| {
-                trial.compare(&tried)
-            })
-            .await?;
+        let examined = self.confirm(removed.audience.pattern(), move |trial| {
+            trial.compare_rule(&tried)
+        });
+        let (mut comparison, _) = examined.await?;
         comparison
             .failed
             .retain(|(_, obstacle)| matches!(obstacle, Obstacle::Decision(_)));
@@ -108,8 +92,11 @@ impl ChangeRequest {
         if removed.action == RuleAction::Deny {
             effect.warning = self.describe_failures(&comparison, &wanted).await;
         } else if removed.names.name().is_some() && !comparison.failed.is_empty() {
-            let scope = comparison.scope(comparison.failed.iter().map(|(audience, _)| audience));
-            effect.note = format!(" {} itself is still not blocked{scope}.", removed.names);
+            effect.note = format!(
+                " No list or rule blocks {} directly{}.",
+                removed.names,
+                comparison.failed_scope()
+            );
         }
         Ok(effect)
     }
@@ -117,19 +104,20 @@ impl ChangeRequest {
     /// Names the audiences that do not get what a rule asks for, with the reason for the first.
     async fn describe_failures(&self, comparison: &Comparison, rule: &Rule) -> Option<Warning> {
         let reason = self.describe(&comparison.failed.first()?.1, rule).await;
-        let scope = comparison.scope(comparison.failed.iter().map(|(audience, _)| audience));
-        let cause = format!(
-            "{} stays {}{scope}. {}",
-            rule.names,
+        let (names, effect, scope) = (
+            &rule.names,
             rule.action.opposite().effect(),
-            reason.cause
+            comparison.failed_scope(),
         );
-        Some(Warning { cause, ..reason })
+        Some(Warning {
+            cause: format!("{names} stays {effect}{scope}. {}", reason.cause),
+            ..reason
+        })
     }
 
     async fn describe(&self, obstacle: &Obstacle, rule: &Rule) -> Warning {
         let query = match obstacle {
-            Obstacle::Path(warning) => return warning.clone(),
+            Obstacle::Path(warning) | Obstacle::Setting(warning) => return warning.clone(),
             Obstacle::Decision(query) => query,
         };
         let Some(found) = self.service.explain(query, false).await else {
@@ -151,62 +139,26 @@ impl ChangeRequest {
     }
 }
 
-impl Comparison {
-    fn is_void(&self) -> bool {
-        !self.failed.is_empty() && self.changed == 0 && self.unchanged.is_empty()
-    }
-
-    /// Returns the words that limit a sentence to some parts, with a leading space, unless they are all.
-    fn scope<'a>(&self, parts: impl IntoIterator<Item = &'a Audience>) -> String {
-        let parts = Vec::from_iter(parts);
-        match parts.len() == self.changed + self.unchanged.len() + self.failed.len() {
-            true => String::new(),
-            false => format!(" for {}", named(parts)),
-        }
-    }
-}
-
 impl Trial {
-    /// Tries a name of a rule for each group in its audience, and for the clients that have rules or
-    /// pauses of their own.
-    fn compare(&self, rule: &Rule) -> Comparison {
-        let mut comparison = Comparison::default();
-        let Some(name) = sample_name(&rule.names) else {
-            return comparison;
+    /// Tries a name of a rule for its audience, and returns whether that name stands for all of the rule's.
+    fn compare_rule(&self, rule: &Rule) -> (Comparison, bool) {
+        let Some(SampleName { name, is_typical }) = SampleName::of(&rule.names) else {
+            return (Comparison::default(), false);
         };
-        let lifts = rule.action == RuleAction::Allow;
-        let special = self.special_audiences(rule, &name);
-        let is_special = |client: &TrialClient| {
-            special
-                .iter()
-                .any(|audience| client.is_in(audience, !lifts))
-        };
-        let ordinary = self.parts_of(&rule.audience);
-        let parts = ordinary
-            .iter()
-            .map(|part| (part, true))
-            .chain(special.iter().map(|part| (*part, false)));
-        for (part, is_ordinary) in parts {
-            let clients = self.clients_of(part, lifts == is_ordinary);
-            let clients = clients.filter(|client| {
-                client.is_in(&rule.audience, lifts) && !(is_ordinary && is_special(client))
-            });
-            let mut results = clients
-                .take(MAX_TRIED_CLIENTS)
-                .map(|client| self.try_query(rule.action, &name, client));
-            let first = results.next();
-            match first
-                .map(|first| first.or_else(|obstacle| results.find_map(Result::ok).ok_or(obstacle)))
-            {
-                Some(Ok(true)) => comparison.changed += 1,
-                Some(Ok(false)) => comparison.unchanged.push(part.clone()),
-                // The example for a regular expression may happen to be a local name.
-                Some(Err(Obstacle::Path(_))) if rule.names.name().is_none() => {}
-                Some(Err(obstacle)) => comparison.failed.push((part.clone(), obstacle)),
-                None => {}
-            }
+        let (parts, special) = (
+            self.parts_of(&rule.audience),
+            self.special_audiences(rule, &name),
+        );
+        let attempt = |client: &TrialClient| self.try_query(rule.action, &name, client);
+        let mut comparison =
+            self.compare(&parts, rule.action == RuleAction::Allow, &special, attempt);
+        // The example for a regular expression may happen to be a local name.
+        if rule.names.name().is_none() {
+            comparison
+                .failed
+                .retain(|(_, obstacle)| !matches!(obstacle, Obstacle::Path(_)));
         }
-        comparison
+        (comparison, is_typical)
     }
 
     /// Returns the selections of clients whose own rules or pauses may contradict a rule for a name.
@@ -227,14 +179,14 @@ impl Trial {
             );
         }
         audiences.retain(|audience| audience.pattern().is_some() && **audience != rule.audience);
-        audiences.truncate(MAX_TRIED_AUDIENCES);
         audiences.sort_unstable();
         audiences.dedup();
+        audiences.truncate(MAX_TRIED_AUDIENCES);
         audiences
     }
 
-    /// Names an opposite rule that wins for some of the longer names that a rule matches.
-    fn longer_exception(&self, rule: &Rule) -> Option<Warning> {
+    /// Names the opposite rules that win for some of the longer names that a rule matches.
+    fn longer_exceptions(&self, rule: &Rule) -> Option<Warning> {
         let regex = rule
             .names
             .expression()
@@ -262,29 +214,34 @@ impl Trial {
             }
             Some((other, name, (*shared_clients.get(&other.audience)?)?))
         });
-        let (other, ..) = candidates.take(MAX_TRIED_NAMES).find(|(_, name, client)| {
-            matches!(
-                self.try_query(rule.action, name, client),
-                Err(Obstacle::Decision(_))
-            )
-        })?;
+        let mut winners = candidates
+            .take(MAX_TRIED_NAMES)
+            .filter_map(|(other, name, client)| {
+                matches!(
+                    self.try_query(rule.action, name, client),
+                    Err(Obstacle::Decision(_))
+                )
+                .then_some(other)
+            });
+        let other = winners.next()?;
+        let more = winners.next().map_or("", |_| " So do other names.");
         let (names, effect) = (&other.names, other.action.effect());
         let audience = std::cmp::max_by_key(&rule.audience, &other.audience, |audience| {
             audience.narrowness()
         });
-        let cause =
-            format!("{names} stays {effect} for {audience}, because that rule is more specific.");
+        let cause = format!(
+            "{names} stays {effect} for {audience}, because that rule is more specific.{more}"
+        );
         Some(Warning::with_remedy(cause, Remedy::ShowBlocking))
     }
 
-    /// Checks that a client's query gets the result of `action` at some listener, and returns whether
-    /// it got another one before the change.
+    /// Checks that a client's query gets the result of `action` at some listener.
     fn try_query(
         &self,
         action: RuleAction,
         name: &Name,
         client: &TrialClient,
-    ) -> Result<bool, Obstacle> {
+    ) -> Result<Success, Obstacle> {
         let (mut first, blocks) = (None, action == RuleAction::Deny);
         for (block, trace) in self.trace(client, name) {
             let is_blocked = trace.blocked.is_some();
@@ -295,7 +252,11 @@ impl Trial {
                     let was_blocked = policy.is_some_and(|policy| {
                         policy.blocks(&self.before, client.identity, &trace.effective_name)
                     });
-                    return Ok(was_blocked != is_blocked);
+                    return Ok(if was_blocked == is_blocked {
+                        Success::Unchanged
+                    } else {
+                        Success::Changed
+                    });
                 }
                 None => Obstacle::Decision(BlockExplainQuery {
                     block: block.unwrap_or(usize::MAX),
@@ -307,15 +268,28 @@ impl Trial {
             };
             first.get_or_insert(obstacle);
         }
-        first.map_or(Ok(true), Err)
+        Err(first.unwrap_or_else(|| {
+            Obstacle::Path(Warning::new("The server has no listener.".to_owned()))
+        }))
     }
 }
 
-/// Returns the name with which a rule is tried.
-fn sample_name(names: &NamePattern) -> Option<Name> {
-    match names {
-        NamePattern::Subdomains(name) | NamePattern::Exact(name) => Some(name.clone()),
-        NamePattern::Regex(expression) => expression.syntax().ok()?.example(&expression.compile()?),
+impl SampleName {
+    fn of(names: &NamePattern) -> Option<Self> {
+        let expression = match names {
+            NamePattern::Subdomains(name) | NamePattern::Exact(name) => {
+                return Some(Self {
+                    name: name.clone(),
+                    is_typical: true,
+                });
+            }
+            NamePattern::Regex(expression) => expression,
+        };
+        let syntax = expression.syntax().ok()?;
+        Some(Self {
+            name: syntax.example(&expression.compile()?)?,
+            is_typical: syntax.suffix().is_empty() || syntax.simplified().is_some(),
+        })
     }
 }
 
@@ -335,6 +309,7 @@ fn path_obstacle(
         step.plugin != BlockedResponse::PLUGIN
             && matches!(step.outcome, TraceStepOutcome::Chases(_))
     });
+    let is_safe_search = trace.plugin == BlockedResponse::PLUGIN;
     let is_forwarded = (trace.preview.is_some() || trace.cached.is_some()) && !trace.is_special;
     if trace.effective_name != *name {
         let target = display_name(&trace.effective_name);
@@ -350,13 +325,17 @@ fn path_obstacle(
             step.plugin
         );
         Some(Warning::new(cause))
+    } else if !trace.local.aliases.is_empty() && !is_safe_search {
+        Some(Warning::new(format!(
+            "{shown} is a local alias, and rules apply only to forwarded names."
+        )))
     } else if trace.rcode() == Some(Rcode::REFUSED) {
         let cause = format!(
             "The server refuses queries for {shown} from {}.",
             client.identity.address
         );
         Some(Warning::with_remedy(cause, Remedy::Explain))
-    } else if is_forwarded || trace.plugin == BlockedResponse::PLUGIN {
+    } else if is_forwarded || is_safe_search {
         None
     } else {
         let is_own = trace.is_special || trace.plugin.is_empty();

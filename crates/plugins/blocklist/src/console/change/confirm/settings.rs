@@ -9,8 +9,10 @@ use portolan_household::{Audience, Remedy};
 use portolan_proto::Name;
 use portolan_runtime::clock::now;
 
-use super::{Effect, MAX_TRIED_CLIENTS, Trial, named};
+use super::comparison::{Comparison, Obstacle, Success};
+use super::{Effect, Trial, TrialClient, join_audiences};
 use crate::console::report::Warning;
+use crate::filter::ClientFilter;
 
 /// A name that stands for the Internet. It is only traced, and never sent to an upstream.
 const PUBLIC_NAME: &str = "www.example.com";
@@ -19,30 +21,24 @@ impl Trial {
     /// Finds the clients for which a pause does not lift the blocking.
     pub(in crate::console::change) fn pause_effect(&self, audience: &Audience) -> Effect {
         if let Some(warning) = self.missing_clients(audience, true) {
-            return Effect::void(warning);
+            return Effect::none_because(warning);
         }
-        let groups =
-            BTreeSet::from_iter(self.clients_of(audience, true).map(|client| client.group));
-        let is_offline = |name: &ClientName| {
-            self.after
-                .group(*name)
-                .is_some_and(|group| group.offline.state(now()).is_offline)
-        };
-        let offline = Vec::from_iter(groups.iter().copied().filter(is_offline));
-        let warning = offline.first().map(|first| {
-            let cause = match &offline[..] {
-                [_] => format!("The group {first} is offline, which a pause does not change."),
-                _ => format!(
-                    "A pause does not end the offline time of {}.",
-                    named(&as_audiences(&offline))
-                ),
-            };
-            Warning::with_remedy(cause, Remedy::BringOnline(*first))
+        let comparison = self.compare_filters(&self.parts_of(audience), true, |filter| {
+            let group = filter.group.settings.name;
+            if filter.group_state.is_offline {
+                let cause = format!("The group {group} is offline, which a pause does not change.");
+                return Err(Warning::with_remedy(cause, Remedy::BringOnline(group)));
+            }
+            Ok(filter.pause.is_some())
         });
+        let note = match comparison.unchanged.is_empty() {
+            true => String::new(),
+            false => format!(" It was already paused{}.", comparison.unchanged_scope()),
+        };
         Effect {
-            is_void: warning.is_some() && offline.len() == groups.len(),
-            note: String::new(),
-            warning,
+            has_no_effect: comparison.has_no_effect(),
+            note,
+            warning: comparison.into_warning(),
         }
     }
 
@@ -61,50 +57,53 @@ impl Trial {
         )))
     }
 
-    /// Returns why the settings of a group reach none of its clients.
+    /// Names the clients of a group that its settings do not reach.
     pub(in crate::console::change) fn group_obstacle(&self, group: ClientName) -> Option<Warning> {
-        self.missing_clients(&Audience::Group(group), false).or_else(|| {
-            let cause = "This has no effect, because the server block for the group's clients has no blocklist directive.";
-            self.is_unfiltered(group).then(|| Warning::new(cause.to_owned()))
-        })
+        let audience = [Audience::Group(group)];
+        let unreached = || {
+            self.compare_filters(&audience, false, |_| Ok(true))
+                .into_warning()
+        };
+        self.missing_clients(&audience[0], false).or_else(unreached)
     }
 
-    /// Names the groups for which a list was chosen and has no effect. `assigned` is the group that the
-    /// request names.
+    /// Names the clients for which a list has no effect. `assigned` is the group that the request names.
     pub(in crate::console::change) fn list_obstacle(
         &self,
         list: &List,
         assigned: Option<ClientName>,
     ) -> Option<Warning> {
-        let users = self.after.groups().map(|group| &group.settings);
-        let (filtering, idle): (Vec<_>, Vec<_>) = users
-            .filter(|group| list.applies_to(group.name))
-            .partition(|group| group.filtering);
-        if filtering.is_empty() {
+        let groups = self.after.groups().map(|group| &group.settings);
+        let concerned = groups.filter(|group| {
+            list.applies_to(group.name) && assigned.is_none_or(|name| name == group.name)
+        });
+        let (filtering, idle): (Vec<_>, Vec<_>) = concerned.partition(|group| group.filtering);
+        let [filtering, idle] = [filtering, idle]
+            .map(|groups| Vec::from_iter(groups.iter().map(|group| Audience::Group(group.name))));
+        // A list for all groups is not expected to reach those that do not filter.
+        if !idle.is_empty()
+            && (filtering.is_empty() || matches!(list.groups, GroupSelection::Only(_)))
+        {
+            let cause = format!(
+                "It has no effect for {}, because filtering is off there.",
+                join_audiences(&idle)
+            );
+            return Some(Warning::new(cause));
+        } else if filtering.is_empty() {
             return Some(Warning::new(
-                "It has no effect now, because filtering is off for its groups.".to_owned(),
+                "It has no effect now, because every group is an exception.".to_owned(),
             ));
         }
-        let is_chosen = |group: &ClientName| match &list.groups {
-            GroupSelection::Only(_) if assigned.is_none() => true,
-            _ => assigned == Some(*group),
-        };
-        let idle = Vec::from_iter(idle.iter().map(|group| group.name).filter(is_chosen));
-        let mut unfiltered = filtering
-            .iter()
-            .map(|group| group.name)
-            .filter(|group| is_chosen(group) && self.is_unfiltered(*group));
-        let (groups, cause) = match idle.is_empty() {
-            false => (idle, "filtering is off there"),
-            true => (
-                vec![unfiltered.next()?],
-                "its server block has no blocklist directive",
-            ),
-        };
-        Some(Warning::new(format!(
-            "It has no effect for {}, because {cause}.",
-            named(&as_audiences(&groups))
-        )))
+        let location = list.location();
+        let comparison =
+            self.compare_filters(&filtering, list.is_allowlist, |filter| match filter.pause {
+                Some(pause) if !list.is_allowlist => Err(Warning::new(format!(
+                    "Blocking is paused for {}.",
+                    pause.audience
+                ))),
+                _ => Ok(filter.uses_list(&location)),
+            });
+        comparison.into_warning()
     }
 
     /// Returns why one of a client's IDs does not give a device its name.
@@ -148,19 +147,56 @@ impl Trial {
         })
     }
 
-    /// Returns whether the queries of a group's clients reach only server blocks that do not filter.
-    fn is_unfiltered(&self, group: ClientName) -> bool {
-        let (audience, name) = (
-            Audience::Group(group),
-            PUBLIC_NAME.parse().unwrap_or_else(|_| Name::root()),
-        );
-        let clients = self.clients_of(&audience, false).take(MAX_TRIED_CLIENTS);
-        let traces = clients.flat_map(|client| self.trace(client, &name));
-        let mut blocks = traces.filter_map(|(block, _)| block).peekable();
-        blocks.peek().is_some() && blocks.all(|block| self.service.policy(block).is_none())
+    /// Compares what applies to the clients of some `parts` before and after the change. `has_result`
+    /// says whether a client has what was asked for, or names another setting that prevents it.
+    fn compare_filters(
+        &self,
+        parts: &[Audience],
+        lifts: bool,
+        has_result: impl Fn(&ClientFilter<'_>) -> Result<bool, Warning>,
+    ) -> Comparison {
+        let name = PUBLIC_NAME.parse().unwrap_or_else(|_| Name::root());
+        self.compare(parts, lifts, &[], |client: &TrialClient| {
+            let mut blocks = self
+                .trace(client, &name)
+                .into_iter()
+                .filter_map(|(block, _)| block);
+            let Some(policy) = blocks.find_map(|block| self.service.policy(block)) else {
+                let warning = Warning::new(
+                    "The server block for their queries has no blocklist directive.".to_owned(),
+                );
+                // Such a client needs no restriction lifted.
+                return Err(if lifts {
+                    Obstacle::Path(warning)
+                } else {
+                    Obstacle::Setting(warning)
+                });
+            };
+            let [before, after] = [&self.before, &self.after]
+                .map(|index| has_result(&policy.filter.for_client(index, || client.identity, now)));
+            match (before.unwrap_or(false), after.map_err(Obstacle::Setting)?) {
+                (_, false) => Err(Obstacle::Setting(Warning::new(
+                    "The Corefile exempts them with except_clients.".to_owned(),
+                ))),
+                (true, true) => Ok(Success::Unchanged),
+                (false, true) => Ok(Success::Changed),
+            }
+        })
     }
 }
 
-fn as_audiences(groups: &[ClientName]) -> Vec<Audience> {
-    groups.iter().copied().map(Audience::Group).collect()
+impl Comparison {
+    /// Names the clients that do not get the result, with the reason for the first.
+    fn into_warning(self) -> Option<Warning> {
+        let scope = self.failed_scope();
+        let (Obstacle::Path(reason) | Obstacle::Setting(reason)) =
+            self.failed.into_iter().next()?.1
+        else {
+            return None;
+        };
+        Some(Warning {
+            cause: format!("This has no effect{scope}. {}", reason.cause),
+            ..reason
+        })
+    }
 }
