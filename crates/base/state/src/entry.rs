@@ -162,7 +162,9 @@ impl SettingEntry {
     /// Makes `record`, which amends this entry, only just later than it.
     pub(crate) fn pass_version_to(&self, record: &mut SettingRecord) {
         record.version = (self.record.version + 1).min(MAX_VERSION);
-        record.first_version.get_or_insert(self.first_version());
+        record
+            .first_version
+            .get_or_insert_with(|| self.first_version());
         record.amends = Some(self.record.amends.unwrap_or(self.checksum));
         record.member.clone_from(&self.record.member);
         record.author.clone_from(&self.record.author);

@@ -91,7 +91,7 @@ impl Household {
                 Ok(Setting::Pause(pause)) => household.pauses.push(Stored::read(pause, &stored)),
                 Ok(Setting::List(list)) => household.lists.push(Stored::read(list, &stored)),
                 Ok(Setting::Client(client)) => {
-                    household.clients.push(Stored::read(client, &stored))
+                    household.clients.push(Stored::read(client, &stored));
                 }
                 Ok(Setting::Group(group)) => {
                     household
@@ -99,13 +99,13 @@ impl Household {
                         .insert(group.name, Stored::read(group, &stored));
                 }
                 Ok(Setting::GroupOverride(state)) => {
-                    household.overrides.push(Stored::read(state, &stored))
+                    household.overrides.push(Stored::read(state, &stored));
                 }
                 Ok(Setting::Records(records)) => {
-                    household.records.push(Stored::read(records, &stored))
+                    household.records.push(Stored::read(records, &stored));
                 }
                 Err(_) if stored.key.starts_with(LOST_PREFIX) => {
-                    household.conflicts.push(Conflict::recorded(&stored))
+                    household.conflicts.push(Conflict::recorded(&stored));
                 }
                 Err(_) => household
                     .conflicts

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_clients::{ClientId, ClientName};
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -53,6 +53,10 @@ const ODD_SETTINGS: [(&str, &str); 12] = [
 struct Dice(StdRng);
 
 impl Dice {
+    fn site(&mut self) -> Name {
+        self.pick(&SITES).parse().unwrap()
+    }
+
     fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
         choices.choose(&mut self.0).unwrap()
     }
@@ -143,10 +147,10 @@ impl Dice {
             13 => _ = draft.switch_list(self.pick(&LISTS), flag)?,
             14 | 15 => {
                 let value = match flag {
-                    true => Rdata::Cname(self.pick(&SITES).parse().unwrap()),
+                    true => Rdata::Cname(self.site()),
                     false => Rdata::A([192, 0, 2, self.0.random()].into()),
                 };
-                let (name, rtype) = (self.pick(&SITES).parse().unwrap(), value.rtype());
+                let (name, rtype) = (self.site(), value.rtype());
                 let values = Vec::from_iter(self.0.random_ratio(3, 4).then_some(value));
                 draft.set_records(CustomRrset {
                     name,

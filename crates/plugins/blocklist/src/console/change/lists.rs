@@ -159,7 +159,7 @@ impl ChangeRequest {
                 format!("only {}", join_audiences(&groups))
             }
             all if all.names().is_empty() => "every group that filters".to_owned(),
-            with_exceptions => with_exceptions.to_string(),
+            with_exceptions @ GroupSelection::AllExcept(_) => with_exceptions.to_string(),
         };
         let warning = match status.error {
             _ if is_late => Some(Warning::with_remedy(
