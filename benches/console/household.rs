@@ -112,11 +112,12 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
     measure_changes(&server, rounds)
 }
 
-/// Measures whole changes, which include storing, indexing and the confirmation.
+/// Measures whole changes, and then the same request again. That stores and indexes nothing, so it
+/// shows the most that the confirmation costs.
 fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
     let mut table = Table::new(
         "changes to that household",
-        "change | ms of processor time | longest wait for /health meanwhile, in ms",
+        "change | ms of processor time | of that, ms to check and confirm | longest wait for /health meanwhile, in ms",
     );
     for (change, reverse) in CHANGES {
         let post = |path: &str| {
@@ -125,14 +126,20 @@ fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
                 HttpRequest::new("POST", &format!("/api/v1/block/{path}")),
             )
         };
-        let (mut times, mut longest_wait) = (Vec::new(), Duration::ZERO);
-        for _ in 0..rounds {
+        let timed = |path| {
             let before = server.processor_time()?;
-            post(change)?;
-            times.push(milliseconds(
+            post(path)?;
+            // The previous index is freed after the response.
+            pause(Duration::from_millis(200));
+            anyhow::Ok(milliseconds(
                 server.processor_time()?.saturating_sub(before),
-            ));
-            post(reverse)?;
+            ))
+        };
+        let (mut times, mut repeats, mut longest_wait) = (Vec::new(), Vec::new(), Duration::ZERO);
+        for _ in 0..rounds {
+            times.push(timed(change)?);
+            repeats.push(timed(change)?);
+            timed(reverse)?;
         }
         std::thread::scope(|scope| {
             let changing = scope.spawn(|| {
@@ -149,8 +156,9 @@ fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })?;
         table.row(format!(
-            "{change} | {:.1} | {:.1}",
+            "{change} | {:.1} | {:.1} | {:.1}",
             median(times),
+            median(repeats),
             milliseconds(longest_wait)
         ));
     }

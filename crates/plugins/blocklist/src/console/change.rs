@@ -68,6 +68,8 @@ impl BlockingConsole {
                     action, change, author, client, "blocking changed"
                 );
             }
+            // Freeing the previous index would hold up all other requests.
+            tokio::task::spawn_blocking(move || drop(request));
             Ok(report)
         });
         task.await.map_err(interrupted)?
