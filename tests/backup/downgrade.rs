@@ -78,6 +78,9 @@ fn going_back_works_or_is_refused_and_loses_nothing() -> anyhow::Result<()> {
         go_back(home, release, |old| {
             if release.has_settings {
                 ensure!(is_blocked(old, "n7.example.net")?);
+                // The release then writes the file in version 2, which must open whole.
+                ensure!(succeeds(release, old, "block forget n7.example.net")?);
+                ensure!(succeeds(release, old, "block deny n7.example.net")?);
                 return Ok(());
             }
             await_raised(

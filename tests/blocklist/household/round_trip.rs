@@ -125,11 +125,11 @@ fn random_command(random: &mut StdRng) -> String {
 }
 
 impl FilteringServer {
-    fn json(&self, line: &str) -> anyhow::Result<Value> {
+    pub(super) fn json(&self, line: &str) -> anyhow::Result<Value> {
         Ok(serde_json::from_str(&self.command(line, "")?.stdout)?)
     }
 
-    fn restore(&self, file: &[u8]) -> anyhow::Result<()> {
+    pub(super) fn restore(&self, file: &[u8]) -> anyhow::Result<()> {
         let path = self.server.process.directory().join("file");
         fs::write(&path, file)?;
         self.change(&[&format!("restore {}", path.display())])
