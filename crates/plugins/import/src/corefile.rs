@@ -130,14 +130,21 @@ impl CorefileDraft {
             notes.differs("upstreams", "none could be imported, so the Corefile forwards to Quad9; set UPSTREAMS to change that");
         }
         let mut lines = Vec::new();
-        for line in TEMPLATE.lines() {
+        let mut template = TEMPLATE.lines();
+        while let Some(line) = template.next() {
             let content = line.trim_start();
             let is_example = content.starts_with("# forward ") && !self.zones.is_empty();
             if content == "querylog" {
                 lines.extend(self.further_directives(notes));
             }
             if let Some(default) = content.strip_prefix("forward . ") {
-                lines.extend(self.forward_directives(default));
+                lines.extend(self.forward_directives(default.trim_end_matches(" {")));
+                // The set-up's way to reach time servers would add an upstream that the old server lacks.
+                lines.extend(
+                    template
+                        .find(|line| line.trim() == "cache")
+                        .map(str::to_owned),
+                );
             } else if let Some(response) = self
                 .block_response
                 .filter(|_| content.starts_with("block_response"))
