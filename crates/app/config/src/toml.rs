@@ -65,6 +65,10 @@ fn count_comments(text: &str) -> usize {
 }
 
 fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawServerBlock> {
+    if let Err(error) = portolan_text::toml::check_size(text) {
+        source.error(0, error.to_string());
+        return Vec::new();
+    }
     let file = match DeTable::parse(text) {
         Ok(file) => file.into_inner(),
         Err(error) => {

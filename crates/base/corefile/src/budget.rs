@@ -14,6 +14,10 @@ const MAX_WORDS: usize = 4_000_000;
 const MAX_BYTES: usize = 128 << 20;
 const MAX_ZONES: usize = 1_000_000;
 
+/// The memory that loading takes for a word without its text, and for a zone.
+const WORD_BYTES: usize = 400;
+const ZONE_BYTES: usize = 550;
+
 /// The directives and properties in which a CIDR range means client addresses rather than reverse
 /// zones.
 const ADDRESS_LISTS: [&str; 8] = [
@@ -38,7 +42,7 @@ impl Diagnostics {
         } else if self.budget.bytes > MAX_BYTES {
             format!("{} MiB of words", MAX_BYTES >> 20)
         } else {
-            return !self.has_stopped();
+            return self.spend_memory(words * WORD_BYTES + 2 * bytes, at);
         };
         let message = format!(
             "the configuration expands to more than {excess}, counting imports and variables: \
@@ -58,6 +62,14 @@ impl Diagnostics {
                  address and once for each directive that lists no zones; split the block"
             );
             self.stop(ConfigError::parsing(at, message));
+        }
+        !self.has_stopped() && self.spend_memory(zones * ZONE_BYTES, at)
+    }
+
+    /// Returns `false` if loading must stop, which it must if `bytes` more do not fit.
+    fn spend_memory(&mut self, bytes: usize, at: &SourcePosition) -> bool {
+        if let Err(error) = self.budget.memory.spend(bytes) {
+            self.stop(ConfigError::parsing(at, error.to_string()));
         }
         !self.has_stopped()
     }

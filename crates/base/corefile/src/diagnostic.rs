@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use portolan_memory::MemoryBudget;
+
 use crate::abbreviate::abbreviate;
 use crate::position::SourcePosition;
 use crate::secrets::ConfigSecrets;
@@ -102,6 +104,8 @@ pub struct ConfigExpansionBudget {
     pub bytes: usize,
     /// The number of zones.
     pub zones: usize,
+    /// The memory that the words and zones will take.
+    pub memory: MemoryBudget,
 }
 
 impl ConfigError {

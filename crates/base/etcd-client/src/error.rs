@@ -40,12 +40,18 @@ pub enum EtcdError {
     /// The keys and values of a mirror exceed the given number of bytes.
     #[error("the keys and values are larger than {0} bytes")]
     TooManyBytes(usize),
+    /// The keys and values of a mirror do not fit into the memory limit.
+    #[error(transparent)]
+    Memory(#[from] portolan_memory::NotEnoughMemory),
 }
 
 impl EtcdError {
     /// Returns whether a mirror has exceeded one of its limits.
     pub fn is_over_limit(&self) -> bool {
-        matches!(self, Self::TooManyKeys(_) | Self::TooManyBytes(_))
+        matches!(
+            self,
+            Self::TooManyKeys(_) | Self::TooManyBytes(_) | Self::Memory(_)
+        )
     }
 
     /// Classifies a gRPC status. etcd uses one code for several errors, which its own client also

@@ -8,6 +8,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use portolan_memory::MemoryBudget;
 use portolan_runtime::Backoff;
 use portolan_runtime::clock::wall_time;
 use tokio::time::sleep;
@@ -135,7 +136,7 @@ impl Mirror {
                     sleep(delay).await;
                     continue;
                 }
-                EtcdError::TooManyBytes(_) => delay = OVERSIZE_RETRY_DELAY,
+                EtcdError::TooManyBytes(_) | EtcdError::Memory(_) => delay = OVERSIZE_RETRY_DELAY,
                 _ => {}
             }
             {
@@ -207,6 +208,7 @@ impl Mirror {
             count_only: false,
         };
         let (mut is_first, mut sizes) = (true, KeySizes::default());
+        let mut memory = MemoryBudget::default();
         loop {
             let page: RangeResponse =
                 match connection.call(RANGE, request.clone(), PAGE_TIMEOUT).await {
@@ -221,6 +223,7 @@ impl Mirror {
             }
             page.kvs.iter().for_each(|entry| sizes.insert(entry));
             sizes.check(self.limits)?;
+            memory.spend(page.kvs.iter().map(sizes::memory).sum())?;
             let next = page.kvs.last().map(|last| [&last.key[..], &[0]].concat());
             consumer
                 .load_page(page.kvs, std::mem::take(&mut is_first))

@@ -4,9 +4,13 @@
 
 use std::cell::Cell;
 
+use portolan_memory::ensure_room;
 use regex::{Error, Regex, RegexBuilder};
 
 const MAX_TOTAL: usize = 256 << 20;
+
+/// The memory that compiling takes, as a multiple of the size limit under which it succeeds.
+const COMPILATION_FACTOR: usize = 4;
 
 /// The size limits in bytes under which compiling a regular expression is tried. The `regex` crate
 /// does not report the compiled size, so the smallest limit that succeeds counts as that size.
@@ -49,6 +53,12 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, Error> {
                  fewer of them, or smaller repetition counts",
                 MAX_TOTAL >> 20
             )));
+        }
+        // Small expressions add up, so the memory is also checked after each mebibyte of them.
+        let is_checked = remaining >> 20 != (remaining - size) >> 20 && remaining < MAX_TOTAL;
+        let needed = if is_checked { size.max(1 << 20) } else { size };
+        if let Err(error) = ensure_room(COMPILATION_FACTOR * needed) {
+            return Err(Error::Syntax(error.to_string()));
         }
         match RegexBuilder::new(pattern).size_limit(size).build() {
             Err(Error::CompiledTooBig(limit)) => too_big = limit,

@@ -142,6 +142,9 @@ pub fn remedy(target: &FileMonitorConfig, path_error: &PathError) -> String {
              mount."
                 .to_owned()
         }
+        PathErrorKind::Unreadable(ErrorKind::OutOfMemory, _) => {
+            "Raise the server's memory limit, or make the file smaller.".to_owned()
+        }
         PathErrorKind::Unreadable(ErrorKind::InvalidInput, _) => {
             "Correct the pattern in the configuration.".to_owned()
         }

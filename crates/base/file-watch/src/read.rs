@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portolan_memory::ensure_room;
 use portolan_runtime::clock::wall_time;
 
 use crate::FileStamp;
@@ -72,6 +73,7 @@ pub(crate) fn read(
     if stamp.size > max_size {
         return Err(FileReadError::TooLarge(max_size));
     }
+    ensure_room(stamp.size.try_into().unwrap_or(usize::MAX)).map_err(io::Error::from)?;
     let text = match portolan_text::file::read_to_limit(&file, max_size) {
         Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
             return Err(FileReadError::TooLarge(max_size));

@@ -12,10 +12,15 @@ use std::io::{
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use portolan_memory::{MemoryBudget, ensure_room};
+
 /// The error for a path that is a pipe, a socket or a device.
 #[derive(Debug, thiserror::Error)]
 #[error("not a regular file")]
 struct NotRegularFileError;
+
+/// The amount that is read between two checks of the memory.
+const PIECE_BYTES: u64 = 1 << 20;
 
 /// Reads a regular file of at most `limit` bytes.
 ///
@@ -24,9 +29,11 @@ struct NotRegularFileError;
 /// Returns the errors of [`open`] and [`read_to_limit`].
 pub fn read(path: impl AsRef<Path>, limit: u64) -> io::Result<Vec<u8>> {
     let file = open(path)?;
-    if file.metadata()?.len() > limit {
+    let size = file.metadata()?.len();
+    if size > limit {
         return Err(too_large(limit));
     }
+    ensure_room(size.try_into().unwrap_or(usize::MAX))?;
     read_to_limit(file, limit)
 }
 
@@ -56,14 +63,29 @@ pub fn open(path: impl AsRef<Path>) -> io::Result<File> {
 ///
 /// # Errors
 ///
-/// The error of `source`, or [`ErrorKind::FileTooLarge`] if it has more than `limit` bytes.
+/// Fails like [`read_start`], or with [`ErrorKind::FileTooLarge`] if it has more than `limit` bytes.
 pub fn read_to_limit(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let mut source = source.take(limit.saturating_add(1));
-    if source.read_to_end(&mut bytes)? as u64 > limit {
-        return Err(too_large(limit));
+    let bytes = read_start(source, limit.saturating_add(1))?;
+    match bytes.len() as u64 > limit {
+        true => Err(too_large(limit)),
+        false => Ok(bytes),
     }
-    Ok(bytes)
+}
+
+/// Reads `source` to its end, but at most `length` bytes.
+///
+/// # Errors
+///
+/// The error of `source`, or [`ErrorKind::OutOfMemory`] if the bytes do not fit into the memory limit.
+pub fn read_start(source: impl Read, length: u64) -> io::Result<Vec<u8>> {
+    let (mut bytes, mut budget) = (Vec::new(), MemoryBudget::default());
+    let mut source = source.take(length);
+    loop {
+        match source.by_ref().take(PIECE_BYTES).read_to_end(&mut bytes)? {
+            0 => return Ok(bytes),
+            count => budget.spend(count)?,
+        }
+    }
 }
 
 /// Returns whether an error means that the path is a directory, a pipe, a socket or a device.

@@ -14,6 +14,7 @@ mod paste_errors;
 mod pattern;
 mod percent;
 mod selector;
+pub mod toml;
 mod words;
 
 pub use decode::decode;

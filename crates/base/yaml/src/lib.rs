@@ -1,4 +1,4 @@
-//! A YAML parser with bounded cost, for Traefik's files and kubeconfigs.
+//! A YAML parser with bounded cost, for Traefik's files, kubeconfigs and the importers.
 
 #![forbid(unsafe_code)]
 

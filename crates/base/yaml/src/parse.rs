@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use portolan_memory::{MemoryBudget, NotEnoughMemory, ensure_room};
 use saphyr_parser::{Event, Parser, ScanError};
 
 use crate::document::{NodeId, YamlDocument, YamlNode, YamlTooComplexError};
@@ -15,7 +16,30 @@ pub enum YamlError {
     /// The document has too many nodes.
     #[error(transparent)]
     TooComplex(#[from] YamlTooComplexError),
+    /// The text has too many brackets, quotes and other indicators.
+    #[error("more than {MAX_INDICATORS} brackets, commas, colons and quotes: split the file")]
+    TooManyIndicators,
+    /// Lists and maps are nested too deeply at this line.
+    #[error("line {0}: lists and maps are nested more than {MAX_DEPTH} levels deep")]
+    TooDeep(usize),
+    /// The document would not fit into the memory limit.
+    #[error(transparent)]
+    Memory(#[from] NotEnoughMemory),
 }
+
+/// The characters that can begin or end a token between brackets. The scanner holds all of those
+/// tokens before it returns the first event, so the limit on nodes would apply too late.
+const INDICATORS: &[u8] = b",:?[]{}&*!#'\"";
+
+const MAX_INDICATORS: usize = 400_000;
+
+/// The memory that the scanner can take for an indicator.
+const INDICATOR_BYTES: usize = 300;
+
+/// The memory of a node, without its text.
+const NODE_BYTES: usize = 100;
+
+const MAX_DEPTH: usize = 256;
 
 /// A builder that turns parser events into a document.
 struct DocumentBuilder<'a> {
@@ -28,13 +52,16 @@ struct DocumentBuilder<'a> {
 
 /// Reads the first document of a text, as Traefik does.
 pub fn parse(text: &str) -> Result<YamlDocument<'_>, YamlError> {
+    check_indicators(text)?;
+    let mut budget = MemoryBudget::default();
+    budget.spend(text.len())?;
     let mut composer = DocumentBuilder {
         document: YamlDocument::new(),
         open: Vec::new(),
         anchors: HashMap::new(),
     };
     for event in Parser::new_from_str(text) {
-        let (event, _) = event.map_err(|error| {
+        let (event, span) = event.map_err(|error| {
             // A key without its colon is noticed on the next line.
             let end = error.marker().line();
             let lines = text.lines().take(end).skip(end.saturating_sub(2));
@@ -44,9 +71,22 @@ pub fn parse(text: &str) -> Result<YamlDocument<'_>, YamlError> {
         if event == Event::DocumentEnd {
             break;
         }
+        budget.spend(NODE_BYTES)?;
         composer.on_event(event)?;
+        if composer.open.len() > MAX_DEPTH {
+            return Err(YamlError::TooDeep(span.start.line()));
+        }
     }
     Ok(composer.document)
+}
+
+/// Checks that the scanner can hold the tokens that follow the first opening bracket.
+fn check_indicators(text: &str) -> Result<(), YamlError> {
+    let bytes = text.bytes().skip_while(|byte| !matches!(byte, b'[' | b'{'));
+    match bytes.filter(|byte| INDICATORS.contains(byte)).count() {
+        count if count > MAX_INDICATORS => Err(YamlError::TooManyIndicators),
+        count => Ok(ensure_room(count * INDICATOR_BYTES)?),
+    }
 }
 
 impl<'a> DocumentBuilder<'a> {

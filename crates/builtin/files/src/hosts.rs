@@ -2,6 +2,7 @@
 
 pub mod directive;
 mod lines;
+mod memory;
 mod metrics;
 mod parse;
 mod report;

@@ -101,11 +101,10 @@ pub(crate) fn non_empty<T: AsRef<str>>(value: Option<T>) -> Option<T> {
 }
 
 fn parse(text: &str) -> Result<Kubeconfig, String> {
+    // The library has no limit on its memory.
+    portolan_yaml::parse(text).map_err(|error| error.to_string())?;
     // The library's message quotes the neighboring lines, which may contain a token.
     Kubeconfig::from_yaml(text).map_err(|error| {
-        if let Err(syntax) = portolan_yaml::parse(text) {
-            return syntax.to_string();
-        }
         let location = match error {
             KubeconfigError::Parse(error) => error.location(),
             _ => None,

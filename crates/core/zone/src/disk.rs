@@ -1,10 +1,11 @@
 //! Reads master files from disk. This is the only file I/O in the crate, and it blocks.
 
 use std::io;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use crate::{InputFile, MAX_OCTETS};
+
+const MAX_KEY_OCTETS: u64 = 1 << 20;
 
 /// Reads a zone file. Anything but a regular file, such as a pipe, is refused because it may never
 /// end.
@@ -15,11 +16,22 @@ use crate::{InputFile, MAX_OCTETS};
 pub fn open(path: &Path) -> io::Result<InputFile> {
     let file = portolan_text::file::open(path)?;
     // Read one octet more than allowed, so that the parser detects an oversized file.
-    let mut octets = Vec::new();
-    file.take(MAX_OCTETS as u64 + 1).read_to_end(&mut octets)?;
+    let octets = portolan_text::file::read_start(file, MAX_OCTETS as u64 + 1)?;
     Ok(InputFile {
         name: path.to_string_lossy().into(),
         octets,
+    })
+}
+
+/// Reads the file of a DNSSEC key.
+///
+/// # Errors
+///
+/// Fails like [`open`], or if the file is far too large for a key.
+pub fn open_key(path: &Path) -> io::Result<InputFile> {
+    Ok(InputFile {
+        name: path.to_string_lossy().into(),
+        octets: portolan_text::file::read(path, MAX_KEY_OCTETS)?,
     })
 }
 

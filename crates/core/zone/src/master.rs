@@ -23,6 +23,7 @@ use entry::{MasterFileEntry, MasterFileLexer, MasterFileToken};
 pub(crate) use error::TextPosition;
 pub use error::{ParseError, ParseErrorKind, ZoneWarning, ZoneWarningKind};
 use mnemonic::class_of;
+use portolan_memory::MemoryBudget;
 use portolan_proto::{Class, Name, ReplyRecord, Rtype};
 
 use crate::{digest, fields};
@@ -82,6 +83,7 @@ struct MasterFileParser<'r, 'i> {
     count: usize,
     /// The number of leading records that have no TTL yet and will take it from the SOA.
     without_ttl: usize,
+    memory: MemoryBudget,
     parsed: ParsedZone,
 }
 
@@ -115,6 +117,7 @@ pub(crate) fn read(
         last_ttl: None,
         count: 0,
         without_ttl: 0,
+        memory: MemoryBudget::default(),
         parsed: ParsedZone::default(),
     };
     let scope = MasterFileScope {
@@ -126,6 +129,11 @@ pub(crate) fn read(
     reader.parse_file(source, scope)?;
     reader.parsed.prefer_proper_soa(apex);
     Ok(reader.parsed)
+}
+
+/// Returns the most memory that a record takes while its zone is built.
+pub(crate) fn record_memory(owner: &Name, rdata: &[u8]) -> usize {
+    240 + 2 * (owner.as_wire().len() + rdata.len())
 }
 
 /// Validates and collects records in wire format, such as those of a zone transfer.
@@ -388,6 +396,8 @@ impl MasterFileParser<'_, '_> {
         {
             self.warn_missing_final_dot(target, &rdata, scope);
         }
+        let spent = self.memory.spend(record_memory(&owner, &rdata));
+        spent.map_err(|error| (start, ParseErrorKind::Memory(error)))?;
         let ttl = self.effective_ttl(ttl, rtype, &rdata);
         let record = ParsedRecord {
             owner,

@@ -16,7 +16,7 @@ use super::ImportedSetup;
 use super::draft::{SetupDraft, SourceList};
 use super::node::{ConfigNode, parse_yaml};
 
-const MAX_FILE_BYTES: usize = 4 << 20;
+pub(super) const MAX_FILE_BYTES: usize = 4 << 20;
 
 const NEWEST_SCHEMA: u32 = 35;
 

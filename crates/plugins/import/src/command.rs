@@ -37,13 +37,18 @@ pub(crate) struct ImportAdGuardHomeArgs {
     settings: Option<PathBuf>,
 }
 
-const MAX_FILE_BYTES: u64 = 16 << 20;
+const MAX_ARCHIVE_BYTES: u64 = 16 << 20;
 
 impl PluginCommand for ImportPiHoleArgs {
     const PARENT: Option<&'static str> = Some("import");
 
     fn run(&self, _: &ServerOptions) -> anyhow::Result<u8> {
-        run(&self.file, self.settings.as_deref(), pi_hole::import)
+        run(
+            &self.file,
+            MAX_ARCHIVE_BYTES,
+            self.settings.as_deref(),
+            pi_hole::import,
+        )
     }
 }
 
@@ -51,16 +56,23 @@ impl PluginCommand for ImportAdGuardHomeArgs {
     const PARENT: Option<&'static str> = Some("import");
 
     fn run(&self, _: &ServerOptions) -> anyhow::Result<u8> {
-        run(&self.file, self.settings.as_deref(), adguard_home::import)
+        let limit = adguard_home::MAX_FILE_BYTES as u64;
+        run(
+            &self.file,
+            limit,
+            self.settings.as_deref(),
+            adguard_home::import,
+        )
     }
 }
 
 fn run(
     input: &Path,
+    limit: u64,
     output: Option<&Path>,
     import: fn(&[u8]) -> anyhow::Result<ImportedSetup>,
 ) -> anyhow::Result<u8> {
-    let setup = read(input).and_then(|file| import(&file));
+    let setup = read(input, limit).and_then(|file| import(&file));
     let setup = setup.with_context(|| format!("cannot import {}", input.display()))?;
     if let Some(output) = output {
         let is_input = |path| input.canonicalize().is_ok_and(|input| input == path);
@@ -85,9 +97,9 @@ fn run(
     Ok(0)
 }
 
-fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
+fn read(path: &Path, limit: u64) -> anyhow::Result<Vec<u8>> {
     Ok(match path == "-" {
-        true => read_to_limit(std::io::stdin(), MAX_FILE_BYTES)?,
-        false => read_to_limit(File::open(path)?, MAX_FILE_BYTES)?,
+        true => read_to_limit(std::io::stdin(), limit)?,
+        false => read_to_limit(File::open(path)?, limit)?,
     })
 }

@@ -1,6 +1,7 @@
 //! One way to read the values of YAML and TOML files, whose keys have moved between releases.
 
 use anyhow::{Context as _, ensure};
+use portolan_memory::ensure_room;
 use portolan_yaml::{NodeId, YamlDocument};
 use serde_json::Value;
 
@@ -11,16 +12,15 @@ pub(super) struct ConfigNode<'a>(pub(super) &'a Value);
 /// The memory that a YAML document may take with its aliases expanded.
 const MAX_EXPANDED_BYTES: usize = 24 << 20;
 
+/// The memory of a document without aliases, as a multiple of its text.
+const EXPANSION_FACTOR: usize = 10;
+
 /// The approximate memory of a value without its text, and of a map without its values.
 const NODE_BYTES: usize = 128;
 const MAP_BYTES: usize = 640;
 
 /// The approximate memory of each further part that a text may be split into.
 const PART_BYTES: usize = 128;
-
-/// The number of characters that may separate tokens. The parser holds all tokens of a list in
-/// brackets at once, before the limit on nodes applies.
-const MAX_SEPARATORS: usize = 150_000;
 
 const MAX_DEPTH: usize = 16;
 
@@ -80,12 +80,10 @@ pub(super) fn content_lines(text: &str) -> impl Iterator<Item = &str> {
 /// Parses YAML, and expands its aliases. All scalars become text.
 pub(super) fn parse_yaml(text: &str) -> anyhow::Result<Value> {
     let text = &text.replace("\r\n", "\n");
-    ensure!(
-        text.matches(|it| "\r\n,:?[]{}&*!".contains(it)).count() <= MAX_SEPARATORS,
-        "the YAML has more than {MAX_SEPARATORS} lines and separators: move rules into a list"
-    );
     let document = portolan_yaml::parse(text).context("the YAML cannot be read")?;
     let root = document.root().context("the file is empty")?;
+    // The expanded document is converted to settings, which take as much again.
+    ensure_room(2 * MAX_EXPANDED_BYTES.min(EXPANSION_FACTOR * text.len()))?;
     expand(&document, root, 0, &mut 0)
 }
 

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 
+use portolan_memory::ensure_room;
+
 use super::{KeyChange, MirrorLimits};
 use crate::error::EtcdError;
 use crate::messages::KeyValue;
@@ -14,6 +16,16 @@ pub(super) struct KeySizes {
     /// count one too low.
     sizes: HashMap<u64, usize>,
     total: usize,
+    /// The memory of the keys that changes have written since the last check.
+    unchecked_growth: usize,
+}
+
+/// The growth of a watched copy after which the free memory is checked again.
+const CHECKED_GROWTH: usize = 4 << 20;
+
+/// Returns the most memory that a key takes in a consumer's copy.
+pub(super) fn memory(entry: &KeyValue) -> usize {
+    400 + 2 * (entry.key.len() + entry.value.len())
 }
 
 impl KeySizes {
@@ -29,16 +41,24 @@ impl KeySizes {
 
     pub(super) fn apply(&mut self, change: &KeyChange) {
         match change {
-            KeyChange::Put(entry) => self.insert(entry),
+            KeyChange::Put(entry) => {
+                let before = self.total;
+                self.insert(entry);
+                if self.total > before {
+                    self.unchecked_growth += memory(entry);
+                }
+            }
             KeyChange::Delete(key) => self.total -= self.sizes.remove(&self.hash(key)).unwrap_or(0),
         }
     }
 
-    pub(super) fn check(&self, limits: MirrorLimits) -> Result<(), EtcdError> {
+    pub(super) fn check(&mut self, limits: MirrorLimits) -> Result<(), EtcdError> {
         if self.keys() > limits.keys {
             Err(EtcdError::TooManyKeys(limits.keys))
         } else if self.total > limits.bytes {
             Err(EtcdError::TooManyBytes(limits.bytes))
+        } else if self.unchecked_growth > CHECKED_GROWTH {
+            Ok(ensure_room(std::mem::take(&mut self.unchecked_growth))?)
         } else {
             Ok(())
         }

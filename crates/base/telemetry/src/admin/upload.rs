@@ -7,6 +7,7 @@ use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use multer::{Constraints, Multipart, SizeLimit};
+use portolan_memory::{MemoryBudget, NotEnoughMemory};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -15,6 +16,8 @@ use tokio::time::timeout;
 pub enum UploadError {
     /// The file exceeds the handler's limit.
     TooLarge,
+    /// The file does not fit into the memory limit.
+    Memory(NotEnoughMemory),
     /// The body is malformed, has ended early or has taken too long.
     Incomplete,
 }
@@ -24,7 +27,7 @@ pub(super) static TURN: Semaphore = Semaphore::const_new(1);
 
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time for which the rest of a form is read and discarded.
+/// The time for which the rest of a body is read and discarded.
 const DRAIN_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The number of bytes that a form may have in addition to its file.
@@ -48,8 +51,8 @@ pub(super) async fn read(
         }
     });
     let file = file.await.unwrap_or(Err(UploadError::Incomplete));
-    if boundary.is_some() {
-        // A browser shows the response only if it could send the whole request.
+    if boundary.is_some() || matches!(file, Err(UploadError::Memory(_))) {
+        // A client shows the response only if it could send the whole request.
         let drained = async { while let Some(Ok(_)) = chunks.next().await {} };
         let _ = timeout(DRAIN_TIMEOUT, drained).await;
     }
@@ -80,11 +83,12 @@ async fn collect(
     mut chunks: impl Stream<Item = Result<Bytes, UploadError>> + Unpin,
     limit: usize,
 ) -> Result<Vec<u8>, UploadError> {
-    let mut file = Vec::new();
+    let (mut file, mut budget) = (Vec::new(), MemoryBudget::default());
     while let Some(chunk) = chunks.next().await.transpose()? {
         if file.len() + chunk.len() > limit {
             return Err(UploadError::TooLarge);
         }
+        budget.spend(chunk.len()).map_err(UploadError::Memory)?;
         file.extend_from_slice(&chunk);
     }
     Ok(file)

@@ -9,10 +9,12 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use portolan_memory::NotEnoughMemory;
 use portolan_proto::{HostNameError, Name, Rdata};
 use portolan_table::RecordRow;
 
 use crate::hosts::HostsFileConfig;
+use crate::hosts::memory::HostsMemory;
 
 /// The settings of a `hosts` directive that affect parsing.
 #[derive(Clone, Debug)]
@@ -83,8 +85,20 @@ struct HostsParser<'a> {
     pointers: HashMap<IpAddr, u16>,
 }
 
-pub(crate) fn parse_file(text: &[u8], options: &HostsParseOptions) -> ParsedHosts {
-    parse_lines(text.split(|&octet| octet == b'\n'), options)
+/// Parses a file, unless its names would not fit into `memory`.
+pub(crate) fn parse_file(
+    text: &[u8],
+    options: &HostsParseOptions,
+    memory: &mut HostsMemory,
+) -> Result<ParsedHosts, NotEnoughMemory> {
+    let (mut parser, before) = (HostsParser::new(options), memory.budget.clone());
+    for (index, line) in text.split(|&octet| octet == b'\n').enumerate() {
+        let mut rows = parser.add_line(index + 1, line).iter();
+        let counted = rows.try_for_each(|row| memory.add_row(&row.owner));
+        // A file that is refused leaves its room to the others.
+        counted.inspect_err(|_| memory.budget = before.clone())?;
+    }
+    Ok(parser.finish())
 }
 
 /// Parses a sequence of lines without their line feeds.
@@ -92,26 +106,11 @@ pub(crate) fn parse_lines<'a>(
     lines: impl Iterator<Item = &'a [u8]>,
     options: &HostsParseOptions,
 ) -> ParsedHosts {
-    let mut reader = HostsParser {
-        options,
-        parsed: ParsedHosts::default(),
-        pointers: HashMap::new(),
-    };
+    let mut parser = HostsParser::new(options);
     for (index, line) in lines.enumerate() {
-        let number = index + 1;
-        if let Err(error) = reader.parse_line(number, line) {
-            reader.parsed.report(number, error);
-        }
+        parser.add_line(index + 1, line);
     }
-    let HostsParser {
-        mut parsed,
-        pointers,
-        ..
-    } = reader;
-    drop(pointers);
-    drop_repeated(&mut parsed.rows);
-    parsed.rows.shrink_to_fit();
-    parsed
+    parser.finish()
 }
 
 impl HostsParseOptions {
@@ -174,7 +173,36 @@ impl fmt::Display for InvalidHostsLine {
     }
 }
 
-impl HostsParser<'_> {
+impl<'a> HostsParser<'a> {
+    fn new(options: &'a HostsParseOptions) -> Self {
+        Self {
+            options,
+            parsed: ParsedHosts::default(),
+            pointers: HashMap::new(),
+        }
+    }
+
+    /// Parses a line or reports its error, and returns the rows that it has added.
+    fn add_line(&mut self, number: usize, line: &[u8]) -> &[RecordRow] {
+        let before = self.parsed.rows.len();
+        if let Err(error) = self.parse_line(number, line) {
+            self.parsed.report(number, error);
+        }
+        self.parsed.rows.get(before..).unwrap_or_default()
+    }
+
+    fn finish(self) -> ParsedHosts {
+        let Self {
+            mut parsed,
+            pointers,
+            ..
+        } = self;
+        drop(pointers);
+        drop_repeated(&mut parsed.rows);
+        parsed.rows.shrink_to_fit();
+        parsed
+    }
+
     /// Parses one line without its line feed. After an error, the valid part of the line is still
     /// used.
     fn parse_line<'l>(

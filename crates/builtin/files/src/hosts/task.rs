@@ -1,5 +1,6 @@
 //! The task of one `hosts` directive, which monitors its files and sends their rows to the table.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -7,12 +8,14 @@ use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules, NULL_DEV
 use portolan_file_watch::{
     FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems,
 };
-use portolan_problems::ProblemReporter;
+use portolan_memory::NotEnoughMemory;
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_runtime::Tasks;
 use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::mpsc;
 use tracing::{debug, info};
 
+use crate::hosts::memory::HostsMemory;
 use crate::hosts::metrics::HostsFileGauges;
 use crate::hosts::parse::{HostsParseOptions, ParsedHosts, parse_file, parse_lines};
 use crate::hosts::{HostsFileConfig, HostsMetrics, MAX_FILE_SIZE, MAX_FILES, report};
@@ -81,10 +84,10 @@ impl HostsTask {
 
     /// Scans the files once and sends the changes.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
-        let options = self.options.clone();
+        let (options, memory) = (self.options.clone(), RefCell::new(HostsMemory::default()));
         let scan = self
             .monitor
-            .scan(move |_, text| parse_file(text, &options))
+            .scan(move |_, text| parse_file(text, &options, &mut memory.borrow_mut()))
             .await?;
         self.monitor.report(|_| true);
         let changes = self.process_scan(scan);
@@ -94,20 +97,29 @@ impl HostsTask {
     }
 
     /// Converts the result of a scan to table changes, and updates metrics and problems.
-    fn process_scan(&mut self, scan: FileScanResult<ParsedHosts>) -> Vec<SourceRecordsUpdate> {
+    fn process_scan(
+        &mut self,
+        scan: FileScanResult<Result<ParsedHosts, NotEnoughMemory>>,
+    ) -> Vec<SourceRecordsUpdate> {
         let mut changes = Vec::new();
         for load in scan.loads {
             self.metrics.record_reload(load.seen.stamp.modified);
             let path = load.path;
-            if let Some(parsed) = load.parsed {
-                self.report(&path, &parsed, |number| format!("{path}:{number}"));
-                changes.push(self.change(RecordSource::HostsFile(path), parsed));
+            match load.parsed {
+                Some(Ok(parsed)) => {
+                    self.reporter.clear(problems::FILE_TOO_LARGE, &path);
+                    self.report(&path, &parsed, |number| format!("{path}:{number}"));
+                    changes.push(self.change(RecordSource::HostsFile(path), parsed));
+                }
+                Some(Err(error)) => self.reporter.raise(not_enough_memory(&path, error)),
+                None => {}
             }
         }
         for path in scan.withdrawn {
             info!(plugin = PLUGIN, hostsfile = %path, "hosts file is gone, entries withdrawn");
             self.gauges.remove(&path);
             self.reporter.clear(BAD_HOSTS_LINES, &path);
+            self.reporter.clear(problems::FILE_TOO_LARGE, &path);
             self.reporter.clear(problems::DOUBTFUL_FILE, &path);
             changes.push(self.change(RecordSource::HostsFile(path), ParsedHosts::default()));
         }
@@ -187,6 +199,18 @@ impl HostsTask {
             position,
         );
     }
+}
+
+fn not_enough_memory(path: &str, error: NotEnoughMemory) -> Problem {
+    let title = format!("The hosts file {path} has too many names.");
+    Problem::new(problems::FILE_TOO_LARGE, path, title)
+        .with_plugin(PLUGIN)
+        .with_detail(format!(
+            "What was read before stays in effect. There is {error}."
+        ))
+        .with_remedy(
+            "Raise the server's memory limit, or move the names that are blocked to a block list.",
+        )
 }
 
 /// Describes the files to monitor for a `hosts` directive.

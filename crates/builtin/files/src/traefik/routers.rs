@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
 use portolan_proto::Name;
+use portolan_text::toml::{TomlSizeError, check_size};
 use portolan_traefik_rule::{InvalidHostName, RouterRule, RuleError};
 use portolan_yaml::{YamlDocument, YamlError, YamlTooComplexError};
 
@@ -68,6 +69,9 @@ pub(crate) enum TraefikFileError {
     /// The rendered file is not valid YAML.
     #[error("{0}")]
     Yaml(#[from] YamlError),
+    /// The rendered TOML exceeds a limit.
+    #[error("{0}")]
+    TomlSize(#[from] TomlSizeError),
     /// The rendered file is not valid TOML.
     #[error("line {line}: {message}")]
     Toml {
@@ -238,6 +242,7 @@ fn read_yaml(
 
 /// Parses a TOML text and collects its routers.
 fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), TraefikFileError> {
+    check_size(text)?;
     let root: toml::Table = text.parse().map_err(|error: toml::de::Error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = line_at(text.as_bytes(), start);

@@ -122,6 +122,9 @@ pub enum ParseErrorKind {
     /// The files of the zone together exceed this number of bytes.
     #[error("the files of a zone are limited to {} MiB, including $GENERATE output", .0 >> 20)]
     TooLarge(usize),
+    /// The zone does not fit into the memory limit.
+    #[error(transparent)]
+    Memory(portolan_memory::NotEnoughMemory),
     /// The zone has no SOA record.
     #[error("the zone {0} has no SOA record: write '@ SOA ns1 hostmaster 1 3600 600 604800 300'")]
     NoSoa(Name),

@@ -3,8 +3,10 @@
 use std::mem;
 use std::sync::Arc;
 
+use portolan_memory::{MemoryBudget, NotEnoughMemory};
 use portolan_proto::{Class, Message, Name, Rcode, ReplyRecord, Rtype, Section};
 
+use crate::master::record_memory;
 use crate::zone::serial_of;
 use crate::{LoadedZone, MAX_OCTETS, MAX_RECORDS, ParseError, Zone, ZoneDiff, is_newer};
 
@@ -19,6 +21,7 @@ pub struct TransferDecoder {
     octets: usize,
     /// The number of records received so far.
     records: usize,
+    memory: MemoryBudget,
     state: TransferDecoderState,
 }
 
@@ -73,6 +76,9 @@ pub enum TransferError {
     /// The zone exceeds the limit on records or bytes.
     #[error("the zone has more than {MAX_RECORDS} records, or {MAX_OCTETS} bytes")]
     TooLarge,
+    /// The zone does not fit into the memory limit.
+    #[error(transparent)]
+    Memory(#[from] NotEnoughMemory),
     /// The incremental changes do not apply to the local version.
     #[error("the incremental changes do not match the local copy")]
     BaseMismatch,
@@ -90,6 +96,7 @@ impl TransferDecoder {
             base,
             octets: 0,
             records: 0,
+            memory: MemoryBudget::default(),
             state: TransferDecoderState::Start,
         }
     }
@@ -122,6 +129,8 @@ impl TransferDecoder {
             if record.class != Class::IN {
                 return Err(TransferError::Malformed("a record has the wrong class"));
             }
+            self.memory
+                .spend(size_of::<ReplyRecord>() + record_memory(&owner, &rdata))?;
             let record = ReplyRecord {
                 section: Section::Answer,
                 owner,

@@ -2,9 +2,7 @@
 
 use std::net::IpAddr;
 
-use anyhow::{anyhow, bail, ensure};
-use toml_parser::Source;
-use toml_parser::lexer::TokenKind;
+use anyhow::{Context as _, anyhow, bail, ensure};
 
 use super::archive::EXPORT_ADVICE;
 use super::dnsmasq;
@@ -39,10 +37,6 @@ const LEFT_OUT: [(&str, &str); 6] = [
         "set a new password with portolan password",
     ),
 ];
-
-/// The numbers of tokens, and of those that may start a table, which takes much more memory.
-const MAX_TOKENS: usize = 200_000;
-const MAX_TABLES: usize = 5_000;
 
 pub(crate) fn import(
     text: &str,
@@ -113,17 +107,7 @@ fn parse(text: &str) -> anyhow::Result<serde_json::Value> {
             "the archive is from Pi-hole {major}, but this release reads those of Pi-hole 6: upgrade Portolan"
         );
     }
-    let tokens = || Source::new(text).lex().map(|token| token.kind());
-    let starts = [
-        TokenKind::Dot,
-        TokenKind::LeftCurlyBracket,
-        TokenKind::LeftSquareBracket,
-    ];
-    ensure!(
-        tokens().count() <= MAX_TOKENS
-            && tokens().filter(|kind| starts.contains(kind)).count() <= MAX_TABLES,
-        "pihole.toml has more than {MAX_TOKENS} tokens or {MAX_TABLES} tables: remove some records, and {EXPORT_ADVICE}"
-    );
+    portolan_text::toml::check_size(text).context("pihole.toml cannot be read")?;
     // The parser's own message quotes the line, which may have the hash of the password.
     toml::from_str(text).map_err(|error| {
         let before = text.bytes().take(error.span().unwrap_or_default().start);

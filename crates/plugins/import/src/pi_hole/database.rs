@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{anyhow, ensure};
+use portolan_memory::ensure_room;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, MAIN_DB, Row};
 
@@ -36,8 +37,12 @@ const MAX_ROWS: usize = 100_000;
 /// The limit for the memory of the library, including its copy of the file.
 const MAX_HEAP_BYTES: i64 = 64 << 20;
 
+/// The memory that the rows and their settings take, as a multiple of the file.
+const MEMORY_FACTOR: usize = 8;
+
 impl GravityDatabase {
     pub(super) fn read(file: Vec<u8>) -> anyhow::Result<Self> {
+        ensure_room(MEMORY_FACTOR * file.len())?;
         Self::read_tables(file)
             .map_err(|error| anyhow!("gravity.db cannot be read ({error}): {EXPORT_ADVICE}"))
     }

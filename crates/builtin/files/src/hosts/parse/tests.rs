@@ -268,6 +268,10 @@ fn any_octets_are_read_without_a_panic() {
     assert!(parsed.bad_count > 0);
 }
 
+fn parse_file(text: &[u8], options: &HostsParseOptions) -> ParsedHosts {
+    super::parse_file(text, options, &mut HostsMemory::default()).unwrap()
+}
+
 fn options() -> HostsParseOptions {
     HostsParseOptions::new(&config())
 }

@@ -1,0 +1,38 @@
+//! Estimates the memory that the names of hosts files will take in the record table.
+
+use std::collections::HashSet;
+use std::hash::BuildHasher as _;
+
+use portolan_memory::{MemoryBudget, NotEnoughMemory};
+use portolan_proto::Name;
+
+/// The memory for the files of one scan.
+#[derive(Debug, Default)]
+pub(crate) struct HostsMemory {
+    pub(super) budget: MemoryBudget,
+    /// The hashes of the names above the owners so far. The table has a node for each.
+    ancestors: HashSet<u64>,
+}
+
+/// The memory of a row and of a node, without the bytes of their names.
+const ROW_BYTES: usize = 100;
+const NODE_BYTES: usize = 130;
+
+impl HostsMemory {
+    /// Counts a row, and fails if the rows so far do not fit.
+    pub(crate) fn add_row(&mut self, owner: &Name) -> Result<(), NotEnoughMemory> {
+        let mut rest = owner.as_wire();
+        let mut bytes = ROW_BYTES + 2 * rest.len();
+        while let Some((&length @ 1.., labels)) = rest.split_first() {
+            rest = labels.get(usize::from(length)..).unwrap_or_default();
+            if !self
+                .ancestors
+                .insert(self.ancestors.hasher().hash_one(rest))
+            {
+                break;
+            }
+            bytes += NODE_BYTES + 3 * rest.len();
+        }
+        self.budget.spend(bytes)
+    }
+}
