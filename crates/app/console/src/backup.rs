@@ -14,6 +14,7 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_memory::{NotEnoughMemory, ensure_room};
 use portolan_runtime::clock::wall_time;
 use tokio::sync::Mutex;
 
@@ -21,6 +22,7 @@ use self::custom_records::CustomRecordsPart;
 pub use self::file::{Backup, BackupError, BackupSetting, BackupZone, MAX_FILE_BYTES};
 pub use self::part::{BackupPart, ConvertedBackup, RestoreStep};
 pub use self::report::{RestoreChange, RestoreReport};
+pub use self::restore::unfinished_restore;
 use crate::http::error::RequestError;
 use crate::text::format_timestamp;
 use crate::{Console, scan};
@@ -32,6 +34,9 @@ static TURN: Mutex<()> = Mutex::const_new(());
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
 const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+const EMPTY_MEMBER: &str =
+    "this member has no settings and reaches no other member: make the backup on another one";
 
 /// Returns the error for an entry of a backup that cannot be restored.
 pub fn invalid_entry(entry: &str, cause: impl AsRef<str>) -> RequestError {
@@ -56,13 +61,16 @@ impl Console {
             for part in console.backup_parts() {
                 backup.zones.extend(part.zones()?);
             }
-            backup.settings = settings::for_backup(&settings);
+            backup.settings = settings::for_backup(&settings)?;
             let members = console.0.clusters.members();
-let is_alone = !members.is_empty() && members.iter().all(|member| member.state != "alive");
-if is_alone && backup.is_empty() {
-return Err(failure(503, "this member has no settings and reaches no other member: make the backup on another one"));
-}
-let file = backup.to_json();
+            let is_alone =
+                !members.is_empty() && members.iter().all(|member| member.state != "alive");
+            if is_alone && backup.is_empty() {
+                return Err(failure(503, EMPTY_MEMBER));
+            }
+            // The text grows by doubling.
+            ensure_room(2 * backup.text_bytes())?;
+            let file = backup.to_json();
             Backup::check_outline(file.as_bytes()).map_err(|error| {
                 failure(
                     507,
@@ -81,6 +89,12 @@ let file = backup.to_json();
             .ensure_loaded()
             .await
             .map_err(|error| failure(503, error))?;
+        self.wait_for_members().await
+    }
+
+    /// Fails unless this server has received the settings of the other members.
+    async fn wait_for_members(&self) -> Result<(), RequestError> {
+        let settings = &self.0.settings;
         let synced = tokio::time::timeout(SYNC_TIMEOUT, async {
             while settings.is_incomplete() {
                 tokio::time::sleep(SYNC_POLL_INTERVAL).await;
@@ -118,7 +132,14 @@ impl From<BackupError> for RequestError {
     fn from(error: BackupError) -> Self {
         match error {
             BackupError::TooLarge => failure(413, error),
+            BackupError::Memory(error) => error.into(),
             _ => failure(400, error),
         }
+    }
+}
+
+impl From<NotEnoughMemory> for RequestError {
+    fn from(error: NotEnoughMemory) -> Self {
+        failure(507, error)
     }
 }

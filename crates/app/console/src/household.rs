@@ -6,8 +6,8 @@ use portolan_household::change::Draft;
 use portolan_household::merge::MAX_LOST_CHANGES;
 use portolan_household::{ChangeError, Conflict, Household, Moment};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use portolan_runtime::clock::{now, unix_time};
-use portolan_state::{SettingsError, SharedSettings};
+use portolan_runtime::clock::{now, time_of_day};
+use portolan_state::{SettingsError, SharedSettings, StoredNotice};
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,14 @@ const CHANGE_LOST: ProblemKind = ProblemKind::warning("change_lost");
 /// The number of lost changes that are shown and dismissed at once.
 const MAX_DESCRIPTIONS: usize = MAX_LOST_CHANGES;
 
+/// Reads both clocks.
+pub fn this_moment() -> Moment {
+    Moment {
+        instant: now(),
+        time: time_of_day(),
+    }
+}
+
 impl Console {
     /// Returns the household in the current settings.
     pub fn household(&self) -> Arc<Household> {
@@ -58,10 +66,7 @@ impl Console {
         E: From<ChangeError> + From<SettingsError> + Send + 'static,
     {
         let update = self.0.settings.update(author, |settings, edits| {
-            let now = Moment {
-                instant: now(),
-                unix: unix_time(),
-            };
+            let now = this_moment();
             let changed = Household::of(settings, now.instant).change(now, request)?;
             changed
                 .edits
@@ -91,8 +96,30 @@ impl Console {
             return Vec::new();
         }
         let console = self.clone();
-        let described = scan::run(move || describe(console.household().conflicts()));
+        let described = scan::run(move || {
+            let notices = console.stored_notices().map(StoredNotice::title);
+            let conflicts = describe(console.household().conflicts());
+            notices.into_iter().flatten().chain(conflicts).collect()
+        });
         described.await.unwrap_or_default()
+    }
+
+    /// Returns the notices of changes that a fault has lost.
+    pub(crate) fn stored_notices(&self) -> [&StoredNotice; 2] {
+        [self.0.settings.recovery(), &self.0.unfinished_restore]
+    }
+
+    /// Clears those notices, and returns the titles of the ones that were raised.
+    pub(crate) async fn clear_stored_notices(&self) -> Vec<String> {
+        let console = self.clone();
+        let cleared = scan::run(move || {
+            console
+                .stored_notices()
+                .into_iter()
+                .filter_map(StoredNotice::clear)
+                .collect()
+        });
+        cleared.await.unwrap_or_default()
     }
 
     async fn dismiss(&self, request: &AdminRequest) -> Result<DismissalReport, RequestError> {
@@ -104,6 +131,7 @@ impl Console {
             .author()
             .map(|author| author.to_string())
             .unwrap_or_default();
+        let mut dismissed = self.clear_stored_notices().await;
         let conflicts = match self.lost_changes(request).await.is_empty() {
             true => Vec::new(),
             false => {
@@ -113,11 +141,11 @@ impl Console {
                 .await?
             }
         };
-        let text = match conflicts.len() {
+        dismissed.extend(describe(&conflicts));
+        let text = match dismissed.len() {
             0 => "There are no lost changes to dismiss.".to_owned(),
             number => format!("Dismissed {}.", count(number, "lost change")),
         };
-        let dismissed = describe(&conflicts);
         if !dismissed.is_empty() {
             let (client, changes) = (request.identity.client(), dismissed.join(" "));
             tracing::info!(

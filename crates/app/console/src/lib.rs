@@ -49,7 +49,7 @@ use portolan_cluster::ActiveClusters;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_server::Server;
-use portolan_state::{MemberRequests, SharedSettings};
+use portolan_state::{MemberRequests, SharedSettings, StoredNotice};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
@@ -65,7 +65,7 @@ pub use self::api::{
     RecordProvenance, RecordSourceItem, SecondaryAnswerCause, TopQueriedName, UpstreamItem,
 };
 pub use self::clients::{ClientItem, show_clients};
-pub use self::household::DismissalReport;
+pub use self::household::{DismissalReport, this_moment};
 pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path, flush_route};
 pub use self::http::list::ListPage;
@@ -101,6 +101,8 @@ pub struct ConsoleHandles {
     pub clients: ClientDirectory,
     /// The settings that the members of a cluster share.
     pub settings: SharedSettings,
+    /// The notice of a restore that was cut off, from [`backup::unfinished_restore`].
+    pub unfinished_restore: StoredNotice,
     /// The access rules, which include the password.
     pub access: ConsoleAccess,
     /// The running clusters.

@@ -22,6 +22,7 @@ pub(crate) fn start(
         active_config: services.active_config.clone(),
         clients: services.clients.clone(),
         settings: services.settings.clone(),
+        unfinished_restore: portolan_console::backup::unfinished_restore(&services.state_directory),
         access: services.access.clone(),
         clusters: services.clusters.clone(),
         member_requests: services.member_requests.clone(),

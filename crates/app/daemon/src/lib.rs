@@ -16,6 +16,7 @@
 mod admin;
 mod bindings;
 mod check;
+mod clock_watch;
 mod clusters;
 mod comparison;
 mod console;
@@ -23,7 +24,6 @@ mod generation;
 mod hooks;
 mod load;
 mod location;
-mod memory;
 mod network;
 mod options;
 mod pipeline;

@@ -239,6 +239,7 @@ impl Supervisor {
         let services = &supervisor.services;
         services.sources.has_final_user.send_replace(true);
         services.state_directory.release();
+        services.zones.save_serials();
         if switches_users {
             supervisor.update_state(&loaded.config).await;
         }
@@ -408,7 +409,7 @@ impl Supervisor {
         let blocks = config.blocks.iter();
         let sources = blocks.flat_map(|block| self.services.directives.sources(&block.value));
         let sockets: Vec<PathBuf> = sources.flat_map(|source| source.sockets()).collect();
-        if state::needs_directory(config) {
+        if state::uses_directory(config) {
             self.services.state_directory.create_system_default();
         }
         let directory = self.services.state_directory.path();

@@ -15,7 +15,9 @@ use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_server::{ClientLimits, InheritedSockets, RefusedClientLog, Server};
-use portolan_state::{MemberRequests, MergePolicy, SharedSettings, StateDirectory};
+use portolan_state::{
+    MemberRequests, MergePolicy, RECOVERY_DIRECTORY, SharedSettings, StateDirectory,
+};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordTable, TableBuilder};
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -25,11 +27,10 @@ use prometheus::{IntGaugeVec, Registry};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::memory;
+use crate::clock_watch::{ClockWatch, earliest_time};
 use crate::network::NetworkMonitor;
 use crate::plugin::{PluginFactory, PluginServices, RunningPlugins};
 use crate::source::{RecordSourceDirectives, RecordSourceServices, TableLayerIdAllocator};
-use crate::version::BUILD_TIME;
 
 /// The process-wide services that outlive reloads and are shared by successive configurations.
 pub(crate) struct SharedServices {
@@ -89,6 +90,7 @@ pub(crate) struct SharedServices {
     /// The services that plugins may use.
     pub(crate) for_plugins: PluginServices,
     pub(crate) plugins: RunningPlugins,
+    pub(crate) clock: ClockWatch,
 }
 
 impl SharedServices {
@@ -104,11 +106,12 @@ impl SharedServices {
     ) -> anyhow::Result<Self> {
         let registry = metrics.registry();
         let tasks = Tasks::default();
+        let clock = ClockWatch::start(&state_directory, &tasks);
         let table = Arc::new(RecordTable::new());
         let builder =
             TableBuilderHandle::spawn(TableBuilder::new(Arc::clone(&table)), registry, &tasks)?;
         let descriptors = raise_descriptor_limit();
-        let memory = memory::limit().unwrap_or(u64::MAX);
+        let memory = portolan_memory::limit().unwrap_or(u64::MAX);
         let limits = ClientLimits::within_descriptors(descriptors).within_memory(memory);
         let server_families = portolan_server::ServerMetrics::register(registry)?;
         let server = Server::new(
@@ -122,7 +125,8 @@ impl SharedServices {
         let zones = ZoneServices::new(
             Arc::clone(&table),
             builder.clone(),
-            BUILD_TIME,
+            earliest_time(),
+            &state_directory,
             registry,
             &tasks,
         )?;
@@ -136,8 +140,10 @@ impl SharedServices {
         let policy = MergePolicy {
             secret_prefixes: secrets.copied().chain([PRIVATE_PREFIX]).collect(),
             review: Some(portolan_household::merge::review),
+            stays_in_doubt: Some(portolan_household::stays_in_doubt),
         };
         let settings = SharedSettings::with_policy(state_directory.clone(), policy);
+        tasks.spawn(settings.clone().maintain());
         let clients = ClientDirectory::default();
         let member_requests = MemberRequests::default();
         let for_plugins = PluginServices {
@@ -159,9 +165,11 @@ impl SharedServices {
         Ok(Self {
             plugins: RunningPlugins::new(plugins, &for_plugins)?,
             for_plugins,
+            clock,
             state_subdirectories: plugins
                 .iter()
                 .filter_map(|it| it.state_subdirectory)
+                .chain([RECOVERY_DIRECTORY])
                 .collect(),
             sources: RecordSourceServices {
                 builder,

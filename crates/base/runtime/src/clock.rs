@@ -1,6 +1,10 @@
 //! The clocks that tasks read. Decisions take the time as an argument instead.
 
+mod plausibility;
+
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+pub use self::plausibility::{TimeOfDay, corrections, remember, time_of_day, trusted_time};
 
 /// Returns the monotonic time from tokio's clock, which tests can pause.
 #[inline]

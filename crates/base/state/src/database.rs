@@ -6,12 +6,13 @@ mod backend;
 
 use std::fs::File;
 use std::io;
-use std::io::ErrorKind;
+use std::io::{BufRead as _, BufReader, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use portolan_memory::ensure_room;
 use redb::backends::InMemoryBackend;
 use redb::{
     Builder, ReadTransaction, ReadableDatabase as _, ReadableTable as _, StorageBackend as _,
@@ -89,10 +90,7 @@ impl Database {
     ///
     /// Fails if the file is unreadable, damaged, in use or of another version.
     pub fn open(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
-        // redb would make a new database of it.
-        if path.metadata()?.len() == 0 {
-            return Err(DatabaseError::damaged("it is empty"));
-        }
+        ensure_not_empty(path)?;
         Self::open_file(path, format)?.with_version(format)
     }
 
@@ -103,10 +101,9 @@ impl Database {
     ///
     /// Fails if the file is unreadable, damaged or of another version.
     pub fn open_copy(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
-        let (bytes, memory) = (std::fs::read(path)?, InMemoryBackend::new());
-        let copied = memory.set_len(bytes.len() as u64);
-        let copied = copied.and_then(|()| memory.write(0, &bytes));
-        copied.map_err(|error| DatabaseError::Io(error.to_string()))?;
+        ensure_not_empty(path)?;
+        let memory =
+            read_into_memory(path).map_err(|error| DatabaseError::Io(error.to_string()))?;
         let copy = Self {
             inner: guarded(|| Ok(builder(format).create_with_backend(memory)?))?,
             path: path.to_owned(),
@@ -242,6 +239,32 @@ impl<E: Into<redb::Error>> From<E> for DatabaseError {
 fn guarded<T>(work: impl FnOnce() -> Result<T, DatabaseError>) -> Result<T, DatabaseError> {
     catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|_| Err(DatabaseError::damaged("its structure is invalid")))
+}
+
+/// Fails for an empty file, of which redb would make a new database.
+fn ensure_not_empty(path: &Path) -> Result<(), DatabaseError> {
+    match path.metadata()?.len() {
+        0 => Err(DatabaseError::damaged("it is empty")),
+        _ => Ok(()),
+    }
+}
+
+/// Copies a file in pieces, so that it is in memory only once.
+fn read_into_memory(path: &Path) -> Result<InMemoryBackend, Box<dyn std::error::Error>> {
+    let (mut file, memory) = (
+        BufReader::with_capacity(1 << 20, File::open(path)?),
+        InMemoryBackend::new(),
+    );
+    let (length, mut offset) = (file.get_ref().metadata()?.len(), 0);
+    ensure_room(usize::try_from(length)?)?;
+    memory.set_len(length)?;
+    while let piece @ [_, ..] = file.fill_buf()? {
+        memory.write(offset, piece)?;
+        let count = piece.len();
+        offset += count as u64;
+        file.consume(count);
+    }
+    Ok(memory)
 }
 
 fn file_id(path: &Path) -> io::Result<(u64, u64)> {

@@ -156,10 +156,15 @@ impl StateDirectory {
     }
 }
 
+/// Creates a directory that only its owner can read, if it is missing.
+pub(crate) fn create_private(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
 /// Creates a directory if it is missing, and checks that files can be created in it.
 pub(crate) fn create_writable(path: &Path) -> io::Result<()> {
     static NEXT_PROBE: AtomicU64 = AtomicU64::new(0);
-    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    create_private(path)?;
     let number = NEXT_PROBE.fetch_add(1, Ordering::Relaxed);
     let probe = path.join(format!(".write-test-{}-{number}", std::process::id()));
     let mut options = OpenOptions::new();
@@ -216,7 +221,7 @@ fn unusable(root: &Path, path: &Path, error: &io::Error) -> Problem {
          server. In a container, mount a writable volume there that belongs to user 1000."
     };
     Problem::new(STATE_DIRECTORY_UNUSABLE, path, title)
-        .with_detail(CONSEQUENCE)
+        .with_detail("Files that can be read stay in use, but nothing new is stored.")
         .with_remedy(remedy)
 }
 

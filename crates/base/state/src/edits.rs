@@ -9,35 +9,47 @@ use crate::entry::{SettingRecord, milliseconds};
 pub struct SettingEdits {
     /// A deletion without a key, which names the author and the member.
     template: SettingRecord,
-    pub(crate) records: Vec<SettingRecord>,
+    edits: Vec<SettingEdit>,
+}
+
+/// One change. It is much smaller than its record, and a restore makes up to 140,000.
+#[derive(Debug)]
+struct SettingEdit {
+    key: Box<str>,
+    value: Option<Box<str>>,
+    timing: Option<Box<EditTiming>>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct EditTiming {
+    lifetime: Option<Duration>,
+    is_amendment: bool,
+    as_of: Option<u64>,
 }
 
 impl SettingEdits {
     pub(crate) fn new(template: SettingRecord) -> Self {
         Self {
             template,
-            records: Vec::new(),
+            edits: Vec::new(),
         }
     }
 
     /// Sets a value, which ends after `lifetime` if there is one.
     pub fn set(&mut self, key: String, value: impl Into<String>, lifetime: Option<Duration>) {
-        let lifetime_ms = lifetime.map(milliseconds);
-        self.records.push(SettingRecord {
+        self.push(
             key,
-            value: Some(value.into()),
-            lifetime_ms,
-            remaining_ms: lifetime_ms,
-            ..self.template.clone()
-        });
+            Some(value.into()),
+            EditTiming {
+                lifetime,
+                ..EditTiming::default()
+            },
+        );
     }
 
     /// Deletes a value, if there is one.
     pub fn delete(&mut self, key: String) {
-        self.records.push(SettingRecord {
-            key,
-            ..self.template.clone()
-        });
+        self.push(key, None, EditTiming::default());
     }
 
     /// Like [`Self::set`] or [`Self::delete`], for an edit that no person has asked for. It loses against
@@ -50,16 +62,40 @@ impl SettingEdits {
         lifetime: Option<Duration>,
         as_of: Option<u64>,
     ) {
-        let lifetime_ms = lifetime.map(milliseconds);
-        self.records.push(SettingRecord {
+        self.push(
             key,
             value,
-            lifetime_ms,
-            remaining_ms: lifetime_ms,
-            first_version: as_of,
-            // The store fills in the checksum.
-            amends: Some(0),
-            ..self.template.clone()
+            EditTiming {
+                lifetime,
+                is_amendment: true,
+                as_of,
+            },
+        );
+    }
+
+    /// Iterates over the records of the changes, which have no versions yet.
+    pub(crate) fn into_records(self) -> impl Iterator<Item = SettingRecord> {
+        self.edits.into_iter().map(move |edit| {
+            let timing = edit.timing.unwrap_or_default();
+            let lifetime_ms = timing.lifetime.map(milliseconds);
+            SettingRecord {
+                key: edit.key.into(),
+                value: edit.value.map(String::from),
+                lifetime_ms,
+                remaining_ms: lifetime_ms,
+                first_version: timing.as_of,
+                // The store fills in the checksum.
+                amends: timing.is_amendment.then_some(0),
+                ..self.template.clone()
+            }
+        })
+    }
+
+    fn push(&mut self, key: String, value: Option<String>, timing: EditTiming) {
+        self.edits.push(SettingEdit {
+            key: key.into(),
+            value: value.map(String::into_boxed_str),
+            timing: (timing != EditTiming::default()).then(|| Box::new(timing)),
         });
     }
 }

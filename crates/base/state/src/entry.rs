@@ -1,5 +1,6 @@
 //! One entry of the settings, and the order that decides between two entries for the same key.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -62,17 +63,40 @@ pub struct SettingRecord {
     pub(crate) amends: Option<u64>,
 }
 
-/// An entry in memory.
-#[derive(Debug)]
+/// An entry in memory. There can be 140,000, so the fields that few of them use are kept apart.
+#[derive(Clone, Debug)]
 pub(crate) struct SettingEntry {
-    pub(crate) record: SettingRecord,
-    pub(crate) expires: Option<Instant>,
+    pub(crate) key: Arc<str>,
+    pub(crate) value: Option<Box<str>>,
+    pub(crate) version: u64,
+    pub(crate) writer: Arc<SettingWriter>,
+    history: Option<Box<[u64]>>,
+    details: Option<Box<EntryDetails>>,
     /// Whether this process accepted the change.
     pub(crate) is_local: bool,
-    pub(crate) key_hash: u64,
+    /// The lowest byte of a hash of the key.
+    pub(crate) key_hash: u8,
     /// A hash of everything in the record up to and including the lifetime. Earlier releases
     /// compute the same hash, so it covers no field that they lack.
     pub(crate) checksum: u64,
+}
+
+/// The member and the author of a change, which many entries share.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct SettingWriter {
+    pub(crate) member: String,
+    pub(crate) author: String,
+}
+
+/// The rare fields of a [`SettingRecord`], with the time at which it ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct EntryDetails {
+    lifetime_ms: Option<u64>,
+    expires: Option<Instant>,
+    is_estimate: bool,
+    history_start: Option<u64>,
+    first_version: Option<u64>,
+    amends: Option<u64>,
 }
 
 impl SettingRecord {
@@ -95,19 +119,6 @@ impl SettingRecord {
         }
         Ok(())
     }
-
-    /// Returns the checksum that the record would have with this version.
-    fn checksum(&self, version: u64) -> u64 {
-        hash(&[
-            self.key.as_bytes(),
-            &version.to_be_bytes(),
-            self.member.as_bytes(),
-            self.author.as_bytes(),
-            &[self.value.is_some(), self.lifetime_ms.is_some()].map(u8::from),
-            self.value.as_deref().unwrap_or_default().as_bytes(),
-            &self.lifetime_ms.unwrap_or(0).to_be_bytes(),
-        ])
-    }
 }
 
 impl SettingEntry {
@@ -117,35 +128,107 @@ impl SettingEntry {
             history.sort_unstable();
             history.dedup();
         }
-        record
+        let history = record
             .history
-            .take_if(|history| history.len() > MAX_HISTORY);
+            .filter(|history| history.len() <= MAX_HISTORY);
         let remaining = |lifetime: u64| lifetime.min(record.remaining_ms.unwrap_or(0));
         let remaining = record.lifetime_ms.map(remaining);
-        Self {
-            expires: remaining.map(|it| now + Duration::from_millis(it)),
+        let details = EntryDetails {
+            lifetime_ms: record.lifetime_ms,
+            expires: remaining.map(|remaining| now + Duration::from_millis(remaining)),
+            is_estimate: record.is_estimate,
+            history_start: record.history_start,
+            first_version: record.first_version,
+            amends: record.amends,
+        };
+        let [.., key_hash] = hash(&[record.key.as_bytes()]).to_be_bytes();
+        let mut entry = Self {
+            key: record.key.into(),
+            value: record.value.map(String::into_boxed_str),
+            version: record.version,
+            writer: Arc::new(SettingWriter {
+                member: record.member,
+                author: record.author,
+            }),
+            history: history.map(Vec::into_boxed_slice),
+            details: (details != EntryDetails::default()).then(|| Box::new(details)),
             is_local,
-            key_hash: hash(&[record.key.as_bytes()]),
-            checksum: record.checksum(record.version),
-            record,
-        }
+            key_hash,
+            checksum: 0,
+        };
+        entry.checksum = entry.checksum_with(entry.version);
+        entry
     }
 
     /// Returns the record with the time that remains at `now`.
     pub(crate) fn to_record(&self, now: Instant) -> SettingRecord {
-        let remaining = self.expires.map(|it| it.saturating_duration_since(now));
+        let details = self.details();
+        let remaining = details
+            .expires
+            .map(|end| end.saturating_duration_since(now));
         SettingRecord {
+            key: (*self.key).to_owned(),
+            version: self.version,
+            member: self.writer.member.clone(),
+            author: self.writer.author.clone(),
+            value: self.value.as_deref().map(str::to_owned),
+            lifetime_ms: details.lifetime_ms,
             remaining_ms: remaining.map(milliseconds),
-            ..self.record.clone()
+            is_estimate: details.is_estimate,
+            history: self.history.as_deref().map(<[u64]>::to_vec),
+            history_start: details.history_start,
+            first_version: details.first_version,
+            amends: details.amends,
         }
+    }
+
+    /// Returns the time at which the entry ends, if it does.
+    pub(crate) fn expires(&self) -> Option<Instant> {
+        self.details.as_ref()?.expires
+    }
+
+    /// Returns whether that time relies on the time of day.
+    pub(crate) fn is_estimate(&self) -> bool {
+        self.details
+            .as_ref()
+            .is_some_and(|details| details.is_estimate)
+    }
+
+    /// Returns a copy of an entry that ends, with another end.
+    pub(crate) fn ending_at(&self, end: Instant) -> Self {
+        let details = EntryDetails {
+            expires: Some(end),
+            ..self.details()
+        };
+        Self {
+            details: Some(Box::new(details)),
+            ..self.clone()
+        }
+    }
+
+    fn details(&self) -> EntryDetails {
+        self.details.as_deref().copied().unwrap_or_default()
+    }
+
+    /// Returns the checksum that the entry would have with this version.
+    fn checksum_with(&self, version: u64) -> u64 {
+        let lifetime_ms = self.details().lifetime_ms;
+        hash(&[
+            self.key.as_bytes(),
+            &version.to_be_bytes(),
+            self.writer.member.as_bytes(),
+            self.writer.author.as_bytes(),
+            &[self.value.is_some(), lifetime_ms.is_some()].map(u8::from),
+            self.value.as_deref().unwrap_or_default().as_bytes(),
+            &lifetime_ms.unwrap_or(0).to_be_bytes(),
+        ])
     }
 
     /// Returns whether this entry wins against another one for the same key. The names of members
     /// need not be unique, so the checksum breaks the last tie.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
-        let (ours, theirs) = (&self.record, &other.record);
-        (ours.version, &ours.member, self.checksum)
-            > (theirs.version, &theirs.member, other.checksum)
+        (self.version, &self.writer.member, self.checksum)
+            > (other.version, &other.writer.member, other.checksum)
     }
 
     /// Gives `record`, which replaces this entry, its history. That starts again if it is too long
@@ -154,33 +237,33 @@ impl SettingEntry {
         let history = self.history_of_successor();
         (record.history, record.history_start) = match history.filter(|it| it.len() <= MAX_HISTORY)
         {
-            Some(history) => (Some(history), self.record.history_start),
-            None => (Some(Vec::new()), Some(self.record.version)),
+            Some(history) => (Some(history), self.details().history_start),
+            None => (Some(Vec::new()), Some(self.version)),
         };
     }
 
     /// Makes `record`, which amends this entry, only just later than it.
     pub(crate) fn pass_version_to(&self, record: &mut SettingRecord) {
-        record.version = (self.record.version + 1).min(MAX_VERSION);
+        record.version = (self.version + 1).min(MAX_VERSION);
         record
             .first_version
             .get_or_insert_with(|| self.first_version());
-        record.amends = Some(self.record.amends.unwrap_or(self.checksum));
-        record.member.clone_from(&self.record.member);
-        record.author.clone_from(&self.record.author);
+        record.amends = Some(self.details().amends.unwrap_or(self.checksum));
+        record.member.clone_from(&self.writer.member);
+        record.author.clone_from(&self.writer.author);
     }
 
     /// Returns whether this entry only amends one that the writer of `other` had seen.
     pub(crate) fn amends_one_seen_by(&self, other: &Self) -> bool {
-        let seen = other.record.history.as_deref().unwrap_or_default();
-        self.record
+        let seen = other.history.as_deref().unwrap_or_default();
+        self.details()
             .amends
             .is_some_and(|amended| seen.contains(&amended))
     }
 
     /// Returns the history of an entry that replaces this one.
     fn history_of_successor(&self) -> Option<Vec<u64>> {
-        let history = self.record.history.as_deref()?;
+        let history = self.history.as_deref()?;
         Some([history, &[self.checksum]].concat())
     }
 
@@ -189,8 +272,8 @@ impl SettingEntry {
     pub(crate) fn merged_with(&self, other: Self, now: Instant) -> Option<Self> {
         if other.checksum == self.checksum {
             // Time that was measured beats an estimate. Of two estimates, the earlier end wins.
-            let is_better = !other.record.is_estimate || other.expires < self.expires;
-            return (self.record.is_estimate && is_better).then_some(other);
+            let is_better = !other.is_estimate() || other.expires() < self.expires();
+            return (self.is_estimate() && is_better).then_some(other);
         }
         let (winner, loser) = match other.supersedes(self) {
             true => (&other, self),
@@ -202,15 +285,17 @@ impl SettingEntry {
         // A deletion removes only what its writer had seen.
         let is_revived = is_unseen && loser.is_active(now) && (!winner.is_active(now) || is_later);
         // It does remove that, even if another member has raised the value meanwhile.
-        let is_deleted = loser.record.value.is_none()
-            && winner.is_active(now)
-            && loser.has_seen(winner) == Some(true);
+        let is_deleted =
+            loser.value.is_none() && winner.is_active(now) && loser.has_seen(winner) == Some(true);
         if is_revived || is_deleted {
             // Every member derives the same entry.
             let record = SettingRecord {
-                version: (winner.record.version + 1).min(MAX_VERSION),
+                version: (winner.version + 1).min(MAX_VERSION),
                 history: joined(winner.history_of_successor(), loser.history_of_successor()),
-                history_start: winner.record.history_start.max(loser.record.history_start),
+                history_start: winner
+                    .details()
+                    .history_start
+                    .max(loser.details().history_start),
                 first_version: Some(loser.first_version()),
                 ..loser.to_record(now)
             };
@@ -226,7 +311,7 @@ impl SettingEntry {
     /// Returns whether two entries for a key have different values, and neither writer had seen the
     /// other's.
     pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
-        self.record.value != other.record.value
+        self.value != other.value
             && self.has_seen(other) == Some(false)
             && other.has_seen(self) == Some(false)
     }
@@ -234,24 +319,24 @@ impl SettingEntry {
     /// Returns whether this entry's writer had seen `other`, with its present version or its first
     /// one, or `None` if that is unknown.
     fn has_seen(&self, other: &Self) -> Option<bool> {
-        let history = self.record.history.as_ref()?;
-        let first = other.record.checksum(other.first_version());
-        let is_earlier = Some(other.first_version()) <= self.record.history_start;
+        let history = self.history.as_ref()?;
+        let first = other.checksum_with(other.first_version());
+        let is_earlier = Some(other.first_version()) <= self.details().history_start;
         Some(is_earlier || history.contains(&other.checksum) || history.contains(&first))
     }
 
     pub(crate) fn first_version(&self) -> u64 {
-        self.record.first_version.unwrap_or(self.record.version)
+        self.details().first_version.unwrap_or(self.version)
     }
 
     /// Returns whether the entry has a value that has not expired.
     pub(crate) fn is_active(&self, now: Instant) -> bool {
-        self.record.value.is_some() && self.expires.is_none_or(|it| now < it)
+        self.value.is_some() && self.expires().is_none_or(|it| now < it)
     }
 
     /// Returns whether the entry has a value that never expires.
     pub(crate) fn is_permanent(&self) -> bool {
-        self.record.value.is_some() && self.expires.is_none()
+        self.value.is_some() && self.expires().is_none()
     }
 }
 

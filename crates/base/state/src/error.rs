@@ -30,7 +30,7 @@ pub enum SettingsError {
         cause: String,
     },
     /// The database has not been read, so the settings in memory may be only a part.
-    #[error("the settings in {} have not been loaded: run portolan status to see why. If the file is damaged, move it away, restart the server, and then restore a backup", path.display())]
+    #[error("the settings in {} have not been loaded: run portolan status to see why. If the file is damaged, restore a backup", path.display())]
     NotLoaded {
         /// The path of the database.
         path: PathBuf,

@@ -3,15 +3,17 @@
 use std::time::Instant;
 
 use crate::entry::SettingEntry;
-use crate::{SettingEdits, SettingsSnapshot};
+use crate::{ActiveSetting, SettingEdits, SettingsSnapshot};
 
-/// The knowledge about the meaning of settings that a merge needs.
+/// The knowledge about the meaning of settings that the store needs.
 #[derive(Debug, Default)]
 pub struct MergePolicy {
     /// The starts of the keys whose values are never logged.
     pub secret_prefixes: Vec<&'static str>,
     /// Runs after each merge that has changed something, and adds the edits that follow from it.
     pub review: Option<fn(&MergeOutcome<'_>, &mut SettingEdits)>,
+    /// Returns whether a temporary setting stays in effect while the clock is in doubt. Otherwise it ends.
+    pub stays_in_doubt: Option<fn(&ActiveSetting<'_>) -> bool>,
 }
 
 /// A merge of entries from another member.
@@ -57,12 +59,12 @@ impl LostChange {
         let is_amendment = known.amends_one_seen_by(received) || received.amends_one_seen_by(known);
         let change = |entry: &SettingEntry| Self {
             id: entry.checksum,
-            key: entry.record.key.clone(),
-            value: entry.record.value.clone(),
+            key: (*entry.key).to_owned(),
+            value: entry.value.as_deref().map(str::to_owned),
             version: entry.first_version(),
-            member: entry.record.member.clone(),
-            author: entry.record.author.clone(),
-            matters: !is_amendment && entry.expires.is_none_or(|end| now < end),
+            member: entry.writer.member.clone(),
+            author: entry.writer.author.clone(),
+            matters: !is_amendment && entry.expires().is_none_or(|end| now < end),
         };
         known
             .conflicts_with(received)

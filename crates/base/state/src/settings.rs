@@ -1,12 +1,13 @@
 //! The handle through which the settings are read and changed.
 
 use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_runtime::clock::now;
+use portolan_runtime::clock::{corrections, now};
 use tokio::sync::{Mutex, watch};
 
 use crate::directory::StateDirectory;
@@ -15,7 +16,8 @@ use crate::entry::{MAX_NAME_BYTES, SettingEntry, SettingRecord};
 use crate::error::SettingsError;
 use crate::merge::MergePolicy;
 use crate::snapshot::SettingsSnapshot;
-use crate::store::{FILE_NAME, SettingsStore};
+use crate::store::{FILE_NAME, SettingsStore, StoreHandles, recovery_notice};
+use crate::{StoredNotice, backups};
 
 /// A last-writer-wins map from keys to small values, which is stored in the state directory and
 /// shared with the members of a cluster. Clones share the same state.
@@ -27,8 +29,7 @@ pub struct SharedSettings(Arc<SharedSettingsInner>);
 #[derive(Debug)]
 struct SharedSettingsInner {
     directory: StateDirectory,
-    policy: MergePolicy,
-    snapshot: watch::Sender<Arc<SettingsSnapshot>>,
+    shared: StoreHandles,
     /// The writer, or `None` until the settings are opened.
     store: Arc<Mutex<Option<SettingsStore>>>,
     is_open: watch::Sender<bool>,
@@ -52,6 +53,9 @@ pub struct SettingChange {
 /// The author of the edits that follow from a merge.
 const MERGE_AUTHOR: &str = "merge";
 
+/// The shortest time between two automatic backups.
+const BACKUP_INTERVAL: Duration = Duration::from_mins(10);
+
 impl SharedSettings {
     /// Creates the settings of `directory`, without opening them.
     pub fn new(directory: StateDirectory) -> Self {
@@ -61,9 +65,12 @@ impl SharedSettings {
     /// Creates settings whose merges follow a policy.
     pub fn with_policy(directory: StateDirectory, policy: MergePolicy) -> Self {
         Self(Arc::new(SharedSettingsInner {
+            shared: StoreHandles {
+                published: watch::Sender::default(),
+                policy: Arc::new(policy),
+                recovery: recovery_notice(&directory),
+            },
             directory,
-            policy,
-            snapshot: watch::Sender::default(),
             store: Arc::default(),
             is_open: watch::Sender::new(false),
             member_name: ArcSwap::default(),
@@ -84,9 +91,16 @@ impl SharedSettings {
         let inner = Arc::clone(&self.0);
         let opened = tokio::task::spawn_blocking(move || {
             if store.is_none() {
-                let directory = inner.directory.prepare(None);
-                let published = inner.snapshot.clone();
-                *store = Some(SettingsStore::open(directory.as_deref(), published));
+                // The settings in a directory that cannot be written are still read.
+                let stored = || inner.directory.path().filter(|root| has_settings(root));
+                let directory = inner
+                    .directory
+                    .prepare(None)
+                    .or_else(|| stored().map(Path::to_owned));
+                *store = Some(SettingsStore::open(
+                    directory.as_deref(),
+                    inner.shared.clone(),
+                ));
                 inner.is_open.send_replace(true);
             }
         });
@@ -105,7 +119,7 @@ impl SharedSettings {
 
     /// Returns the current settings.
     pub fn snapshot(&self) -> Arc<SettingsSnapshot> {
-        Arc::clone(&self.0.snapshot.borrow())
+        Arc::clone(&self.0.shared.published.borrow())
     }
 
     /// Checks that the [snapshot](Self::snapshot) includes the stored settings, if there are any.
@@ -119,13 +133,13 @@ impl SharedSettings {
             return Ok(());
         };
         let mut store = Arc::clone(&self.0.store).lock_owned().await;
-        let published = self.0.snapshot.clone();
+        let shared = self.0.shared.clone();
         let checked = tokio::task::spawn_blocking(move || {
             let error = path.metadata().err().map(|error| error.kind());
             let is_loaded = match store.as_mut() {
                 _ if matches!(error, Some(ErrorKind::NotFound | ErrorKind::NotADirectory)) => true,
                 Some(store) => store.load(),
-                None => SettingsStore::open(path.parent(), published).load(),
+                None => SettingsStore::open(path.parent(), shared).load(),
             };
             is_loaded
                 .then_some(())
@@ -134,9 +148,49 @@ impl SharedSettings {
         checked.await.unwrap_or(Err(SettingsError::NotOpen))
     }
 
+    /// Returns whether the stored settings are damaged, and no automatic backup has taken their place.
+    pub async fn are_lost(&self) -> bool {
+        self.with_store(SettingsStore::is_lost).await == Ok(true)
+    }
+
+    /// Sets the file aside if the settings [are lost](Self::are_lost), so that changes can be stored again.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the state directory cannot be written.
+    pub async fn replace_if_lost(&self) -> Result<(), SettingsError> {
+        self.with_store(SettingsStore::replace_if_lost).await?
+    }
+
+    /// Returns the notice that an automatic backup has taken the place of the stored settings.
+    pub fn recovery(&self) -> &StoredNotice {
+        &self.0.shared.recovery
+    }
+
+    /// Makes the automatic backups, and follows corrections of the clock. Never returns.
+    pub async fn maintain(self) {
+        let (mut changes, mut corrections) = (self.subscribe(), corrections());
+        // Neither channel can close, and settings that are not open need no work.
+        let backups = async {
+            loop {
+                if self.with_store(|store| store.back_up()).await == Ok(true) {
+                    tokio::time::sleep(BACKUP_INTERVAL).await;
+                } else {
+                    drop(changes.changed().await);
+                }
+            }
+        };
+        let clock = async {
+            while corrections.changed().await.is_ok() {
+                drop(self.with_store(SettingsStore::follow_clock).await);
+            }
+        };
+        tokio::join!(backups, clock);
+    }
+
     /// Returns a receiver that sees every new snapshot, whichever member made the change.
     pub fn subscribe(&self) -> watch::Receiver<Arc<SettingsSnapshot>> {
-        self.0.snapshot.subscribe()
+        self.0.shared.published.subscribe()
     }
 
     /// Sets a value. On success, the change is on the disk and in the current snapshot.
@@ -170,7 +224,7 @@ impl SharedSettings {
             // A file that was restored may add entries, which the decision must see.
             store.connect()?;
             let result = decide(&settings.snapshot(), &mut edits)?;
-            store.change(edits.records)?;
+            store.change(edits)?;
             Ok(result)
         });
         updated.await?
@@ -199,12 +253,12 @@ impl SharedSettings {
     ///
     /// Fails if the settings are not open.
     pub async fn merge(&self, records: Vec<SettingRecord>) -> Result<usize, SettingsError> {
-        let (received_at, inner) = (now(), Arc::clone(&self.0));
+        let received_at = now();
         let edits = SettingEdits::new(self.tombstone("", MERGE_AUTHOR));
         self.with_store(move |store| {
             let valid = records.into_iter().filter(|it| it.validate().is_ok());
             let entries = valid.map(|record| SettingEntry::new(record, false, received_at));
-            store.merge(entries.collect(), &inner.policy, edits)
+            store.merge(entries.collect(), edits)
         })
         .await
     }
@@ -216,8 +270,7 @@ impl SharedSettings {
 
     /// Returns whether the state directory contains settings. This blocks.
     pub fn are_stored(&self) -> bool {
-        let directory = self.0.directory.path();
-        directory.is_some_and(|directory| directory.join(FILE_NAME).exists())
+        self.0.directory.path().is_some_and(has_settings)
     }
 
     /// Returns whether other members may have settings that this one has not received since its
@@ -257,6 +310,10 @@ impl SharedSettings {
         let done = tokio::task::spawn_blocking(move || store.as_mut().map(work));
         done.await.ok().flatten().ok_or(SettingsError::NotOpen)
     }
+}
+
+fn has_settings(root: &Path) -> bool {
+    root.join(FILE_NAME).exists() || !backups::list(root).is_empty()
 }
 
 fn truncated(name: &str) -> String {

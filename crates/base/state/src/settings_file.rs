@@ -5,7 +5,7 @@
 use std::io;
 use std::path::Path;
 
-use redb::{ReadTransaction, ReadableTable as _, ReadableTableMetadata as _, TableDefinition};
+use redb::{ReadableTable as _, ReadableTableMetadata as _, TableDefinition};
 use serde::{Deserialize, Serialize};
 
 use crate::database::{Database, DatabaseError, DatabaseFormat};
@@ -16,11 +16,11 @@ use crate::entry::SettingRecord;
 pub(crate) struct SettingsDatabase(Database);
 
 /// A value of the `settings` table.
-#[derive(Serialize, Deserialize)]
-struct StoredSetting {
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredSetting {
     /// The time of the write on this host's clock, in milliseconds since 1970.
-    written_at_ms: u64,
-    record: SettingRecord,
+    pub(crate) written_at_ms: u64,
+    pub(crate) record: SettingRecord,
 }
 
 const FORMAT: DatabaseFormat = DatabaseFormat {
@@ -43,18 +43,37 @@ const MAX_VERSION_1_ENTRIES: u64 = 20_000;
 const SETTINGS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("settings");
 
 impl SettingsDatabase {
-    /// Opens the database, or creates it if there is no file, and returns it with its records.
-    /// `now_ms` is the time in milliseconds since 1970. An existing file is never replaced.
-    pub(crate) fn open(
-        path: &Path,
-        now_ms: u64,
-    ) -> Result<(Self, Vec<SettingRecord>), DatabaseError> {
-        let database = match Database::open_or_create(path, &FORMAT) {
-            Err(DatabaseError::UnknownFormat { .. }) => Database::open(path, &LARGE_FORMAT)?,
-            opened => opened?,
-        };
-        let records = database.read(|transaction| read_records(transaction, now_ms))?;
-        Ok((Self(database), records))
+    /// Opens the database, or creates it if there is no file. An existing file is never replaced.
+    pub(crate) fn open(path: &Path) -> Result<Self, DatabaseError> {
+        Self::in_any_format(|format| Database::open_or_create(path, format))
+    }
+
+    /// Opens a copy in memory, and so leaves the file as it is.
+    pub(crate) fn open_copy(path: &Path) -> Result<Self, DatabaseError> {
+        Self::in_any_format(|format| Database::open_copy(path, format))
+    }
+
+    fn in_any_format(
+        open: impl Fn(&DatabaseFormat) -> Result<Database, DatabaseError>,
+    ) -> Result<Self, DatabaseError> {
+        match open(&FORMAT) {
+            Err(DatabaseError::UnknownFormat { .. }) => open(&LARGE_FORMAT).map(Self),
+            opened => opened.map(Self),
+        }
+    }
+
+    /// Passes each setting to `visit`. After an error, it has seen only some.
+    pub(crate) fn read(&self, mut visit: impl FnMut(StoredSetting)) -> Result<(), DatabaseError> {
+        self.0.read(|transaction| {
+            for row in transaction.open_table(SETTINGS)?.iter()? {
+                let (_key, json) = row?;
+                let stored: StoredSetting =
+                    serde_json::from_slice(json.value()).map_err(DatabaseError::damaged)?;
+                stored.record.validate().map_err(DatabaseError::damaged)?;
+                visit(stored);
+            }
+            Ok(())
+        })
     }
 
     /// Returns whether the file has been deleted or replaced since it was opened.
@@ -66,23 +85,18 @@ impl SettingsDatabase {
     /// database must be opened again. A key without a record is removed.
     pub(crate) fn commit<'a>(
         &self,
-        changes: impl Iterator<Item = (&'a str, Option<SettingRecord>)>,
+        changes: impl Iterator<Item = (&'a str, Option<StoredSetting>)>,
         replaces_all: bool,
-        now_ms: u64,
     ) -> Result<(), DatabaseError> {
         self.0.write(|transaction| {
             if replaces_all {
                 transaction.delete_table(SETTINGS)?;
             }
             let mut table = transaction.open_table(SETTINGS)?;
-            for (key, record) in changes {
-                let Some(record) = record else {
+            for (key, stored) in changes {
+                let Some(stored) = stored else {
                     table.remove(key)?;
                     continue;
-                };
-                let stored = StoredSetting {
-                    written_at_ms: now_ms,
-                    record,
                 };
                 let json = serde_json::to_vec(&stored).map_err(io::Error::from)?;
                 table.insert(key, json.as_slice())?;
@@ -93,36 +107,6 @@ impl SettingsDatabase {
             }
             Ok(())
         })
-    }
-}
-
-fn read_records(
-    transaction: &ReadTransaction,
-    now_ms: u64,
-) -> Result<Vec<SettingRecord>, DatabaseError> {
-    let table = transaction.open_table(SETTINGS)?;
-    let mut records = Vec::new();
-    for row in table.iter()? {
-        let (_key, json) = row?;
-        let stored: StoredSetting =
-            serde_json::from_slice(json.value()).map_err(DatabaseError::damaged)?;
-        stored.record.validate().map_err(DatabaseError::damaged)?;
-        records.push(stored.into_record(now_ms));
-    }
-    Ok(records)
-}
-
-impl StoredSetting {
-    /// Returns the record with the time that remains at `now_ms`.
-    fn into_record(self, now_ms: u64) -> SettingRecord {
-        // If the clock was set back, the elapsed time is unknown. Treating the setting as expired
-        // keeps an old pause from returning on a host that boots without the time of day.
-        let elapsed = now_ms.checked_sub(self.written_at_ms).unwrap_or(u64::MAX);
-        SettingRecord {
-            remaining_ms: (self.record.remaining_ms).map(|it| it.saturating_sub(elapsed)),
-            is_estimate: self.record.remaining_ms.is_some(),
-            ..self.record
-        }
     }
 }
 
@@ -137,7 +121,7 @@ mod tests {
 
     const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/settings-v1.redb");
 
-    fn sample_records(remaining_ms: u64) -> Vec<SettingRecord> {
+    fn sample_settings() -> Vec<StoredSetting> {
         let record = |key: &str, version, value: Option<&str>| SettingRecord {
             key: key.to_owned(),
             version,
@@ -148,12 +132,20 @@ mod tests {
         };
         let pause = SettingRecord {
             lifetime_ms: Some(300_000),
-            remaining_ms: Some(remaining_ms),
-            is_estimate: true,
+            remaining_ms: Some(200_000),
             ..record("pause", 3, Some(""))
         };
-        let rule = record("rule", 1, Some("deny"));
-        vec![record("deleted", 2, None), pause, rule]
+        let records = [
+            record("deleted", 2, None),
+            pause,
+            record("rule", 1, Some("deny")),
+        ];
+        records
+            .map(|record| StoredSetting {
+                written_at_ms: WRITTEN_AT_MS,
+                record,
+            })
+            .into()
     }
 
     fn copy_of_sample() -> tempfile::NamedTempFile {
@@ -163,28 +155,26 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_version_1_is_read_and_its_pause_has_kept_running() {
-        for (now_ms, remaining_ms) in [
-            (WRITTEN_AT_MS + 50_000, 150_000),
-            (WRITTEN_AT_MS + 900_000, 0),
-            (WRITTEN_AT_MS - 1, 0),
-        ] {
-            let (_, records) = SettingsDatabase::open(copy_of_sample().path(), now_ms).unwrap();
-            assert_eq!(records, sample_records(remaining_ms));
-        }
+    fn a_file_of_version_1_is_read() {
+        let (database, mut settings) = (
+            SettingsDatabase::open_copy(Path::new(SAMPLE)).unwrap(),
+            Vec::new(),
+        );
+        database.read(|stored| settings.push(stored)).unwrap();
+        assert_eq!(settings, sample_settings());
     }
 
     #[test]
     fn a_file_of_a_later_version_is_rejected() {
         let file = copy_of_sample();
-        let (database, _) = SettingsDatabase::open(file.path(), 0).unwrap();
+        let database = SettingsDatabase::open(file.path()).unwrap();
         let upgraded = database.0.write(|transaction| {
             let mut format = transaction.open_table(crate::database::FORMAT)?;
             Ok(format.insert("version", 3).map(drop)?)
         });
         upgraded.unwrap();
         drop(database);
-        let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
+        let error = SettingsDatabase::open(file.path()).unwrap_err();
         assert!(matches!(
             error,
             DatabaseError::UnknownFormat { found: 3, .. }
@@ -201,7 +191,7 @@ mod tests {
         }
         for content in [&intact[..0], &intact[..100], &intact[..5_000], &altered] {
             fs::write(file.path(), content).unwrap();
-            let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
+            let error = SettingsDatabase::open(file.path()).unwrap_err();
             assert!(matches!(error, DatabaseError::Damaged(_)), "{error}");
         }
     }
@@ -209,8 +199,8 @@ mod tests {
     #[test]
     fn a_file_cannot_be_opened_twice() {
         let file = copy_of_sample();
-        let _first = SettingsDatabase::open(file.path(), 0).unwrap();
-        let error = SettingsDatabase::open(file.path(), 0).unwrap_err();
+        let _first = SettingsDatabase::open(file.path()).unwrap();
+        let error = SettingsDatabase::open(file.path()).unwrap_err();
         assert!(matches!(error, DatabaseError::InUse), "{error}");
     }
 }

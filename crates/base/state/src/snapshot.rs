@@ -1,7 +1,7 @@
 //! The last-writer-wins map of settings, without clocks or I/O.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Instant;
@@ -9,7 +9,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::entry::{SettingEntry, SettingRecord};
+use crate::entry::{SettingEntry, SettingRecord, SettingWriter};
 
 /// The number of settings in effect at which a member refuses to add another.
 pub const MAX_SETTINGS: usize = 70_000;
@@ -25,6 +25,8 @@ const BUCKETS: usize = 32;
 /// together would overflow the receiver's queue each time.
 const MAX_SENT_ENTRIES: usize = 16_000;
 
+const MAX_SHARED_WRITERS: usize = 16;
+
 /// An immutable state of the settings.
 #[derive(Clone, Debug, Default)]
 pub struct SettingsSnapshot {
@@ -32,6 +34,8 @@ pub struct SettingsSnapshot {
     /// The highest logical version that this process has seen.
     version: u64,
     checksums: SettingsChecksums,
+    /// The latest writers, which new entries share.
+    writers: VecDeque<Arc<SettingWriter>>,
     derived: DerivedValue,
 }
 
@@ -87,7 +91,7 @@ impl SettingsSnapshot {
     pub fn deleted_below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, u64)> {
         let deleted = self
             .entries_below(prefix)
-            .filter(|(_, entry)| entry.record.value.is_none());
+            .filter(|(_, entry)| entry.value.is_none());
         deleted.map(|(rest, entry)| (rest, entry.first_version()))
     }
 
@@ -136,15 +140,22 @@ impl SettingsSnapshot {
     /// member that receives them sends its own copies of those entries.
     pub fn checksums_without_estimates(&self) -> SettingsChecksums {
         let mut checksums = self.checksums.clone();
-        for entry in self.entries.values().filter(|it| it.record.is_estimate) {
+        for entry in self.entries.values().filter(|it| it.is_estimate()) {
             checksums.0[bucket(entry)] ^= entry.checksum;
         }
         checksums
     }
 
-    /// Returns the changes that this process has accepted after the logical `version`.
+    /// Returns the changes that this process has accepted after the logical `version`. If they are
+    /// many, it returns some, and comparisons find the others.
     pub fn local_changes_after(&self, version: u64, now: Instant) -> Vec<SettingRecord> {
-        self.records(now, |it| it.is_local && it.record.version > version)
+        let changes = self
+            .entries()
+            .filter(|entry| entry.is_local && entry.version > version);
+        changes
+            .take(MAX_SENT_ENTRIES)
+            .map(|entry| entry.to_record(now))
+            .collect()
     }
 
     /// Returns the entries that a member with the checksums `other` may lack. If they are many, it
@@ -164,7 +175,8 @@ impl SettingsSnapshot {
         selected.map(|it| it.to_record(now)).collect()
     }
 
-    /// Gives a local change its version and its history. `unix_ms` is the time of day.
+    /// Gives a local change its version and its history. `unix_ms` is the time of day, which must not be
+    /// far ahead, because all members then count on from it.
     pub(crate) fn stamp(&self, record: SettingRecord, unix_ms: u64) -> SettingRecord {
         let mut record = SettingRecord {
             version: unix_ms.max(self.version + 1),
@@ -184,8 +196,16 @@ impl SettingsSnapshot {
         self.entries.get(key).map(|it| &**it)
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.entries.keys()
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &SettingEntry> {
+        self.entries.values().map(|entry| &**entry)
+    }
+
+    /// Returns a number that changes with any entry.
+    pub(crate) fn digest(&self) -> u64 {
+        self.checksums
+            .0
+            .iter()
+            .fold(0, |digest, checksum| digest ^ checksum)
     }
 
     /// Adds the entries that win against those in the map, and returns the keys that have changed.
@@ -201,17 +221,32 @@ impl SettingsSnapshot {
 
     /// Adds an entry if it wins, and then returns its key. The caller must [evict](Self::evict).
     pub(crate) fn insert(&mut self, entry: SettingEntry, now: Instant) -> Option<Arc<str>> {
-        let entry = match self.entry(&entry.record.key) {
+        let entry = match self.entry(&entry.key) {
             Some(known) => known.merged_with(entry, now)?,
             None => entry,
         };
+        Some(self.replace(entry))
+    }
+
+    /// Adds an entry in place of any other for its key, and returns the key.
+    pub(crate) fn replace(&mut self, mut entry: SettingEntry) -> Arc<str> {
         self.derived = DerivedValue::default();
-        self.version = self.version.max(entry.record.version);
-        let key = Arc::<str>::from(&*entry.record.key);
-        self.remove(&key);
+        self.version = self.version.max(entry.version);
+        match self.writers.iter().find(|writer| **writer == entry.writer) {
+            Some(writer) => entry.writer = Arc::clone(writer),
+            None => {
+                self.writers.truncate(MAX_SHARED_WRITERS - 1);
+                self.writers.push_front(Arc::clone(&entry.writer));
+            }
+        }
+        if let Some(old) = self.entries.get(&entry.key) {
+            self.checksums.0[bucket(old)] ^= old.checksum;
+            entry.key = Arc::clone(&old.key);
+        }
         self.checksums.0[bucket(&entry)] ^= entry.checksum;
+        let key = Arc::clone(&entry.key);
         self.entries.insert(Arc::clone(&key), Arc::new(entry));
-        Some(key)
+        key
     }
 
     /// Removes the entries beyond the limit, starting with the oldest tombstones and temporary
@@ -223,7 +258,7 @@ impl SettingsSnapshot {
         }
         let mut all: Vec<_> = self.entries.iter().collect();
         all.select_nth_unstable_by_key(excess, |(key, entry)| {
-            (entry.is_permanent(), entry.record.version, *key)
+            (entry.is_permanent(), entry.version, *key)
         });
         let oldest = all.into_iter().take(excess);
         let keys: Vec<_> = oldest.map(|(key, _)| Arc::clone(key)).collect();
@@ -246,21 +281,20 @@ impl Clone for DerivedValue {
     }
 }
 
-fn active(entry: &SettingEntry, now: Instant) -> Option<ActiveSetting<'_>> {
+pub(crate) fn active(entry: &SettingEntry, now: Instant) -> Option<ActiveSetting<'_>> {
     let setting = ActiveSetting {
-        key: &entry.record.key,
-        value: entry.record.value.as_deref()?,
-        author: &entry.record.author,
-        member: &entry.record.member,
-        expires: entry.expires,
+        key: &entry.key,
+        value: entry.value.as_deref()?,
+        author: &entry.writer.author,
+        member: &entry.writer.member,
+        expires: entry.expires(),
         version: entry.first_version(),
     };
     entry.is_active(now).then_some(setting)
 }
 
 fn bucket(entry: &SettingEntry) -> usize {
-    let [.., lowest] = entry.key_hash.to_be_bytes();
-    usize::from(lowest) % BUCKETS
+    usize::from(entry.key_hash) % BUCKETS
 }
 
 #[cfg(test)]
@@ -397,7 +431,7 @@ mod tests {
         let mut all = vec![record("rule", 1, "a", Some("deny"))];
         all.extend((0..=MAX_ENTRIES).map(tombstone));
         let map = map_of(all);
-        assert_eq!(map.keys().count(), MAX_ENTRIES);
+        assert_eq!(map.entries().count(), MAX_ENTRIES);
         let kept = ["rule", "0", "1", "2"].map(|key| map.entry(key).is_some());
         assert_eq!(kept, [true, false, false, true]);
         let copy = map_of(map.records(now(), |_| true));

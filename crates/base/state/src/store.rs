@@ -1,35 +1,52 @@
 //! Applies changes to the settings in memory and in the database. All functions here block.
 
+mod loading;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use portolan_runtime::clock::{now, unix_time};
+use portolan_runtime::clock::{now, time_of_day};
 use tokio::sync::watch;
 
+pub(crate) use self::loading::recovery_notice;
 use crate::database::DatabaseError;
-use crate::directory::create_writable;
 use crate::edits::SettingEdits;
-use crate::entry::{SettingEntry, SettingRecord, milliseconds};
+use crate::entry::{SettingEntry, milliseconds};
 use crate::error::SettingsError;
+use crate::estimates::Estimates;
 use crate::merge::{LostChange, MergeOutcome, MergePolicy};
-use crate::ownership;
-use crate::settings_file::SettingsDatabase;
+use crate::settings_file::{SettingsDatabase, StoredSetting};
 use crate::snapshot::{MAX_SETTINGS, SettingsSnapshot};
+use crate::{StoredNotice, backups, ownership};
 
 /// The only writer of the settings.
 #[derive(Debug)]
 pub(crate) struct SettingsStore {
-    published: watch::Sender<Arc<SettingsSnapshot>>,
+    shared: StoreHandles,
     /// The path of the database, or `None` if the settings are kept only in memory.
     path: Option<PathBuf>,
     /// The database, or `None` after a failure. The next change opens it again.
     database: Option<SettingsDatabase>,
-    /// Whether the stored entries have been read.
+    /// Whether the map has the stored settings, from the database or from a backup.
     is_loaded: bool,
+    /// Whether another file has taken the place of the one that was loaded.
+    is_replaced: bool,
+    /// Whether the last attempt to open the database has found it damaged.
+    is_damaged: bool,
     /// Whether the file may differ from the map, so that the next write must replace everything.
     needs_full_write: bool,
+    estimates: Estimates,
     problems: ProblemReporter,
+}
+
+/// What a store shares with the handles of the settings.
+#[derive(Clone, Debug)]
+pub(crate) struct StoreHandles {
+    pub(crate) published: watch::Sender<Arc<SettingsSnapshot>>,
+    pub(crate) policy: Arc<MergePolicy>,
+    /// The notice that a backup has taken the place of the database.
+    pub(crate) recovery: StoredNotice,
 }
 
 pub(crate) const FILE_NAME: &str = "settings.redb";
@@ -38,17 +55,18 @@ const SETTINGS_NOT_STORED: ProblemKind = ProblemKind::warning("settings_not_stor
 
 impl SettingsStore {
     /// Loads and publishes the settings that are stored in `directory`.
-    pub(crate) fn open(
-        directory: Option<&Path>,
-        published: watch::Sender<Arc<SettingsSnapshot>>,
-    ) -> Self {
-        let has_earlier_entries = published.borrow().keys().next().is_some();
+    pub(crate) fn open(directory: Option<&Path>, shared: StoreHandles) -> Self {
+        let has_earlier_entries = shared.published.borrow().entries().next().is_some();
+        shared.recovery.load();
         let mut store = Self {
-            published,
+            shared,
             path: directory.map(|directory| directory.join(FILE_NAME)),
             database: None,
             is_loaded: false,
+            is_replaced: false,
+            is_damaged: false,
             needs_full_write: has_earlier_entries,
+            estimates: Estimates::default(),
             problems: ProblemReporter::new(),
         };
         // A failure has raised a problem, and queries must be answered regardless.
@@ -58,17 +76,17 @@ impl SettingsStore {
 
     /// Gives local changes the next versions, commits them together and then publishes them.
     /// Deleting a key without a value changes nothing.
-    pub(crate) fn change(&mut self, records: Vec<SettingRecord>) -> Result<(), SettingsError> {
+    pub(crate) fn change(&mut self, edits: SettingEdits) -> Result<(), SettingsError> {
         self.connect()?;
         let (mut next, now) = (self.current(), now());
         let (mut changed, mut has_new_key) = (Vec::new(), false);
-        for record in records {
-            let record = next.stamp(record, wall_clock_ms());
+        let time_ms = milliseconds(time_of_day().presumed());
+        for record in edits.into_records() {
+            let record = next.stamp(record, time_ms);
             record.validate()?;
             let had_value = next.get(&record.key, now).is_some();
             // A value that has ended only by this host's estimate may still apply on other members.
-            let is_estimated =
-                |it: &SettingEntry| it.record.is_estimate && it.record.value.is_some();
+            let is_estimated = |it: &SettingEntry| it.is_estimate() && it.value.is_some();
             has_new_key |= !had_value && record.value.is_some();
             if had_value
                 || record.value.is_some()
@@ -84,7 +102,7 @@ impl SettingsStore {
         }
         if !changed.is_empty() {
             self.write(&next, &changed)?;
-            self.published.send_replace(Arc::new(next));
+            self.shared.published.send_replace(Arc::new(next));
         }
         Ok(())
     }
@@ -94,26 +112,26 @@ impl SettingsStore {
     pub(crate) fn merge(
         &mut self,
         mut entries: Vec<SettingEntry>,
-        policy: &MergePolicy,
         mut edits: SettingEdits,
     ) -> usize {
-        let before = Arc::clone(&self.published.borrow());
+        let policy = &Arc::clone(&self.shared.policy);
+        let before = Arc::clone(&self.shared.published.borrow());
         // Most entries of a repair are known, and are not worth a copy of the map.
         entries.retain(|entry| {
-            let known = before.entry(&entry.record.key);
-            known.is_none_or(|it| it.checksum != entry.checksum || it.record.is_estimate)
+            let known = before.entry(&entry.key);
+            known.is_none_or(|it| it.checksum != entry.checksum || it.is_estimate())
+                && !self.estimates.overrules(entry)
         });
         if entries.is_empty() {
             return 0;
         }
         let mut next = SettingsSnapshot::clone(&before);
-        let conflict = |entry: &SettingEntry| {
-            LostChange::candidates(before.entry(&entry.record.key)?, entry, now())
-        };
+        let conflict =
+            |entry: &SettingEntry| LostChange::candidates(before.entry(&entry.key)?, entry, now());
         let conflicts = Vec::from_iter(entries.iter().filter_map(conflict));
         let mut changed = next.merge(entries, now());
         let lost = Vec::from_iter(conflicts.into_iter().filter_map(|[known, received]| {
-            let has_won = next.entry(&received.key)?.record.value == received.value;
+            let has_won = next.entry(&received.key)?.value.as_deref() == received.value.as_deref();
             Some(if has_won { known } else { received })
         }));
         lost.iter()
@@ -134,8 +152,8 @@ impl SettingsStore {
             review(&outcome, &mut edits);
         }
         // Queries must not see the merge without the edits that complete it.
-        for record in edits.records {
-            let record = next.stamp(record, wall_clock_ms());
+        for record in edits.into_records() {
+            let record = next.stamp(record, milliseconds(time_of_day().presumed()));
             changed.extend(next.insert(SettingEntry::new(record, true, now()), now()));
         }
         self.close_if_detached();
@@ -143,9 +161,9 @@ impl SettingsStore {
         // them. A failure raises a problem, and after a restart the entries are received again.
         if self.database.is_some() {
             drop(self.write(&next, &changed));
-            self.published.send_replace(Arc::new(next));
+            self.shared.published.send_replace(Arc::new(next));
         } else {
-            self.published.send_replace(Arc::new(next));
+            self.shared.published.send_replace(Arc::new(next));
             self.needs_full_write = true;
             drop(
                 self.connect()
@@ -155,47 +173,45 @@ impl SettingsStore {
         changed.len()
     }
 
-    /// Returns whether the entries of a database have been read, after another attempt if not.
-    pub(crate) fn load(&mut self) -> bool {
-        if !self.is_loaded {
-            drop(self.connect());
+    /// Reconsiders the temporary settings, because the clock has been corrected.
+    pub(crate) fn follow_clock(&mut self) {
+        let mut next = self.current();
+        let temporary = next.entries().filter(|entry| entry.expires().is_some());
+        let temporary = Vec::from_iter(temporary.map(|entry| Arc::clone(&entry.key)));
+        if !temporary.is_empty() {
+            self.estimates.reconsider(&mut next, time_of_day(), now());
+            // Those of this run were stored with the wrong time. A failure raises a problem.
+            drop(self.write(&next, &temporary));
+            self.shared.published.send_replace(Arc::new(next));
         }
-        self.is_loaded
+    }
+
+    /// Makes a backup unless the newest one has the same settings, and returns whether it has tried.
+    pub(crate) fn back_up(&self) -> bool {
+        let settings = Arc::clone(&self.shared.published.borrow());
+        let root = self.path.as_deref().and_then(Path::parent);
+        // Settings that cannot be stored may be incomplete, and a full disk needs its space.
+        let Some(root) =
+            root.filter(|_| self.database.is_some() && settings.entries().next().is_some())
+        else {
+            return false;
+        };
+        let digest = settings.digest();
+        if backups::list(root)
+            .first()
+            .is_some_and(|newest| newest.digest == digest)
+        {
+            return false;
+        }
+        let keys = settings.entries().map(|entry| &*entry.key);
+        if let Err(error) = backups::save(root, digest, self.to_stored(&settings, keys)) {
+            tracing::warn!(%error, "cannot make a backup of the settings");
+        }
+        true
     }
 
     fn current(&self) -> SettingsSnapshot {
-        SettingsSnapshot::clone(&self.published.borrow())
-    }
-
-    /// Closes a database whose file was deleted or replaced. The next write then stores everything
-    /// again, together with the entries of the new file.
-    fn close_if_detached(&mut self) {
-        if self.database.take_if(|it| it.is_detached()).is_some() {
-            (self.is_loaded, self.needs_full_write) = (false, true);
-        }
-    }
-
-    /// Opens the database if it is not open. The first success publishes the stored entries.
-    pub(crate) fn connect(&mut self) -> Result<(), SettingsError> {
-        self.close_if_detached();
-        let (Some(path), None) = (&self.path, &self.database) else {
-            return Ok(());
-        };
-        if let Some(directory) = path.parent().filter(|it| !it.exists()) {
-            // If this fails, so does the next step, with the same cause.
-            drop(create_writable(directory));
-        }
-        let opened = SettingsDatabase::open(path, wall_clock_ms());
-        let (database, records) = opened.map_err(|error| self.fail(&error))?;
-        self.database = Some(database);
-        // Later, the file may contain a change that was refused because its commit failed.
-        if !std::mem::replace(&mut self.is_loaded, true) {
-            let (mut next, now) = (self.current(), now());
-            let entry = |record| SettingEntry::new(record, false, now);
-            next.merge(records.into_iter().map(entry), now);
-            self.published.send_replace(Arc::new(next));
-        }
-        Ok(())
+        SettingsSnapshot::clone(&self.shared.published.borrow())
     }
 
     /// Writes the entries of `next` that have the `changed` keys, if there is a database.
@@ -207,19 +223,37 @@ impl SettingsStore {
         let Some(database) = &self.database else {
             return Ok(());
         };
-        let keys: Vec<_> = match self.needs_full_write {
-            true => next.keys().collect(),
-            false => changed.iter().collect(),
+        let committed = match self.needs_full_write {
+            true => database.commit(
+                self.to_stored(next, next.entries().map(|entry| &*entry.key)),
+                true,
+            ),
+            false => database.commit(
+                self.to_stored(next, changed.iter().map(|key| &**key)),
+                false,
+            ),
         };
-        let now = now();
-        let changes = keys
-            .into_iter()
-            .map(|key| (&**key, next.entry(key).map(|it| it.to_record(now))));
-        let committed = database.commit(changes, self.needs_full_write, wall_clock_ms());
         committed.map_err(|error| self.fail(&error))?;
         self.needs_full_write = false;
         self.problems.replace(SETTINGS_NOT_STORED, None);
         Ok(())
+    }
+
+    /// Pairs each key with its entry as a file must have it.
+    fn to_stored<'a>(
+        &self,
+        settings: &SettingsSnapshot,
+        keys: impl Iterator<Item = &'a str>,
+    ) -> impl Iterator<Item = (&'a str, Option<StoredSetting>)> {
+        let (time, now) = (time_of_day(), now());
+        keys.map(move |key| {
+            (
+                key,
+                settings
+                    .entry(key)
+                    .map(|entry| self.estimates.to_stored(entry, time, now)),
+            )
+        })
     }
 
     /// Closes the database after an error, and raises the problem.
@@ -227,17 +261,21 @@ impl SettingsStore {
         self.database = None;
         self.needs_full_write = true;
         let path = self.path.clone().unwrap_or_default();
-        self.problems.raise(not_stored(&path, error));
+        self.problems
+            .raise(not_stored(&path, error, self.is_loaded));
         let cause = error.to_string();
         SettingsError::Storage { path, cause }
     }
 }
 
-fn not_stored(path: &Path, error: &DatabaseError) -> Problem {
+fn not_stored(path: &Path, error: &DatabaseError, is_loaded: bool) -> Problem {
     let remedy = match error {
+        DatabaseError::Damaged(_) if is_loaded => {
+            "Make the disk writable, or save the settings with portolan backup and replace it."
+        }
         DatabaseError::Damaged(_) => {
-            "Restore the file from a backup, or move it away to start with an empty one. Then \
-             restart the server. A member of a cluster receives the settings of the other members."
+            "Restore a backup, with portolan restore or in the console. That sets the file aside. To go on \
+             without a backup, move the file away."
         }
         DatabaseError::UnknownFormat { .. } => {
             "Run the release that wrote the file, or move the file away and restart the server."
@@ -248,17 +286,18 @@ fn not_stored(path: &Path, error: &DatabaseError) -> Problem {
             &ownership::remedy(path.parent().unwrap_or(path))
         }
         DatabaseError::Io(_) => {
-            "Free space on the disk, and check that the server's user may write to the file. The \
+            "Free space on the disk, and check that it is not read-only. If it fails, save the settings \
+             with portolan backup. The \
              problem clears when the next change has been stored."
         }
     };
     let path = path.display().to_string();
     let title = format!("Cannot store the settings in {path}: {error}.");
+    let detail = match is_loaded {
+        true => "The settings stay in effect, but this server refuses changes to them.",
+        false => "Its settings do not apply, and this server refuses changes. The file is kept.",
+    };
     Problem::new(SETTINGS_NOT_STORED, path, title)
-        .with_detail("This server refuses changes to its settings. The file is kept.")
+        .with_detail(detail)
         .with_remedy(remedy)
-}
-
-fn wall_clock_ms() -> u64 {
-    milliseconds(unix_time())
 }

@@ -9,6 +9,7 @@ mod hidden;
 pub(crate) mod metrics;
 pub(crate) mod names;
 pub(crate) mod serials;
+pub(crate) mod served_serials;
 mod shared;
 pub(crate) mod updater;
 
@@ -137,6 +138,18 @@ impl ZoneAssembler {
             zone.has_changed |= is_ahead;
         }
         is_ahead
+    }
+
+    /// Returns the serial of a transferred zone if it is far ahead of the one that follows from the clock.
+    fn leading_serial(&self, apex: &Name, now: ClockReading) -> Option<u32> {
+        self.serials.leading(&self.zones.get(apex)?.draft(), now)
+    }
+
+    /// Schedules a new version of a transferred zone, unless it would pass `serial` anyway.
+    fn pass_serial(&mut self, apex: &Name, serial: u32, now: ClockReading) {
+        if let Some(zone) = self.zones.get_mut(apex) {
+            zone.has_changed |= self.serials.pass(&zone.draft(), serial, now);
+        }
     }
 
     /// Schedules a new version for the zones whose time-based serial should be advanced to the
@@ -479,6 +492,7 @@ impl ZoneAssembler {
                 zone.gauges.set(&served);
             }
         }
+        self.serials.save();
         changed
     }
 }

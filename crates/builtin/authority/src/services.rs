@@ -1,6 +1,7 @@
 //! Builds the zones of a server block from its directives and local names.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_cluster::ZoneVersionExchange;
 use portolan_corefile::key::ServerBlockKey;
@@ -14,6 +15,7 @@ use portolan_server::{
     ListenAddr, LocalRecordLayer, NotifyHandler, QueryStage, ResponseFilter, ServedZones,
     ServerBlockId, SourceStartupProgress, TransferHandler, ZoneFeed, ZoneQueryStage, bind,
 };
+use portolan_state::StateDirectory;
 use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::readiness::Readiness;
@@ -113,7 +115,7 @@ pub struct ServerBlockZones {
 
 impl ZoneServices {
     /// Creates the services, with no zones yet. `builder` writes the local names to `table`.
-    /// Zones are not signed while the clock is far behind `build_time`, which is in RFC 3339.
+    /// Zones are not signed while the clock shows a time before `earliest_time`.
     ///
     /// # Errors
     ///
@@ -121,7 +123,8 @@ impl ZoneServices {
     pub fn new(
         table: Arc<RecordTable>,
         builder: TableBuilderHandle,
-        build_time: &str,
+        earliest_time: Duration,
+        state_directory: &StateDirectory,
         metrics: &Registry,
         tasks: &Tasks,
     ) -> anyhow::Result<Self> {
@@ -131,9 +134,9 @@ impl ZoneServices {
             secondary_zones: SecondaryTasks::new(transfers.secondary_shared(), tasks),
             table,
             builder,
-            serials: ZoneSerialRegistry::default(),
+            serials: ZoneSerialRegistry::new(state_directory),
             transfers,
-            signing: SigningServices::new(metrics, build_time)?,
+            signing: SigningServices::new(metrics, earliest_time)?,
             families: ZoneMetrics::register(metrics)?,
         })
     }
@@ -141,6 +144,11 @@ impl ZoneServices {
     /// Returns the record table that holds the local names.
     pub fn table(&self) -> Arc<RecordTable> {
         Arc::clone(&self.table)
+    }
+
+    /// Stores the serials that were assigned while the state directory was held. This blocks.
+    pub fn save_serials(&self) {
+        self.serials.served.save();
     }
 
     /// Delays readiness until new secondary zones have been transferred for the first time.

@@ -54,5 +54,5 @@ pub use self::household::Household;
 pub use self::location::{ListLocation, ListUrl, ListUrlError};
 pub use self::offline::Moment;
 pub use self::schedule::Schedule;
-pub use self::setting::{Edit, Setting, SettingKind, Stored, needs_later_release};
+pub use self::setting::{Edit, Setting, SettingKind, Stored, needs_later_release, stays_in_doubt};
 pub use self::time_zone::time_zone;

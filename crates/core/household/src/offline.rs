@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use portolan_runtime::clock::TimeOfDay;
+
 use crate::group::{Group, GroupOverride};
 use crate::{Stored, time_zone};
 
@@ -10,8 +12,8 @@ use crate::{Stored, time_zone};
 pub struct Moment {
     /// The reading of the monotonic clock.
     pub instant: Instant,
-    /// The time since 1970.
-    pub unix: Duration,
+    /// The time of day.
+    pub time: TimeOfDay,
 }
 
 /// The offline periods of a group in the coming days, in the order of their starts. They do not touch.
@@ -98,14 +100,6 @@ impl OfflinePeriods {
     }
 }
 
-impl Moment {
-    /// Returns the instant of a Unix time in seconds, or this moment's if that has passed.
-    fn instant_of(self, unix_seconds: i64) -> Instant {
-        let time = Duration::from_secs(unix_seconds.try_into().unwrap_or(0));
-        self.instant + time.saturating_sub(self.unix)
-    }
-}
-
 /// Returns the next start of a group's schedule, if the schedule has it offline now.
 pub(crate) fn next_start_while_offline(group: &Group, now: Moment) -> Option<Instant> {
     let periods = scheduled_periods(group, now);
@@ -114,22 +108,28 @@ pub(crate) fn next_start_while_offline(group: &Group, now: Moment) -> Option<Ins
     starts.find(|start| *start > now.instant)
 }
 
-/// Returns the periods of the schedule that have not ended, in the order of their starts.
+/// Returns the periods of the schedule that have not ended, in the order of their starts. While the
+/// clock is in doubt, they are those of both times.
 fn scheduled_periods(group: &Group, now: Moment) -> Vec<OfflinePeriod> {
     let Some(Ok(zone)) = group.time_zone.as_deref().map(time_zone) else {
         return Vec::new();
     };
-    let periods = group
-        .offline
-        .iter()
-        .flat_map(|schedule| schedule.periods(&zone, now.unix));
-    let periods = periods.map(|period| OfflinePeriod {
-        start: now.instant_of(period.start),
-        end: Some(now.instant_of(period.end)),
-    });
-    let mut periods: Vec<_> = periods
-        .filter(|period| period.end > Some(period.start))
-        .collect();
+    let mut periods = Vec::new();
+    for unix in now.time.remembered.into_iter().chain([now.time.clock]) {
+        let instant_of = |seconds: i64| {
+            let time = Duration::from_secs(seconds.try_into().unwrap_or(0));
+            now.instant + time.saturating_sub(unix)
+        };
+        let scheduled = group
+            .offline
+            .iter()
+            .flat_map(|schedule| schedule.periods(&zone, unix));
+        periods.extend(scheduled.map(|period| OfflinePeriod {
+            start: instant_of(period.start),
+            end: Some(instant_of(period.end)),
+        }));
+    }
+    periods.retain(|period| period.end > Some(period.start));
     periods.sort_by_key(|period| period.start);
     periods
 }

@@ -15,7 +15,7 @@ use crate::list::List;
 use crate::merge::LOST_PREFIX;
 use crate::pause::Pause;
 use crate::record::CustomRrset;
-use crate::rule::{self, NamePattern, Rule};
+use crate::rule::{self, NamePattern, Rule, RuleAction};
 
 /// One entry of the stored settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -269,6 +269,20 @@ impl Edit {
             Some(value) => edits.set(self.key, value, self.lifetime),
             None => edits.delete(self.key),
         }
+    }
+}
+
+/// Returns whether a temporary setting stays in effect while the clock is in doubt. Those that lift a
+/// restriction end, and so do logins.
+pub fn stays_in_doubt(stored: &ActiveSetting<'_>) -> bool {
+    match Setting::parse(stored, &mut SkippedPart::default()) {
+        Err(_) | Ok(Setting::Pause(_)) => false,
+        Ok(Setting::Rule(rule)) => rule.action == RuleAction::Deny,
+        Ok(Setting::List(list)) => !list.is_allowlist,
+        Ok(Setting::GroupOverride(state)) => state.is_offline,
+        Ok(
+            Setting::Comment { .. } | Setting::Client(_) | Setting::Group(_) | Setting::Records(_),
+        ) => true,
     }
 }
 

@@ -197,7 +197,7 @@ fn corrected(mut file: TestBackup, corrections: Vec<Edit>) -> TestBackup {
 pub(crate) fn moment() -> Moment {
     Moment {
         instant: now(),
-        unix: Duration::from_hours(12),
+        time: Duration::from_hours(12).into(),
     }
 }
 

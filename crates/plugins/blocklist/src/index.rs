@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use portolan_clients::{ClientIdentity, ClientName};
+use portolan_console::this_moment;
 use portolan_household::group::{Group, default_name};
 use portolan_household::list::List;
 use portolan_household::{Audience, Household, ListLocation, Moment};
-use portolan_runtime::clock::{now, unix_time};
+use portolan_runtime::clock::now;
 use portolan_state::SettingsSnapshot;
 
 pub(crate) use self::groups::IndexedGroup;
@@ -125,12 +126,5 @@ impl Default for HouseholdIndex {
         Self::new(household, this_moment(), None, |_| {
             unreachable!("there are no lists")
         })
-    }
-}
-
-pub(crate) fn this_moment() -> Moment {
-    Moment {
-        instant: now(),
-        unix: unix_time(),
     }
 }

@@ -1,16 +1,18 @@
 //! The last good copy of a downloaded list, on disk or in memory.
 //!
 //! A stored copy is a line with the format version, a line of JSON, and the body as the server sent
-//! it. The time of the last successful check is the file's modification time.
+//! it. The JSON starts with the body's checksum, which earlier releases neither write nor read. The
+//! time of the last successful check is the file's modification time.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Cursor, Read, Write as _};
+use std::io::{self, BufRead as _, BufReader, Cursor, ErrorKind, Read, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use portolan_state::FileReplacement;
+use portolan_runtime::clock::time_of_day;
+use portolan_state::{FileReplacement, set_aside};
 use serde::{Deserialize, Serialize};
 
 /// The validators with which a server can tell whether a list has changed (RFC 9110 §8.8).
@@ -18,6 +20,15 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct HttpValidators {
     pub(crate) etag: Option<String>,
     pub(crate) last_modified: Option<String>,
+}
+
+/// The second line of a stored copy.
+#[derive(Serialize, Deserialize)]
+struct CopyHeader {
+    /// The CRC-32 of the body, in eight hexadecimal digits.
+    crc32: Option<String>,
+    #[serde(flatten)]
+    validators: HttpValidators,
 }
 
 /// The place where the text of a loaded list can be read again.
@@ -33,7 +44,9 @@ pub(crate) enum ListText {
 
 /// A stored copy that is open for reading.
 pub(crate) struct StoredCopy {
+    /// The validators, which are empty if the copy has no checksum, so that it is downloaded again.
     pub(crate) validators: HttpValidators,
+    checksum: Option<String>,
     pub(crate) checked: SystemTime,
     pub(crate) body: BufReader<File>,
 }
@@ -51,7 +64,9 @@ pub(crate) enum CopyWriter {
 pub(crate) struct PartialCopy {
     replacement: FileReplacement,
     path: PathBuf,
+    validators: HttpValidators,
     body_bytes: usize,
+    checksum: crc32fast::Hasher,
 }
 
 /// The start of a stored copy, which the length of the body follows in [`LENGTH_DIGITS`] digits.
@@ -87,15 +102,50 @@ impl StoredCopy {
         let (mut first, mut second) = (String::new(), String::new());
         let header_bytes = header.read_line(&mut first)? + header.read_line(&mut second)?;
         let length = first.trim_end().strip_prefix(VERSION);
-        let length = length.ok_or_else(|| io::Error::other("the format is unknown"))?;
+        let length = length.ok_or_else(|| damaged("the format is unknown"))?;
         if length.parse().ok() != metadata.len().checked_sub(header_bytes as u64) {
-            return Err(io::Error::other("the file is incomplete"));
+            return Err(damaged("the file is incomplete"));
         }
+        let CopyHeader { crc32, validators } =
+            serde_json::from_str(&second).map_err(|_| damaged("the header is invalid"))?;
         Ok(Self {
-            validators: serde_json::from_str(&second)?,
+            validators: if crc32.is_some() {
+                validators
+            } else {
+                HttpValidators::default()
+            },
+            checksum: crc32,
             checked: metadata.modified()?,
             body: header.into_inner(),
         })
+    }
+
+    /// Opens a copy and also checks its checksum. One that is damaged is set aside. Blocks.
+    pub(crate) fn open_intact(path: &Path) -> io::Result<Self> {
+        let verified = Self::open(path).and_then(Self::verify);
+        if verified
+            .as_ref()
+            .is_err_and(|error| error.kind() == ErrorKind::InvalidData)
+        {
+            drop(set_aside(path));
+        }
+        verified.and_then(|()| Self::open(path))
+    }
+
+    fn verify(mut self) -> io::Result<()> {
+        let Some(expected) = self.checksum else {
+            return Ok(());
+        };
+        let mut checksum = crc32fast::Hasher::new();
+        while let piece @ [_, ..] = self.body.fill_buf()? {
+            checksum.update(piece);
+            let length = piece.len();
+            self.body.consume(length);
+        }
+        match hexadecimal(&checksum) == expected {
+            true => Ok(()),
+            false => Err(damaged("the checksum is wrong")),
+        }
     }
 
     /// Records that the server has confirmed the copy at `path`. Blocks.
@@ -148,16 +198,31 @@ impl PartialCopy {
         let copy = Self {
             replacement: FileReplacement::create(path.with_extension("part"), 0o666)?,
             path: path.to_owned(),
+            validators: validators.clone(),
             body_bytes: 0,
+            checksum: crc32fast::Hasher::new(),
         };
-        let validators = serde_json::to_string(validators)?;
-        let header = format!("{VERSION}{:0LENGTH_DIGITS$}\n{validators}\n", 0);
-        copy.replacement.file().write_all(header.as_bytes())?;
+        copy.replacement
+            .file()
+            .write_all(copy.header()?.as_bytes())?;
         Ok(copy)
+    }
+
+    /// Returns the first two lines for the body so far. Their length does not depend on it.
+    fn header(&self) -> io::Result<String> {
+        let second = serde_json::to_string(&CopyHeader {
+            crc32: Some(hexadecimal(&self.checksum)),
+            validators: self.validators.clone(),
+        })?;
+        Ok(format!(
+            "{VERSION}{:0LENGTH_DIGITS$}\n{second}\n",
+            self.body_bytes
+        ))
     }
 
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.replacement.file().write_all(bytes)?;
+        self.checksum.update(bytes);
         let flushes = self.body_bytes / FLUSH_BYTES;
         self.body_bytes += bytes.len();
         if self.body_bytes / FLUSH_BYTES > flushes {
@@ -167,14 +232,26 @@ impl PartialCopy {
     }
 
     fn commit(self) -> io::Result<ListText> {
-        let length = format!("{:0LENGTH_DIGITS$}", self.body_bytes);
-        let offset = VERSION.len() as u64;
-        self.replacement
-            .file()
-            .write_all_at(length.as_bytes(), offset)?;
+        let file = self.replacement.file();
+        file.write_all_at(self.header()?.as_bytes(), 0)?;
+        file.set_modified(check_time())?;
         self.replacement.commit(&self.path)?;
         Ok(ListText::Stored(self.path))
     }
+}
+
+/// Returns the time to record for a check. After a clock that was behind, a list would seem so old that
+/// it may shrink.
+pub(crate) fn check_time() -> SystemTime {
+    SystemTime::UNIX_EPOCH + time_of_day().latest()
+}
+
+fn hexadecimal(checksum: &crc32fast::Hasher) -> String {
+    format!("{:08x}", checksum.clone().finalize())
+}
+
+fn damaged(cause: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, cause)
 }
 
 #[cfg(test)]
@@ -182,6 +259,8 @@ mod tests {
     use super::*;
 
     const VERSION_1: &[u8] = include_bytes!("../tests/stored-v1.list");
+
+    const WITH_CHECKSUM: &[u8] = include_bytes!("../tests/stored-v1-checksum.list");
 
     fn validators() -> HttpValidators {
         HttpValidators {
@@ -197,10 +276,22 @@ mod tests {
         let mut writer = CopyWriter::new(Some(&path), &validators());
         writer.append(b"||example.org^\n");
         let text = writer.commit().unwrap().unwrap();
-        assert_eq!(fs::read(&path).unwrap(), VERSION_1);
-        assert_eq!(StoredCopy::open(&path).unwrap().validators, validators());
+        assert_eq!(fs::read(&path).unwrap(), WITH_CHECKSUM);
+        assert_eq!(
+            StoredCopy::open_intact(&path).unwrap().validators,
+            validators()
+        );
         let body = io::read_to_string(text.open().unwrap()).unwrap();
         assert_eq!(body, "||example.org^\n");
+    }
+
+    #[test]
+    fn a_copy_without_a_checksum_is_used_until_it_has_been_downloaded_again() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, VERSION_1).unwrap();
+        let copy = StoredCopy::open_intact(file.path()).unwrap();
+        assert_eq!(copy.validators, HttpValidators::default());
+        assert_eq!(io::read_to_string(copy.body).unwrap(), "||example.org^\n");
     }
 
     #[test]

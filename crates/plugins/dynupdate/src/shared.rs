@@ -14,7 +14,7 @@ use crate::history::ZoneHistory;
 use crate::metrics::ZoneMetrics;
 use crate::queue::WriterJob;
 use crate::records::ZoneRecords;
-use crate::store::{StoreError, StoreProperties};
+use crate::store::{StoreError, StoreErrorKind, StoreProperties};
 use crate::writer::RecoveryRequest;
 
 /// The state that a zone's writer shares with the handles of all blocks and generations.
@@ -66,6 +66,14 @@ impl SharedZone {
 
     pub(crate) fn history(&self) -> MutexGuard<'_, ZoneHistory> {
         self.history.lock()
+    }
+
+    /// Returns whether the zone's database is damaged.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.error
+            .borrow()
+            .as_ref()
+            .is_some_and(|error| error.kind == StoreErrorKind::Damaged)
     }
 
     pub(crate) fn location(&self) -> StoreLocation {

@@ -39,6 +39,11 @@ pub(crate) trait ZoneStore: Send {
     /// seconds later.
     fn changed(&mut self) -> StoreFuture<'_, Option<StoreChanges>>;
 
+    /// Sets a damaged file aside, and creates an empty one.
+    fn replace_damaged(&mut self) -> StoreFuture<'_, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// Returns the number of commits that a shared store had made when it was last read or written.
     fn commits(&self) -> u64 {
         0
@@ -143,6 +148,8 @@ pub(crate) enum StoreErrorKind {
     Other,
     /// The store has refused a write, so only a successful one ends the error.
     Write,
+    /// The file is damaged, which ends when it is [replaced](ZoneStore::replace_damaged).
+    Damaged,
     /// The seed file cannot be read, which is an error of the configuration.
     Seed,
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use portolan_console::records::editor::RecordEdit;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::{Name, Rtype};
+use portolan_server::OtherZoneSources;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
@@ -116,7 +117,7 @@ impl DynamicZone {
         self.shared.records().clone()
     }
 
-    /// Ends the state in which etcd has lost records of the zone, and returns the number of records
+    /// Ends the state in which the store has lost records of the zone, and returns the number of records
     /// that it then has.
     pub(crate) async fn recover(&self, choice: RecoveryChoice) -> Result<usize, Refusal> {
         let (reply, result) = oneshot::channel();
@@ -124,6 +125,11 @@ impl DynamicZone {
         let request = RecoveryRequest { choice, reply };
         self.shared.recoveries.try_send(request).map_err(busy)?;
         result.await.map_err(|_| not_dynamic_any_more())?
+    }
+
+    /// Returns the view of the zone as its server block serves it.
+    pub(crate) fn served(&self) -> Option<Arc<dyn OtherZoneSources>> {
+        self.sources.others.clone()
     }
 
     /// Returns the last refusals of correctly signed updates, newest first.

@@ -72,12 +72,16 @@ impl QueryHistory {
         }
     }
 
-    /// Seals the entries that can no longer change, and removes those that are too old.
-    pub(crate) fn expire(&mut self, now_ms: u64) {
+    /// Seals the entries that can no longer change at `now_ms`.
+    pub(crate) fn seal(&mut self, now_ms: u64) {
         let is_final = |recent: &RecentEntries| !recent.may_be_repeated(now_ms);
         while self.recent.front().is_some_and(is_final) {
             self.seal_oldest();
         }
+    }
+
+    /// Removes the sealed entries that are too old.
+    pub(crate) fn expire(&mut self, now_ms: u64) {
         self.sealed.expire(now_ms, &self.limits);
         self.statistics.expire(now_ms, self.limits.max_age_ms);
     }

@@ -11,8 +11,9 @@ use std::io::{self, BufWriter, ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use portolan_state::FileReplacement;
+use portolan_state::{FileReplacement, is_set_aside, set_aside};
 
 use crate::encoding::ByteReader;
 use crate::history::chunk::SealedChunk;
@@ -29,6 +30,8 @@ pub(crate) struct SegmentStore {
     /// The open directory, whose lock keeps a second server from writing to it.
     lock: Option<File>,
     statistics: StatisticsFile,
+    /// The damaged files, which are set aside before anything is written.
+    damaged: Vec<PathBuf>,
 }
 
 /// The state of the file of the statistics.
@@ -113,8 +116,14 @@ impl SegmentStore {
         }
         loaded.segments.reverse();
         remove_overlaps(&mut loaded.segments);
+        let statistics = load_statistics(directory.join(STATISTICS_FILE), &mut loaded);
+        let damaged = loaded
+            .skipped
+            .iter()
+            .filter(|file| matches!(file.error, SegmentReadError::Damaged));
         let store = Self {
-            statistics: load_statistics(directory.join(STATISTICS_FILE), &mut loaded),
+            statistics,
+            damaged: damaged.map(|file| file.path.clone()).collect(),
             directory,
             files,
             lock: None,
@@ -168,6 +177,19 @@ impl SegmentStore {
         Ok(())
     }
 
+    /// Deletes the files that were set aside and last written before `cutoff`, because their names and
+    /// clients are too old.
+    pub(crate) fn expire_damaged_files(&self, cutoff: SystemTime) -> io::Result<()> {
+        let is_old = |path: &PathBuf| {
+            path.metadata()
+                .and_then(|file| file.modified())
+                .is_ok_and(|time| time < cutoff)
+        };
+        damaged_files(&self.directory)
+            .filter(is_old)
+            .try_for_each(|path| remove_file(&path))
+    }
+
     /// Deletes the files that are not part of the history because they could not be read.
     pub(crate) fn remove_unread_files(&mut self) -> io::Result<()> {
         if self.statistics == StatisticsFile::Unread {
@@ -195,6 +217,12 @@ impl SegmentStore {
         }
         // This shows a directory that is not writable at once, and removes what a crash has left.
         drop(self.write_temporary_file(&[])?);
+        while let Some(path) = self.damaged.last() {
+            if path.try_exists()? {
+                set_aside(path)?;
+            }
+            self.damaged.pop();
+        }
         self.lock = Some(lock);
         Ok(())
     }
@@ -233,18 +261,28 @@ pub(crate) fn remove_store(directory: &Path) -> io::Result<()> {
     remove_segment_files(directory, |_| true).and(removed)
 }
 
-/// Deletes the segment files in `directory` whose numbers `is_removed` accepts, and any temporary
-/// file. Files with other names are not touched.
+/// Deletes the segment files in `directory` whose numbers `is_removed` accepts, any temporary file
+/// and those that were set aside. Files with other names are not touched.
 fn remove_segment_files(directory: &Path, is_removed: impl Fn(u64) -> bool) -> io::Result<()> {
     let numbers = list(directory)?.into_iter().filter(|it| is_removed(*it));
     let paths = numbers.map(|number| segment_path(directory, number));
     let paths = paths.chain(Some(directory.join(TEMPORARY_NAME)).filter(|it| it.exists()));
     let mut result = Ok(());
-    for path in paths {
+    for path in paths.chain(damaged_files(directory)) {
         let removed = remove_file(&path);
         result = result.and(removed);
     }
     result
+}
+
+fn damaged_files(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).filter(|path| {
+        let original = path.with_extension("");
+        is_set_aside(path)
+            && (original.ends_with(STATISTICS_FILE)
+                || original.extension().is_some_and(|it| it == "segment"))
+    })
 }
 
 /// Returns the numbers of the segment files in `directory`.

@@ -1,10 +1,11 @@
 //! `portolan restore`: replaces the settings and the dynamic zones with those of a file.
 
+use std::error::Error;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use portolan_console::backup::{BackupError, MAX_FILE_BYTES, RestoreReport};
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
@@ -44,9 +45,15 @@ pub(super) fn run(options: &ServerOptions, args: &RestoreArgs) -> anyhow::Result
         .map_err(|error| {
             // A server that refuses the sender closes the connection before a large file is through.
             let cause = server.request(RouteMethod::Post, &path).err();
-            cause
-                .filter(|it| it.is::<RequestRefusedError>())
-                .unwrap_or(error)
+            let is_gone = |error: &anyhow::Error| error.chain().any(<dyn Error>::is::<io::Error>);
+            let is_cut_off = !args.dry_run && cause.iter().chain([&error]).any(is_gone);
+            match cause.filter(|cause| cause.is::<RequestRefusedError>()) {
+                Some(cause) => cause,
+                None if is_cut_off => {
+                    anyhow!("{error:#}. The restore may be incomplete: run it again")
+                }
+                None => error,
+            }
         })?;
     let report: RestoreReport = parse_response(&body)?;
     let mut lines = vec![report.text];
@@ -61,9 +68,5 @@ pub(super) fn run(options: &ServerOptions, args: &RestoreArgs) -> anyhow::Result
 
 /// Reads up to one byte more than the limit.
 fn read(source: impl Read) -> io::Result<Vec<u8>> {
-    let mut file = Vec::new();
-    source
-        .take(MAX_FILE_BYTES as u64 + 1)
-        .read_to_end(&mut file)?;
-    Ok(file)
+    portolan_text::file::read_start(source, MAX_FILE_BYTES as u64 + 1)
 }

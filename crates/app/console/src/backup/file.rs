@@ -1,6 +1,9 @@
 //! The format of a backup file.
 
+use std::time::SystemTime;
+
 use portolan_household::{Setting, SettingKind};
+use portolan_memory::{NotEnoughMemory, ensure_room};
 use portolan_state::MAX_SETTINGS;
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -51,6 +54,9 @@ pub struct BackupZone {
     /// The number to which a transferred zone adds the clock to get its serial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial_base: Option<u32>,
+    /// The serial that secondaries were given, if it was ahead of the one that follows from the clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served_serial: Option<u32>,
     /// The records, each as `NAME TTL IN TYPE VALUE` in the syntax of zone files.
     pub records: Vec<String>,
 }
@@ -80,6 +86,9 @@ pub enum BackupError {
     /// The file has more than this number of the named entries.
     #[error("the file exceeds the limit of {0} {1} for a backup")]
     TooMany(usize, &'static str),
+    /// The entries of the file do not fit into the memory limit.
+    #[error(transparent)]
+    Memory(#[from] NotEnoughMemory),
 }
 
 /// The fields that all versions have.
@@ -107,6 +116,9 @@ pub const MAX_FILE_BYTES: usize = 32 << 20;
 const MAX_ZONES: usize = 10_000;
 
 const MAX_RECORDS: usize = 500_000;
+
+/// The memory of a setting or a record that has been read, without its text.
+const ENTRY_BYTES: usize = 100;
 
 const FORMAT: &str = "portolan-backup";
 
@@ -146,10 +158,28 @@ impl Backup {
             .then(|| portolan_text::decode(file.to_vec()));
         let file = decoded.as_deref().unwrap_or(file);
         let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
-        Self::check_outline(file)?;
+        let entries = Self::check_outline(file)?;
+        ensure_room(file.len() + entries * ENTRY_BYTES)?;
         let mut backup: Self = parse(file)?;
         backup.settings.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         Ok(backup)
+    }
+
+    /// Returns the time at which a server made the backup, if the file says so.
+    pub fn created_at(&self) -> Option<SystemTime> {
+        parse_time(self.created.as_deref()?)
+    }
+
+    /// Returns the approximate size of the file.
+    pub(super) fn text_bytes(&self) -> usize {
+        let settings = self
+            .settings
+            .iter()
+            .map(|setting| setting.key.len() + setting.value.len() + 50);
+        let records = self.zones.iter().flat_map(|zone| &zone.records);
+        settings
+            .chain(records.map(|record| record.len() + 12))
+            .sum()
     }
 
     /// Returns whether there is no setting and no record.
@@ -170,8 +200,9 @@ impl Backup {
             .filter_map(|setting| Some(SettingKind::of(&setting.key)?.0))
     }
 
-    /// Checks the format, the version and the limits of a file, without loading its entries.
-    pub(super) fn check_outline(file: &[u8]) -> Result<(), BackupError> {
+    /// Checks the format, the version and the limits of a file, without loading its entries. Returns
+    /// the number of settings and records.
+    pub(super) fn check_outline(file: &[u8]) -> Result<usize, BackupError> {
         if file.len() > MAX_FILE_BYTES {
             return Err(BackupError::TooLarge);
         }
@@ -196,12 +227,15 @@ impl Backup {
         check(outline.settings.len(), MAX_SETTINGS, "settings")?;
         check(outline.zones.len(), MAX_ZONES, "zones")?;
         let zones = parse::<Outline<ZoneOutline>>(file)?.zones;
-        check(
-            zones.iter().map(|zone| zone.records.len()).sum(),
-            MAX_RECORDS,
-            "dynamic records",
-        )
+        let records = zones.iter().map(|zone| zone.records.len()).sum();
+        check(records, MAX_RECORDS, "dynamic records")?;
+        Ok(outline.settings.len() + records)
     }
+}
+
+/// Parses a time in the format of RFC 3339, with any offset from UTC.
+pub(super) fn parse_time(text: &str) -> Option<SystemTime> {
+    text.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
 }
 
 fn parse<T: DeserializeOwned>(file: &[u8]) -> Result<T, BackupError> {

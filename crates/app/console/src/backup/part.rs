@@ -32,6 +32,15 @@ pub trait BackupPart: Send + Sync {
         report: &mut RestoreReport,
     ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError>;
 
+    /// Sets aside the damaged files of the zones that `backup` has, and returns whether there were any.
+    /// The restore is then planned again.
+    fn replace_damaged<'a>(
+        &'a self,
+        _backup: &'a Backup,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(ready(Ok(false)))
+    }
+
     /// Waits until queries use the current settings.
     fn catch_up(&self) -> BoxFuture<'_, ()> {
         Box::pin(ready(()))

@@ -2,25 +2,50 @@
 //!
 //! The zones and the settings are in separate stores. The zones go first, and are changed back if
 //! anything fails. The settings go last, in one transaction, because other members get them at once.
+//! A notice is stored meanwhile, so that the next start reports a restore that was cut off.
 
 use std::sync::Arc;
 
+use portolan_memory::ensure_room;
+use portolan_problems::{Problem, ProblemKind};
+use portolan_runtime::clock::unix_time;
+use portolan_state::{StateDirectory, StoredNotice};
 use portolan_telemetry::admin::{AdminRequest, UploadError};
 
-use super::settings::SettingValues;
+use super::settings::RestoredSettings;
 use super::{
     Backup, BackupError, ConvertedBackup, RestoreReport, RestoreStep, TURN, blocking, failure,
     settings,
 };
-use crate::Console;
 use crate::http::error::RequestError;
+use crate::{Console, scan};
 
 /// A restore that has passed all checks.
 struct RestorePlan {
-    settings: SettingValues,
+    settings: Arc<RestoredSettings>,
     steps: Vec<Box<dyn RestoreStep>>,
     changes_settings: bool,
     report: RestoreReport,
+}
+
+const RESTORE_UNFINISHED: ProblemKind = ProblemKind::warning("restore_unfinished");
+
+/// The memory that the restore of a dynamic record takes, without its text.
+const RECORD_BYTES: usize = 1_200;
+
+const DAMAGED_SETTINGS: &str = "The stored settings are damaged, so a restore keeps their file under another name. \
+                                The password is lost with them: run portolan password.";
+
+/// Returns the notice of a restore that was cut off, which is raised if the last run has left it. This
+/// blocks.
+pub fn unfinished_restore(directory: &StateDirectory) -> StoredNotice {
+    let notice = StoredNotice::new(directory, "restore-unfinished", |date| {
+        Problem::new(RESTORE_UNFINISHED, "", format!("The restore that began at {date} did not finish."))
+            .with_detail("Some dynamic records may be those of the backup, while others and the settings are not.")
+            .with_remedy("Restore the backup again. To keep what is there now, run portolan dismiss.")
+    });
+    notice.load();
+    notice
 }
 
 impl Console {
@@ -32,6 +57,7 @@ impl Console {
         let file = match request.upload.take() {
             Some(Ok(file)) => file,
             Some(Err(UploadError::TooLarge)) => return Err(BackupError::TooLarge.into()),
+            Some(Err(UploadError::Memory(error))) => return Err(error.into()),
             _ => {
                 return Err(failure(
                     400,
@@ -67,21 +93,28 @@ impl Console {
         is_dry_run: bool,
     ) -> Result<RestoreReport, RequestError> {
         let turn = TURN.lock().await;
-        self.wait_for_settings().await?;
+        let are_settings_lost = self.0.settings.are_lost().await;
+        match are_settings_lost {
+            true => self.wait_for_members().await?,
+            false => self.wait_for_settings().await?,
+        }
         let (console, request) = (self.clone(), request.clone());
         let task = self.0.tasks.spawn_to_end(async move {
             let _turn = turn;
-            let mut plan = blocking({
-                let (console, file, request) =
-                    (console.clone(), Arc::clone(&file), request.clone());
-                move || console.plan_restore(&file, &request)
-            })
-            .await?;
+            let mut plan = console.plan_restore(&file, &request).await?;
             if !is_dry_run {
+                if console.replace_damaged(&file.backup).await? {
+                    let notes = plan.report.notes;
+                    plan = console.plan_restore(&file, &request).await?;
+                    plan.report.notes = notes;
+                }
                 console
                     .apply_restore(&file.backup, &mut plan, &request)
                     .await?;
             }
+            plan.report
+                .notes
+                .extend(are_settings_lost.then(|| DAMAGED_SETTINGS.to_owned()));
             let text = match (plan.report.changes.is_empty(), is_dry_run) {
                 (true, _) => "The server already matches the file.",
                 (false, true) => "Nothing has changed yet. A restore would make these changes.",
@@ -96,16 +129,27 @@ impl Console {
         task.await.map_err(|error| failure(500, error))?
     }
 
-    /// Checks the whole file. This blocks.
-    fn plan_restore(
+    /// Checks the whole file.
+    async fn plan_restore(
         &self,
-        file: &ConvertedBackup,
+        file: &Arc<ConvertedBackup>,
+        request: &AdminRequest,
+    ) -> Result<RestorePlan, RequestError> {
+        let (console, file, request) = (self.clone(), Arc::clone(file), request.clone());
+        blocking(move || console.compare_with(&file, &request)).await
+    }
+
+    fn compare_with(
+        &self,
+        file: &Arc<ConvertedBackup>,
         request: &AdminRequest,
     ) -> Result<RestorePlan, RequestError> {
         let (parts, current) = (self.backup_parts(), self.0.settings.snapshot());
         let mut report = RestoreReport::default();
-        let settings = settings::check(&file.backup, &current, &mut report)?;
-        settings.differences(&current, &mut report);
+        let settings = settings::check(file, &current, &mut report)?;
+        let records = file.backup.zones.iter().flat_map(|zone| &zone.records);
+        let zone_bytes: usize = records.map(|record| RECORD_BYTES + 4 * record.len()).sum();
+        ensure_room(settings.compare(&current, &mut report) + zone_bytes)?;
         let (changes_settings, mut steps) = (!report.changes.is_empty(), Vec::new());
         for part in &parts {
             steps.extend(part.plan(&file.backup, request, &mut report)?);
@@ -121,11 +165,23 @@ impl Console {
         }
         report.notes.extend(file.notes.iter().cloned());
         Ok(RestorePlan {
-            settings,
+            settings: Arc::new(settings),
             steps,
             changes_settings,
             report,
         })
+    }
+
+    /// Sets aside the damaged files that `backup` replaces, and returns whether a zone had one.
+    async fn replace_damaged(&self, backup: &Backup) -> Result<bool, RequestError> {
+        if self.0.settings.are_lost().await {
+            self.0.settings.replace_if_lost().await?;
+        }
+        let mut has_replaced = false;
+        for part in self.backup_parts() {
+            has_replaced |= part.replace_damaged(backup).await?;
+        }
+        Ok(has_replaced)
     }
 
     async fn apply_restore(
@@ -139,24 +195,26 @@ impl Console {
             .author()
             .map(|it| it.to_string())
             .unwrap_or_default();
+        if !plan.steps.is_empty() {
+            self.update_notice(|notice| notice.store(unix_time())).await;
+        }
         for (index, step) in plan.steps.iter().enumerate() {
             if let Err(error) = step.apply().await {
                 // The failed step is included, because only its reply may have been lost.
-                return Err(undo(&plan.steps[..=index], error).await);
+                return Err(self.undo(&plan.steps[..=index], error).await);
             }
         }
         // Even without a difference, this writes the file again if it was deleted.
         if plan.changes_settings || !backup.settings.is_empty() {
             let store = &self.0.settings;
             store.open().await;
-            let settings = std::mem::take(&mut plan.settings);
+            let settings = Arc::clone(&plan.settings);
             let update = store.update(&author, move |current, edits| {
-                let differences = settings.differences(current, &mut RestoreReport::default());
-                differences.into_iter().for_each(|edit| edit.add_to(edits));
+                settings.add_edits(current, edits);
                 Ok(())
             });
             if let Err(error) = update.await {
-                return Err(undo(&plan.steps, error).await);
+                return Err(self.undo(&plan.steps, error).await);
             }
             for part in self.backup_parts() {
                 part.catch_up().await;
@@ -166,6 +224,7 @@ impl Console {
                 plan.report.notes.push(note.to_owned());
             }
         }
+        self.clear_stored_notices().await;
         let changes = Vec::from_iter(plan.report.changes.iter().map(|it| it.summary())).join("; ");
         let client = request.identity.client();
         tracing::info!(
@@ -177,20 +236,37 @@ impl Console {
         );
         Ok(())
     }
-}
 
-/// Takes back `steps` after an error, and returns the error with what has become of them.
-async fn undo(steps: &[Box<dyn RestoreStep>], error: RequestError) -> RequestError {
-    let mut outcome = "Nothing was changed";
-    for step in steps.iter().rev() {
-        if !step.undo().await {
-            outcome = "The settings are unchanged, but some dynamic records may have been restored: \
-                       remove the cause, and restore again";
+    /// Takes back `steps` after an error, and returns the error with what has become of them.
+    async fn undo(&self, steps: &[Box<dyn RestoreStep>], error: RequestError) -> RequestError {
+        let mut is_undone = true;
+        for step in steps.iter().rev() {
+            is_undone &= step.undo().await;
         }
+        self.update_notice(move |notice| match notice.title() {
+            _ if !is_undone => notice.raise(unix_time()),
+            // An earlier restore is still unfinished.
+            Some(_) => {}
+            None => drop(notice.clear()),
+        })
+        .await;
+        let outcome = match is_undone {
+            true => "Nothing was changed",
+            false => {
+                "The settings are unchanged, but some dynamic records may have been restored: \
+                      remove the cause, and restore again"
+            }
+        };
+        let (status, detail) = error.into_parts();
+        failure(
+            status,
+            format!("{}. {outcome}", detail.trim_end_matches('.')),
+        )
     }
-    let (status, detail) = error.into_parts();
-    failure(
-        status,
-        format!("{}. {outcome}", detail.trim_end_matches('.')),
-    )
+
+    async fn update_notice(&self, update: impl FnOnce(&StoredNotice) + Send + 'static) {
+        let notice = self.0.unfinished_restore.clone();
+        // The task fails only if the runtime is shutting down.
+        drop(scan::run(move || update(&notice)).await);
+    }
 }

@@ -1,56 +1,90 @@
 //! Saves, checks and compares the settings of a backup.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use portolan_household::backup::{self, RestoreError, SavedSetting};
 use portolan_household::{Conflict, Edit, Household, SettingKind};
+use portolan_memory::{MemoryBudget, NotEnoughMemory};
 use portolan_runtime::clock::{now, wall_time};
 use portolan_state::{
-    ActiveSetting, MAX_KEY_BYTES, MAX_LIFETIME, MAX_SETTINGS, MAX_VALUE_BYTES, SettingsError,
-    SettingsSnapshot,
+    ActiveSetting, MAX_KEY_BYTES, MAX_LIFETIME, MAX_SETTINGS, MAX_VALUE_BYTES, SettingEdits,
+    SettingsError, SettingsSnapshot,
 };
 
-use super::{Backup, BackupSetting, RestoreReport, failure, invalid_entry};
+use super::file::parse_time;
+use super::{BackupSetting, ConvertedBackup, RestoreReport, failure, invalid_entry};
 use crate::http::error::RequestError;
 use crate::password::PRIVATE_PREFIX;
 use crate::text::format_timestamp;
 
-/// The value of each key, with the time at which it ends.
-#[derive(Default)]
-pub(super) struct SettingValues(BTreeMap<String, (String, Option<Instant>)>);
+/// The settings that a restore stores. They are those of the file, which is not copied, with a few
+/// corrections.
+pub(super) struct RestoredSettings {
+    file: Arc<ConvertedBackup>,
+    /// The time at which each setting of the file ends, if it does.
+    ends: Vec<Option<Instant>>,
+    corrections: Corrections,
+    checked_at: Instant,
+}
+
+/// The edits that make settings mean the same without their versions, by key.
+struct Corrections(BTreeMap<String, Edit>);
 
 /// The difference up to which two ends count as the same. A file has only whole seconds.
 const END_TOLERANCE: Duration = Duration::from_secs(2);
 
+/// The memory of a setting in a household and in the index of queries, without its text.
+const PARSED_BYTES: usize = 250;
+
+/// The memory of a change in the store, without its text.
+const STORED_BYTES: usize = 250;
+
 /// Returns the settings that belong into a backup. This blocks.
-pub(super) fn for_backup(settings: &SettingsSnapshot) -> Vec<BackupSetting> {
-    let (now, time) = (now(), wall_time());
-    let values = public(settings, now).map(|setting| (setting.key, setting.value, setting.expires));
-    let values = SettingValues::new(values, Household::of(settings, now).corrections(now), now);
-    let saved = values
-        .0
-        .into_iter()
-        .map(|(key, (value, ends))| BackupSetting {
-            key,
-            value,
-            ends: ends.map(|end| format_timestamp(time + end.saturating_duration_since(now))),
-        });
-    saved.collect()
+pub(super) fn for_backup(
+    settings: &SettingsSnapshot,
+) -> Result<Vec<BackupSetting>, NotEnoughMemory> {
+    let (now, time, mut memory) = (now(), wall_time(), MemoryBudget::default());
+    let corrections = Corrections::new(Household::of(settings, now).corrections(now));
+    let stored = public(settings, now).map(|setting| SavedSetting {
+        key: setting.key,
+        value: setting.value,
+        ends: setting.expires,
+    });
+    let saved = corrections.apply(stored, now).map(|setting| {
+        memory.spend(2 * size_of::<BackupSetting>() + text_bytes(&setting))?;
+        Ok(BackupSetting {
+            key: setting.key.to_owned(),
+            value: setting.value.to_owned(),
+            ends: setting
+                .ends
+                .map(|end| format_timestamp(time + end.saturating_duration_since(now))),
+        })
+    });
+    let mut saved = saved.collect::<Result<Vec<_>, _>>()?;
+    saved.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+    Ok(saved)
 }
 
 /// Checks the settings of a backup, and that they fit beside the password and the logins. Returns
 /// what a restore stores, and adds notes to `report`. This blocks.
 pub(super) fn check(
-    file: &Backup,
+    file: &Arc<ConvertedBackup>,
     current: &SettingsSnapshot,
     report: &mut RestoreReport,
-) -> Result<SettingValues, RequestError> {
+) -> Result<RestoredSettings, RequestError> {
     // A clock that is behind must not lengthen a pause.
-    let created = file.created.as_deref().and_then(parse_time);
-    let (now, time) = (now(), created.into_iter().fold(wall_time(), Ord::max));
-    let mut saved: Vec<SavedSetting<'_>> = Vec::new();
-    for setting in &file.settings {
+    let (now, time) = (
+        now(),
+        file.backup
+            .created_at()
+            .into_iter()
+            .fold(wall_time(), Ord::max),
+    );
+    let mut saved: Vec<SavedSetting<'_>> = Vec::with_capacity(file.backup.settings.len());
+    let mut memory = MemoryBudget::default();
+    for setting in &file.backup.settings {
         let key = setting.key.as_str();
         if saved.last().is_some_and(|previous| previous.key == key) {
             return Err(invalid_entry(key, "the file has it twice"));
@@ -58,12 +92,13 @@ pub(super) fn check(
         let lifetime = setting
             .check(time)
             .map_err(|cause| invalid_entry(key, cause))?;
-        let ends = lifetime.map(|lifetime| now + lifetime);
-        saved.push(SavedSetting {
+        let setting = SavedSetting {
             key,
             value: &setting.value,
-            ends,
-        });
+            ends: lifetime.map(|lifetime| now + lifetime),
+        };
+        memory.spend(PARSED_BYTES + text_bytes(&setting))?;
+        saved.push(setting);
     }
     let checked = backup::check(&saved, now).map_err(|error| match error {
         RestoreError::Invalid { key, cause } => invalid_entry(&key, cause),
@@ -78,77 +113,130 @@ pub(super) fn check(
         let note = "A restore also removes the settings that have lost a conflict, which are not listed elsewhere.";
         report.notes.push(note.to_owned());
     }
-    let saved = saved
-        .iter()
-        .map(|setting| (setting.key, setting.value, setting.ends));
-    let values = SettingValues::new(saved, checked.corrections, now);
-    match values.0.len() + current.below(PRIVATE_PREFIX, now).count() > MAX_SETTINGS {
+    let restored = RestoredSettings {
+        file: Arc::clone(file),
+        ends: saved.iter().map(|setting| setting.ends).collect(),
+        corrections: Corrections::new(checked.corrections),
+        checked_at: now,
+    };
+    match restored.iter().count() + current.below(PRIVATE_PREFIX, now).count() > MAX_SETTINGS {
         true => Err(SettingsError::TooMany {
             limit: MAX_SETTINGS,
         }
         .into()),
-        false => Ok(values),
+        false => Ok(restored),
     }
 }
 
-impl SettingValues {
-    fn new<'a>(
-        settings: impl Iterator<Item = (&'a str, &'a str, Option<Instant>)>,
-        corrections: Vec<Edit>,
-        now: Instant,
-    ) -> Self {
-        let settings = settings.filter(|(.., ends)| ends.is_none_or(|end| now < end));
-        let mut values = BTreeMap::from_iter(
-            settings.map(|(key, value, ends)| (key.to_owned(), (value.to_owned(), ends))),
-        );
-        for Edit {
-            key,
-            value,
-            lifetime,
-            ..
-        } in corrections
-        {
-            match value {
-                Some(value) => values.insert(key, (value, lifetime.map(|lifetime| now + lifetime))),
-                None => values.remove(&key),
-            };
+impl RestoredSettings {
+    /// Counts the differences to the `current` settings in `report`, and returns the memory that the
+    /// edits take.
+    pub(super) fn compare(&self, current: &SettingsSnapshot, report: &mut RestoreReport) -> usize {
+        let (now, mut bytes) = (now(), 0);
+        for (key, setting) in self.differences(current, now) {
+            let (before, after) = (current.get(key, now).is_some(), setting.is_some());
+            match SettingKind::of(key) {
+                Some((kind, name)) => report.count(kind.label(), name, before, after),
+                None => report.count("Other settings", key, before, after),
+            }
+            bytes += STORED_BYTES
+                + setting.map_or(key.len(), |setting| PARSED_BYTES + 2 * text_bytes(&setting));
         }
-        Self(values)
+        bytes
     }
 
-    /// Returns the edits that turn the `current` settings into these, and counts them in `report`.
-    pub(super) fn differences(
-        &self,
-        current: &SettingsSnapshot,
-        report: &mut RestoreReport,
-    ) -> Vec<Edit> {
-        let (now, mut edits) = (now(), Vec::new());
-        let mut count = |key: &str, before, after| match SettingKind::of(key) {
-            Some((kind, name)) => report.count(kind.label(), name, before, after),
-            None => report.count("Other settings", key, before, after),
-        };
-        let remaining = |ends: Option<Instant>| ends.map(|end| end.saturating_duration_since(now));
-        for (key, (value, ends)) in &self.0 {
-            let (old, lifetime) = (current.get(key, now), remaining(*ends));
-            let has_same_end = |old: ActiveSetting<'_>| match (remaining(old.expires), lifetime) {
-                (Some(old), Some(new)) => old.abs_diff(new) < END_TOLERANCE,
-                (old, new) => old == new,
-            };
-            if !old.is_some_and(|old| old.value == value && has_same_end(old)) {
-                count(key, old.is_some(), true);
-                edits.push(Edit {
-                    key: key.clone(),
-                    value: Some(value.clone()),
-                    lifetime,
-                    is_amendment: false,
-                });
+    /// Adds the edits that turn the `current` settings into these.
+    pub(super) fn add_edits(&self, current: &SettingsSnapshot, edits: &mut SettingEdits) {
+        let now = now();
+        for (key, setting) in self.differences(current, now) {
+            match setting {
+                Some(setting) => {
+                    edits.set(key.to_owned(), setting.value, remaining(setting.ends, now))
+                }
+                None => edits.delete(key.to_owned()),
             }
         }
-        for old in public(current, now).filter(|old| !self.0.contains_key(old.key)) {
-            count(old.key, true, false);
-            edits.push(Edit::delete(old.key.to_owned()));
+    }
+
+    /// Iterates over the keys that a restore changes, each with its new setting.
+    fn differences<'a>(
+        &'a self,
+        current: &'a SettingsSnapshot,
+        now: Instant,
+    ) -> impl Iterator<Item = (&'a str, Option<SavedSetting<'a>>)> {
+        let is_changed = move |new: &SavedSetting<'_>| {
+            current.get(new.key, now).is_none_or(|old| {
+                let has_same_end = match (remaining(old.expires, now), remaining(new.ends, now)) {
+                    (Some(old), Some(new)) => old.abs_diff(new) < END_TOLERANCE,
+                    (old, new) => old == new,
+                };
+                old.value != new.value || !has_same_end
+            })
+        };
+        let changed = self
+            .iter()
+            .filter(is_changed)
+            .map(|new| (new.key, Some(new)));
+        let removed = public(current, now).filter(|old| !self.contains(old.key));
+        changed.chain(removed.map(|old| (old.key, None)))
+    }
+
+    fn iter(&self) -> impl Iterator<Item = SavedSetting<'_>> {
+        let settings = self.file.backup.settings.iter().zip(&self.ends);
+        let settings = settings.map(|(setting, &ends)| SavedSetting {
+            key: &setting.key,
+            value: &setting.value,
+            ends,
+        });
+        self.corrections.apply(
+            settings.filter(|setting| self.is_running(setting.ends)),
+            self.checked_at,
+        )
+    }
+
+    fn contains(&self, key: &str) -> bool {
+        if let Some(correction) = self.corrections.0.get(key) {
+            return correction.value.is_some();
         }
-        edits
+        let index = self
+            .file
+            .backup
+            .settings
+            .binary_search_by_key(&key, |setting| &setting.key);
+        index.is_ok_and(|index| self.is_running(self.ends[index]))
+    }
+
+    fn is_running(&self, ends: Option<Instant>) -> bool {
+        ends.is_none_or(|end| self.checked_at < end)
+    }
+}
+
+impl Corrections {
+    fn new(edits: Vec<Edit>) -> Self {
+        Self(
+            edits
+                .into_iter()
+                .map(|edit| (edit.key.clone(), edit))
+                .collect(),
+        )
+    }
+
+    /// Iterates over `settings` with these corrections, which were made at `now`.
+    fn apply<'a>(
+        &'a self,
+        settings: impl Iterator<Item = SavedSetting<'a>>,
+        now: Instant,
+    ) -> impl Iterator<Item = SavedSetting<'a>> {
+        let corrected = self.0.values().filter_map(move |edit| {
+            Some(SavedSetting {
+                key: &edit.key,
+                value: edit.value.as_deref()?,
+                ends: edit.lifetime.map(|lifetime| now + lifetime),
+            })
+        });
+        settings
+            .filter(|setting| !self.0.contains_key(setting.key))
+            .chain(corrected)
     }
 }
 
@@ -176,9 +264,12 @@ impl BackupSetting {
     }
 }
 
-/// Parses a time in the format of RFC 3339, with any offset from UTC.
-fn parse_time(text: &str) -> Option<SystemTime> {
-    text.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
+fn remaining(ends: Option<Instant>, now: Instant) -> Option<Duration> {
+    ends.map(|end| end.saturating_duration_since(now))
+}
+
+fn text_bytes(setting: &SavedSetting<'_>) -> usize {
+    setting.key.len() + setting.value.len()
 }
 
 fn public(settings: &SettingsSnapshot, now: Instant) -> impl Iterator<Item = ActiveSetting<'_>> {

@@ -8,6 +8,7 @@ use std::ffi::{CStr, CString};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
+use portolan_state::is_set_aside;
 use rustix::fs::{
     Access, AtFlags, Dir, FileType, Gid, Mode, OFlags, Uid, accessat, chownat, fstat, open, openat,
 };
@@ -95,7 +96,8 @@ fn take_entry(parent: &OwnedFd, name: &CStr, depth: usize) -> Result<usize> {
 fn is_own(name: &CStr, subdirectories: &[&str]) -> bool {
     let name = name.to_string_lossy();
     let stem = name.trim_end_matches(".new").trim_end_matches(".redb");
-    stem == SETTINGS_NAME || subdirectories.contains(&stem)
+    let is_damaged_settings = is_set_aside(Path::new(&*name)) && name.starts_with(SETTINGS_NAME);
+    stem == SETTINGS_NAME || is_damaged_settings || subdirectories.contains(&stem)
 }
 
 fn entries(directory: &OwnedFd) -> Result<Vec<CString>> {

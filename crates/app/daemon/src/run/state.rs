@@ -22,13 +22,23 @@ impl Supervisor {
         for source in active.custom_records() {
             source.catch_up().await;
         }
+        services.clock.set_needed(uses_directory(config));
         if !needs_directory(config) {
             services.state_directory.clear_problems();
         }
     }
 }
 
-pub(super) fn needs_directory(config: &ValidatedConfig) -> bool {
+/// Returns whether the configuration keeps anything in the state directory, if there is one.
+pub(super) fn uses_directory(config: &ValidatedConfig) -> bool {
+    let has_transfers = config
+        .blocks
+        .iter()
+        .any(|block| !block.transfer.is_empty() || !block.secondary.is_empty());
+    has_transfers || needs_directory(config)
+}
+
+fn needs_directory(config: &ValidatedConfig) -> bool {
     needs_settings(config) || config.any_plugin(|effects| effects.uses_state_directory)
 }
 

@@ -1,9 +1,10 @@
 //! Assigns the serials of a block's zones. They survive a reload and are agreed among the members
 //! of a cluster.
 //!
-//! Nothing is stored across a restart. A transferred zone that contains more than its origin
-//! provides therefore takes its serial from the clock. If several hosts share its dynamic records,
-//! their store issues the serials instead: see [`super::shared`].
+//! A server may have no disk, or lose it. A transferred zone that contains more than its origin
+//! provides therefore takes its serial from the clock, and [`super::served_serials`] guards against a
+//! clock that is wrong. If several hosts share its dynamic records, their store issues the serials
+//! instead: see [`super::shared`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -13,12 +14,15 @@ use parking_lot::Mutex;
 use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
+use portolan_runtime::run_blocking;
 use portolan_server::{SerialRequest, ServerBlockId};
+use portolan_state::StateDirectory;
 use portolan_zone::{SoaSerialAllocator, SoaSerialPartition, is_newer, newest, seconds_since_2026};
 use tokio::time::Instant;
 
 use super::divergence::DivergentZoneMembers;
 use super::draft::ZoneDraft;
+use super::served_serials::ServedSerials;
 use super::shared::UnnumberedVersion;
 use crate::clock::ClockReading;
 use crate::directive_zones::SerialSource;
@@ -30,6 +34,7 @@ use crate::transfer::secondaries::AllowedSecondaries;
 pub(crate) struct ZoneSerialAssigner {
     state: Arc<Mutex<SerialAssignerState>>,
     secondaries: AllowedSecondaries,
+    served: Arc<ServedSerials>,
     reporter: ProblemReporter,
 }
 
@@ -51,10 +56,11 @@ struct SerialAssignerState {
 }
 
 /// The SOA serial state of all server blocks.
-#[derive(Debug, Default)]
-pub(crate) struct ZoneSerialRegistry(
-    Mutex<BTreeMap<ServerBlockId, Arc<Mutex<SerialAssignerState>>>>,
-);
+#[derive(Debug)]
+pub(crate) struct ZoneSerialRegistry {
+    blocks: Mutex<BTreeMap<ServerBlockId, Arc<Mutex<SerialAssignerState>>>>,
+    pub(crate) served: Arc<ServedSerials>,
+}
 
 /// The serial state of one zone.
 #[derive(Debug)]
@@ -112,7 +118,14 @@ impl ZoneSerialAssigner {
         let is_stored = zone.origin.serial_source == SerialSource::Stored;
         let equal_is_ahead =
             before.is_none() && !is_stored && (clock.is_some() || !zone.is_plain());
-        let secondary_serial = state.secondary_serials.remove(apex);
+        let is_kept = clock.is_some() && self.is_transferred(apex);
+        let earlier = self.earlier_serial(&state, apex).filter(|_| is_kept);
+        let secondary_serial = state
+            .secondary_serials
+            .remove(apex)
+            .into_iter()
+            .chain(earlier)
+            .reduce(newest);
         let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
             // To secondaries and members, a file's serial identifies the file's content alone. If
             // there are none, the first version uses it regardless of what is merged in.
@@ -144,8 +157,47 @@ impl ZoneSerialAssigner {
             entry.changed_at = now.seconds;
         }
         announce(versions, apex, serial, content);
-        self.report_lead(zone, serial, clock);
+        if is_kept {
+            self.served.record(apex, serial);
+        }
+        match is_kept && self.served.are_kept() {
+            true => self.clear_problem(apex),
+            false => self.report_lead(zone, serial, clock),
+        }
         serial
+    }
+
+    /// Stores the serials that have been assigned, which must be done before they are served. This blocks.
+    pub(super) fn save(&self) {
+        self.served.save();
+    }
+
+    /// Returns the serial of a transferred zone if it is far ahead of the one that follows from the clock.
+    pub(super) fn leading(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> Option<u32> {
+        let usual = self
+            .transferred_clock_serial(zone, now)?
+            .wrapping_add(USUAL_LEAD);
+        self.served
+            .get(zone.base.apex())
+            .filter(|serial| is_newer(*serial, usual))
+    }
+
+    /// Makes the next version of a transferred zone pass `serial`. Returns whether it would not have.
+    pub(super) fn pass(&self, zone: &ZoneDraft<'_>, serial: u32, now: ClockReading) -> bool {
+        let (apex, clock) = (zone.base.apex(), self.transferred_clock_serial(zone, now));
+        let is_ahead = clock.is_some_and(|clock| is_newer(serial, clock));
+        if is_ahead {
+            self.state.lock().raise_secondary_serial(apex, serial);
+        }
+        is_ahead
+    }
+
+    /// Returns the last serial of an earlier run or another block, if this block has none that follows
+    /// from the clock yet.
+    fn earlier_serial(&self, state: &SerialAssignerState, apex: &Name) -> Option<u32> {
+        let mode = state.assigned.get(apex).map(|entry| entry.mode);
+        let has_own = matches!(mode, Some(ZoneSerialMode::Clock | ZoneSerialMode::Shared));
+        self.served.get(apex).filter(|_| !has_own)
     }
 
     /// Returns whether a zone may have secondaries.
@@ -170,7 +222,10 @@ impl ZoneSerialAssigner {
         let entry = state.assigned.get(apex);
         let own = entry.map(|entry| entry.serials.serial());
         let secondary = state.secondary_serials.get(apex).copied();
-        let highest = own.into_iter().chain(secondary).reduce(newest);
+        let highest = [own, secondary, self.earlier_serial(&state, apex)]
+            .into_iter()
+            .flatten()
+            .reduce(newest);
         let is_same = |entry: &ZoneSerial| {
             entry.mode == ZoneSerialMode::Shared && entry.serials.content() == version.content
         };
@@ -207,6 +262,8 @@ impl ZoneSerialAssigner {
         }
         let is_ahead = |zone: &Name, other: &mut u32| zone != apex || is_newer(*other, serial);
         state.secondary_serials.retain(is_ahead);
+        self.served.record(apex, serial);
+        run_blocking(|| self.save());
         announce(versions, apex, serial, content);
     }
 
@@ -218,7 +275,9 @@ impl ZoneSerialAssigner {
             Some(entry) => entry.serials.serial(),
             None => self
                 .transferred_clock_serial(zone, now)
-                .unwrap_or(origin_serial),
+                .map_or(origin_serial, |clock| {
+                    self.served.get(apex).into_iter().fold(clock, newest)
+                }),
         }
     }
 
@@ -280,13 +339,7 @@ impl ZoneSerialAssigner {
         let Some(serial) = serial.filter(|it| own.is_none_or(|own| is_newer(*it, own))) else {
             return false;
         };
-        let highest = state
-            .secondary_serials
-            .entry(apex.clone())
-            .or_insert(serial);
-        if is_newer(serial, *highest) {
-            *highest = serial;
-        }
+        state.raise_secondary_serial(apex, serial);
         own.is_some()
     }
 
@@ -370,6 +423,14 @@ impl ZoneSerialAssigner {
 }
 
 impl ZoneSerialRegistry {
+    /// Creates the state, with the serials that `directory` has from earlier runs. This blocks.
+    pub(crate) fn new(directory: &StateDirectory) -> Self {
+        Self {
+            blocks: Mutex::default(),
+            served: Arc::new(ServedSerials::load(directory)),
+        }
+    }
+
     /// Returns the serial assigner of a server block, creating its state on first use.
     pub(crate) fn for_block(
         &self,
@@ -377,7 +438,7 @@ impl ZoneSerialRegistry {
         secondaries: AllowedSecondaries,
         now: ClockReading,
     ) -> ZoneSerialAssigner {
-        let mut blocks = self.0.lock();
+        let mut blocks = self.blocks.lock();
         let state = blocks.entry(block_id).or_insert_with(|| {
             Arc::new(Mutex::new(SerialAssignerState {
                 assigned: BTreeMap::new(),
@@ -390,8 +451,16 @@ impl ZoneSerialRegistry {
         ZoneSerialAssigner {
             state: Arc::clone(state),
             secondaries,
+            served: Arc::clone(&self.served),
             reporter: ProblemReporter::new(),
         }
+    }
+}
+
+impl SerialAssignerState {
+    fn raise_secondary_serial(&mut self, apex: &Name, serial: u32) {
+        let highest = self.secondary_serials.entry(apex.clone()).or_insert(serial);
+        *highest = newest(*highest, serial);
     }
 }
 
@@ -472,6 +541,9 @@ fn serial_ahead(zone: &ZoneDraft<'_>, serial: u32) -> Problem {
 }
 
 const SERIAL_AHEAD: ProblemKind = ProblemKind::warning("serial_ahead");
+
+/// The lead over the clock that one change in a cluster can give a serial.
+const USUAL_LEAD: u32 = 64;
 
 /// The number of seconds by which a time-based serial may be ahead of the current time before a
 /// problem is raised.

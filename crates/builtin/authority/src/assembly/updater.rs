@@ -253,6 +253,16 @@ impl OtherZoneSources for ZoneUpdater {
     fn rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets> {
         self.assembler().other_rrsets(apex, name)
     }
+
+    fn leading_serial(&self, apex: &Name) -> Option<u32> {
+        self.assembler().leading_serial(apex, ClockReading::now())
+    }
+
+    fn pass_serial(&self, apex: &Name, serial: u32) {
+        self.assembler()
+            .pass_serial(apex, serial, ClockReading::now());
+        self.on_table_change();
+    }
 }
 
 impl fmt::Debug for ZoneUpdater {

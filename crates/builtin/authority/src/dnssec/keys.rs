@@ -75,11 +75,12 @@ impl LoadedDnssecKey {
     ) -> Result<Self, DnssecKeyError> {
         let stamps = stamps(source);
         let open = |path: PathBuf| {
-            disk::open(&path).map_err(|error| {
+            disk::open_key(&path).map_err(|error| {
                 let remedy = match error.kind() {
                     ErrorKind::PermissionDenied => {
                         "make it readable for the user that the server runs as"
                     }
+                    ErrorKind::FileTooLarge => "check that it is the right file",
                     _ if source.pem_algorithm.is_some() => {
                         "correct the path, or mount the file there"
                     }

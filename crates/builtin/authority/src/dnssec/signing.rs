@@ -5,7 +5,7 @@ mod signers;
 mod versions;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
@@ -26,7 +26,7 @@ use tracing::warn;
 use self::metrics::SigningMetrics;
 pub(crate) use self::signers::SignerFactory;
 use self::versions::SignedZoneVersions;
-use super::clock::{earliest_plausible, now};
+use super::clock::{now, unix_seconds};
 use super::keys::LoadedDnssecKey;
 use super::problems;
 use super::setup::DnssecSettings;
@@ -96,12 +96,12 @@ struct DnssecKeyReloader {
 }
 
 impl SigningServices {
-    pub(crate) fn new(metrics: &Registry, build_time: &str) -> prometheus::Result<Self> {
+    pub(crate) fn new(metrics: &Registry, earliest_time: Duration) -> prometheus::Result<Self> {
         Ok(Self {
             queue: Mutex::default(),
             retained: UsagePool::default(),
             families: SigningMetrics::register(metrics)?,
-            earliest: earliest_plausible(build_time),
+            earliest: unix_seconds(UNIX_EPOCH + earliest_time),
         })
     }
 

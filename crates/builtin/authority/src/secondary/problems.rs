@@ -196,7 +196,7 @@ fn primary_remedy(server: SocketAddr, failure: &PrimaryError) -> String {
             "Allow this host to transfer the zone on {server}. If that needs a key, name the key \
              in 'transfer from'."
         ),
-        PrimaryError::Transfer(TransferError::TooLarge) => {
+        PrimaryError::Transfer(TransferError::TooLarge | TransferError::Memory(_)) => {
             "Split the zone, or forward its queries instead.".to_owned()
         }
         PrimaryError::Transfer(_) | PrimaryError::Message(_) => {

@@ -10,8 +10,8 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use portolan_proto::Name;
-use portolan_state::FileReplacement;
-use portolan_zone::{InputFile, LoadedZone, MAX_OCTETS, ParseError, Zone};
+use portolan_state::{FileReplacement, set_aside};
+use portolan_zone::{InputFile, LoadedZone, MAX_OCTETS, ParseError, ParseErrorKind, Zone};
 
 /// A directory in which the latest version of each secondary zone is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,17 +34,23 @@ pub(crate) enum ZoneStoreError {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The file is not a stored zone, or has a later format version.
-    #[error(
-        "the file is not a zone copy in format version {VERSION}: remove it, or run the release \
-         that wrote it"
-    )]
+    #[error("the file is not a zone copy in format version {VERSION}")]
     UnknownFormat,
     /// The file is truncated.
-    #[error("the file is truncated: remove it")]
+    #[error("the file is truncated")]
     Incomplete,
+    /// The records do not match their checksum.
+    #[error("the checksum is wrong")]
+    Altered,
     /// The file contains an invalid record.
     #[error("{0}")]
     Parse(#[from] ParseError),
+}
+
+/// A file, with the checksum of what has been written to it.
+struct ChecksumWriter<'f> {
+    file: &'f File,
+    checksum: crc32fast::Hasher,
 }
 
 impl ZoneStore {
@@ -75,7 +81,7 @@ impl ZoneStore {
         file.write_all_at(format!("{confirmed:020}").as_bytes(), at as u64)
     }
 
-    /// Loads a stored zone, or returns `Ok(None)` if it has no file.
+    /// Loads a stored zone, or returns `Ok(None)` if it has no file. A damaged file is set aside.
     pub(crate) fn load(&self, apex: &Name) -> Result<Option<StoredZone>, ZoneStoreError> {
         let path = self.path(apex);
         {
@@ -84,10 +90,32 @@ impl ZoneStore {
             drop(fs::remove_file(path.with_extension("tmp")));
         }
         match portolan_text::file::read(&path, MAX_BYTES) {
-            Ok(octets) => read(apex, &path, octets).map(Some),
+            Ok(octets) => read(apex, &path, octets).map(Some).inspect_err(|error| {
+                if !matches!(
+                    error,
+                    ZoneStoreError::Parse(ParseError {
+                        kind: ParseErrorKind::Memory(_),
+                        ..
+                    })
+                ) {
+                    drop(set_aside(&path));
+                }
+            }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+}
+
+impl io::Write for ChecksumWriter<'_> {
+    fn write(&mut self, octets: &[u8]) -> io::Result<usize> {
+        self.file.write_all(octets)?;
+        self.checksum.update(octets);
+        Ok(octets.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -97,15 +125,19 @@ static TEMPORARY_FILES: Mutex<()> = Mutex::new(());
 
 /// Writes a zone to a new file. Exceeding `limit` bytes is an error, because the file could not be
 /// loaded again.
-fn write(file: &File, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()> {
-    let mut out = BufWriter::new(file);
+fn write(mut file: &File, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()> {
     write!(
-        out,
+        file,
         "{VERSION_PREFIX}{VERSION}\n{CONFIRMED_PREFIX}{confirmed:020}\n"
     )?;
+    let mut out = BufWriter::new(ChecksumWriter {
+        file,
+        checksum: crc32fast::Hasher::new(),
+    });
     writeln!(out, "{RECORDS_PREFIX}{}", zone.record_count())?;
     zone.write_text(&mut out)?;
-    out.flush()?;
+    let checksum = out.into_inner()?.checksum.finalize();
+    writeln!(file, "{CHECKSUM_PREFIX}{checksum:08x}")?;
     if file.metadata()?.len() > limit {
         let message = format!("file too large: the limit is {} MiB", limit >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
@@ -114,7 +146,8 @@ fn write(file: &File, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()>
 }
 
 /// Parses the contents of a stored zone's file and checks that it is complete.
-fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, ZoneStoreError> {
+fn read(apex: &Name, path: &Path, mut octets: Vec<u8>) -> Result<StoredZone, ZoneStoreError> {
+    remove_checksum(&mut octets)?;
     let ((confirmed, records), record_lines) = {
         let mut lines = octets.split(|octet| *octet == b'\n');
         let mut number = |before: &str| -> Option<u64> {
@@ -144,6 +177,27 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, ZoneSto
         return Err(ZoneStoreError::Incomplete);
     }
     Ok(StoredZone { zone, confirmed })
+}
+
+/// Checks and removes the last line if it has a checksum, which those of earlier releases do not. It
+/// covers all that follows the time of the confirmation.
+fn remove_checksum(octets: &mut Vec<u8>) -> Result<(), ZoneStoreError> {
+    let length = octets
+        .len()
+        .saturating_sub(CHECKSUM_PREFIX.len() + "00000000\n".len());
+    let (before, last) = octets.split_at(length);
+    let Some(digits) = last.strip_prefix(CHECKSUM_PREFIX.as_bytes()) else {
+        return Ok(());
+    };
+    let covered = before
+        .splitn(3, |octet| *octet == b'\n')
+        .nth(2)
+        .unwrap_or_default();
+    if digits != format!("{:08x}\n", crc32fast::hash(covered)).as_bytes() {
+        return Err(ZoneStoreError::Altered);
+    }
+    octets.truncate(length);
+    Ok(())
 }
 
 /// Converts a zone's name to a file name. Octets other than letters, digits, hyphens and
@@ -177,6 +231,9 @@ const CONFIRMED_PREFIX: &str = "; confirmed ";
 
 /// The start of the line with the number of records.
 const RECORDS_PREFIX: &str = "; records ";
+
+/// The start of the last line, which has a CRC-32 in eight hexadecimal digits.
+const CHECKSUM_PREFIX: &str = "; crc32 ";
 
 #[cfg(any(test, fuzzing))]
 mod fuzz;

@@ -84,11 +84,18 @@ pub trait ZoneFeedObserver: Send + Sync {
     fn on_feed_change(&self);
 }
 
-/// A view of the sources that take precedence over the dynamic records of a server block.
+/// A view of the sources that take precedence over the dynamic records of a server block, and of the
+/// serials with which its zones are served.
 pub trait OtherZoneSources: fmt::Debug + Send + Sync {
     /// Returns the RRsets that these sources provide for `name` in the zone `apex`, or `None` if
     /// the zone is unavailable. This takes a lock, so query threads must not call it.
     fn rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets>;
+
+    /// Returns the serial of a transferred zone if it is far ahead of the one that follows from the clock.
+    fn leading_serial(&self, apex: &Name) -> Option<u32>;
+
+    /// Keeps the serials of a transferred zone above `serial`, which its secondaries may have. This blocks.
+    fn pass_serial(&self, apex: &Name, serial: u32);
 }
 
 impl ZoneFeed {

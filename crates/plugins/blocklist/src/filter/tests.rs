@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use portolan_clients::{ClientName, ClientNameSource};
+use portolan_console::this_moment;
 use portolan_household::Household;
 use portolan_proto::Rtype;
 use portolan_runtime::clock::now;
@@ -8,7 +9,6 @@ use portolan_state::{SettingsError, SharedSettings, StateDirectory};
 use prometheus::Registry;
 
 use super::*;
-use crate::index::this_moment;
 use crate::load::{MAX_PATTERNS, parse_list};
 use crate::metrics::BlocklistMetrics;
 use crate::rule_set::RuleSetSize;

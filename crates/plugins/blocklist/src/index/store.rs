@@ -7,13 +7,14 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use portolan_clients::{ClientDirectory, ClientNameRule};
+use portolan_console::this_moment;
 use portolan_household::{Household, ListLocation};
 use portolan_runtime::clock::now;
 use portolan_state::SharedSettings;
 use tokio::runtime::Handle;
 use tokio::time::timeout_at;
 
-use super::{HouseholdIndex, this_moment};
+use super::HouseholdIndex;
 use crate::list::{DownloadSettings, ListPool};
 
 /// The shared settings, and the [`HouseholdIndex`] that queries read.
@@ -160,7 +161,8 @@ impl IndexStore {
             .saturating_duration_since(previous.built.instant);
         let is_current = Arc::ptr_eq(&household, &previous.household)
             && age < MAX_AGE
-            && (previous.built.unix + age).abs_diff(now.unix) < MAX_CLOCK_DRIFT;
+            && (previous.built.time.clock + age).abs_diff(now.time.clock) < MAX_CLOCK_DRIFT
+            && previous.built.time.remembered.is_some() == now.time.remembered.is_some();
         if is_current {
             return previous;
         }

@@ -4,10 +4,10 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use portolan_household::ListUrl;
-use portolan_runtime::clock::wall_time;
+use portolan_runtime::clock::time_of_day;
 use portolan_server::BlockedResponse;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
@@ -17,7 +17,7 @@ use super::{DEFAULT_STORE, ListUpdater};
 use crate::list::DownloadSettings;
 use crate::load::{ListLoadError, parse_list};
 use crate::problems::{self, LIST_NOT_STORED};
-use crate::store::{HttpValidators, ListText, StoredCopy};
+use crate::store::{HttpValidators, ListText, StoredCopy, check_time};
 
 struct UrlFollower {
     updater: ListUpdater,
@@ -109,14 +109,14 @@ impl UrlFollower {
         let allowance = updater.share.allowance();
         let file = path.clone();
         let read = move || {
-            let mut copy = StoredCopy::open(&path)?;
+            let mut copy = StoredCopy::open_intact(&path)?;
             parse_list(&mut copy.body, allowance).map(|parsed| (parsed, copy))
         };
         let (parsed, copy) = updater.context.reads.run_for(&file, read).await?;
         updater.share.resize(parsed.rules.size())?;
         updater.install(parsed, Some(text));
         // The clock may have been wrong when the copy was stored.
-        updater.succeed(copy.checked.min(wall_time()));
+        updater.succeed(copy.checked.min(check_time()));
         self.validators = copy.validators;
         Ok(())
     }
@@ -157,12 +157,12 @@ impl UrlFollower {
                 if let Some(path) = path {
                     // If this fails, the copy only looks older after a restart.
                     drop(
-                        spawn_blocking(move || StoredCopy::mark_checked(&path, wall_time())).await,
+                        spawn_blocking(move || StoredCopy::mark_checked(&path, check_time())).await,
                     );
                 }
             }
         }
-        self.updater.succeed(wall_time());
+        self.updater.succeed(check_time());
         Ok(())
     }
 
@@ -180,7 +180,8 @@ impl UrlFollower {
         let updater = &mut self.updater;
         let (before, now) = (updater.list.rules.load().len(), list.rules.len());
         let last_success = updater.list.progress().last_success;
-        let is_recent = last_success.is_some_and(|time| wall_time() < time + SHRINK_PATIENCE);
+        let earliest = SystemTime::UNIX_EPOCH + time_of_day().earliest();
+        let is_recent = last_success.is_some_and(|time| earliest < time + SHRINK_PATIENCE);
         if before >= MIN_GUARDED_RULES && now * SHRINK_FACTOR < before && is_recent {
             return Err(ListLoadError::Shrunk { before, now });
         }

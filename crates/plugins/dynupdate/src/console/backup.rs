@@ -1,27 +1,31 @@
 //! The dynamic zones in a backup and a restore.
 
 mod parse;
+mod serial;
 mod steps;
 
 use std::sync::Arc;
 
-use portolan_console::ActiveConfigSnapshot;
 use portolan_console::backup::{
     Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry,
 };
 use portolan_console::http::error::RequestError;
 use portolan_console::records::editor::domain_name;
 use portolan_console::text::{display_name, join_abridged};
+use portolan_console::{ActiveConfigSnapshot, BoxFuture};
 use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::AdminRequest;
+use tokio::time::timeout;
 
 use self::parse::SavedNames;
 use super::export::write_rrset;
 use super::zones::{ListedDynamicZone, not_loaded};
 use crate::directive::StoreSettings;
+use crate::limits::UPDATE_TIMEOUT;
 use crate::records::ZoneRecords;
 use crate::store::StoreErrorKind;
 use crate::update::restore::{has_same_records, is_ahead};
+use crate::writer::RecoveryChoice;
 use crate::{ChangeOrigin, DynamicRrset, DynamicZone, StoreLocation};
 
 /// The dynamic zones of the active configuration.
@@ -102,6 +106,10 @@ impl BackupPart for ZonesPart {
                 store: zone.store.clone(),
                 serial: records.serial,
                 serial_base: records.serial_base,
+                served_serial: zone
+                    .handle
+                    .served()
+                    .and_then(|served| served.leading_serial(zone.handle.apex())),
                 records: text.lines().map(str::to_owned).collect(),
             }
         });
@@ -120,11 +128,10 @@ impl BackupPart for ZonesPart {
         for saved in &backup.zones {
             let apex = domain_name(&saved.name)
                 .map_err(|_| invalid_entry(&saved.name, "this is not the name of a zone"))?;
-            match others
-                .iter()
-                .position(|it| *it.handle.apex() == apex && it.store == saved.store)
-            {
-                Some(index) => steps.extend(others.remove(index).plan(saved, &origin, report)?),
+            match others.iter().position(|zone| zone.is(saved)) {
+                Some(index) => {
+                    steps.extend(others.remove(index).plan(backup, saved, &origin, report)?)
+                }
                 None if saved.records.is_empty() => {}
                 None => return Err(self.no_such_zone(&apex, saved)),
             }
@@ -138,11 +145,45 @@ impl BackupPart for ZonesPart {
         }
         Ok(steps)
     }
+
+    fn replace_damaged<'a>(
+        &'a self,
+        backup: &'a Backup,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let is_saved = |zone: &&StoredZone| backup.zones.iter().any(|saved| zone.is(saved));
+            let damaged = Vec::from_iter(
+                self.0
+                    .iter()
+                    .filter(|zone| zone.handle.shared.is_damaged())
+                    .filter(is_saved),
+            );
+            for StoredZone { handle, .. } in &damaged {
+                let zone = ListedDynamicZone {
+                    handle,
+                    blocks: Vec::new(),
+                };
+                let recovered = handle.recover(RecoveryChoice::AcceptLoss).await;
+                // Zones may share a file, which the first one has then replaced.
+                if let Some(refusal) = recovered.err().filter(|_| handle.shared.is_damaged()) {
+                    return Err(zone.failure(refusal));
+                }
+                let loaded = timeout(UPDATE_TIMEOUT, handle.shared.wait_until_loaded()).await;
+                loaded.map_err(|_| not_loaded(handle.apex()))?;
+            }
+            Ok(!damaged.is_empty())
+        })
+    }
 }
 
 impl StoredZone {
     fn label(&self) -> String {
         label(self.handle.apex(), self.store.as_deref())
+    }
+
+    fn is(&self, saved: &BackupZone) -> bool {
+        self.store == saved.store
+            && domain_name(&saved.name).is_ok_and(|apex| apex == *self.handle.apex())
     }
 
     fn records(&self) -> Result<ZoneRecords, RequestError> {
@@ -154,19 +195,29 @@ impl StoredZone {
 
     fn plan(
         &self,
+        backup: &Backup,
         saved: &BackupZone,
         origin: &Arc<ChangeOrigin>,
         report: &mut RestoreReport,
     ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError> {
-        let (apex, label, current) = (self.handle.apex(), self.label(), self.records()?);
+        let (apex, label, is_damaged) = (
+            self.handle.apex(),
+            self.label(),
+            self.handle.shared.is_damaged(),
+        );
+        if is_damaged {
+            report.notes.push(format!("The database of {label} is damaged, so a restore keeps its file under another name."));
+        }
+        let current = if is_damaged {
+            self.handle.snapshot()
+        } else {
+            self.records()?
+        };
         // Only another write shows whether a full store has room again.
-        if let Some(error) = self
-            .handle
-            .shared
-            .error
-            .borrow()
-            .as_ref()
-            .filter(|it| it.kind != StoreErrorKind::Write)
+        if let Some(error) =
+            self.handle.shared.error.borrow().as_ref().filter(|error| {
+                !matches!(error.kind, StoreErrorKind::Write | StoreErrorKind::Damaged)
+            })
         {
             let detail = format!("cannot restore {label}: {error}. {}", error.remedy);
             return Err(RequestError::Server {
@@ -175,7 +226,9 @@ impl StoredZone {
             });
         }
         let mut names = parse::names(apex, &saved.records, origin, self.handle.settings.limits)?;
-        if keep_apex_records(&mut names, &current) {
+        let serial_step = serial::step(&self.handle, backup, saved, has_soa(&names, apex));
+        // A zone that has not loaded has not read its seed file either.
+        if self.handle.status().is_loaded && keep_apex_records(&mut names, &current) {
             report.notes.push(format!("The SOA and NS records of {label} stay as they are, because only one of the two servers had a seed file."));
         }
         if self.handle.status().location == StoreLocation::Memory {
@@ -201,7 +254,8 @@ impl StoredZone {
             }
             differs
         });
-        steps::split(&self.handle, saved, names, &current, origin)
+        let steps = steps::split(&self.handle, saved, names, &current, origin)?;
+        Ok(serial_step.into_iter().chain(steps).collect())
     }
 }
 
@@ -209,8 +263,8 @@ impl StoredZone {
 /// that is so.
 fn keep_apex_records(names: &mut SavedNames, current: &ZoneRecords) -> bool {
     let apex = current.tree().apex();
+    let differs = has_soa(names, apex) != current.is_seeded();
     let sets = names.entry(apex.clone()).or_default();
-    let differs = sets.iter().any(|set| set.rtype() == Rtype::SOA) != current.is_seeded();
     if differs {
         let is_kept = |set: &DynamicRrset| matches!(set.rtype(), Rtype::SOA | Rtype::NS);
         sets.retain(|set| !is_kept(set));
@@ -218,6 +272,14 @@ fn keep_apex_records(names: &mut SavedNames, current: &ZoneRecords) -> bool {
         sets.sort_by_key(DynamicRrset::rtype);
     }
     differs
+}
+
+fn has_soa(names: &SavedNames, apex: &Name) -> bool {
+    names
+        .get(apex)
+        .into_iter()
+        .flatten()
+        .any(|set| set.rtype() == Rtype::SOA)
 }
 
 fn label(apex: &Name, store: Option<&str>) -> String {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
-use portolan_state::{DatabaseError, StateDirectory};
+use portolan_state::{DatabaseError, StateDirectory, set_aside};
 use tokio::time::{Instant, sleep};
 
 use super::database::RecordDatabase;
@@ -180,6 +180,13 @@ impl ZoneStore for EmbeddedStore {
         })
     }
 
+    fn replace_damaged(&mut self) -> StoreFuture<'_, ()> {
+        let file = self.file.clone();
+        Box::pin(async {
+            blocking(move || file.map_or(Ok(()), |file| file.replace_damaged())).await?
+        })
+    }
+
     fn changed(&mut self) -> StoreFuture<'_, Option<StoreChanges>> {
         Box::pin(async move {
             if self.file.is_none() {
@@ -229,6 +236,24 @@ impl DatabaseFiles {
 }
 
 impl DatabaseFile {
+    /// Sets the file aside if it is damaged, and creates an empty one. This blocks.
+    fn replace_damaged(&self) -> Result<(), StoreError> {
+        let mut slot = self.database.lock();
+        if slot.is_none()
+            && matches!(
+                RecordDatabase::open(&self.path),
+                Err(DatabaseError::Damaged(_))
+            )
+        {
+            let created = set_aside(&self.path)
+                .map_err(DatabaseError::from)
+                .and_then(|_| RecordDatabase::open_or_create(&self.path));
+            *slot = Some(created.map_err(|error| store_error("replace", &self.path, &error))?);
+            self.openings.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
     /// Runs `work` on the open database. `verb` describes it in errors. This blocks.
     fn with<T>(
         &self,
@@ -256,8 +281,8 @@ impl DatabaseFile {
 fn store_error(verb: &str, path: &Path, error: &DatabaseError) -> StoreError {
     let remedy = match error {
         DatabaseError::Damaged(_) => {
-            "Restore the file from a backup. To start without its records, move it away and restart \
-             the server."
+            "Restore a backup, with portolan restore or in the console. To go on without one, run \
+             'portolan record recover ZONE --accept-loss'. Both set the file aside."
         }
         DatabaseError::UnknownFormat { .. } => {
             "Run the release that wrote the file, or a later one."
@@ -274,9 +299,10 @@ fn store_error(verb: &str, path: &Path, error: &DatabaseError) -> StoreError {
              user may write to it and to the file."
         }
     };
-    let path = path.display();
-    StoreError::new(
-        format!("cannot {verb} the database {path}: {error}"),
-        remedy,
-    )
+    let kind = match error {
+        DatabaseError::Damaged(_) => StoreErrorKind::Damaged,
+        _ => StoreErrorKind::Other,
+    };
+    let cause = format!("cannot {verb} the database {}: {error}", path.display());
+    StoreError::new(cause, remedy).with_kind(kind)
 }

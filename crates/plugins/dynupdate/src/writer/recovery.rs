@@ -1,4 +1,4 @@
-//! Recovery from an etcd that was emptied, restored or replaced.
+//! Recovery from an etcd that was emptied, restored or replaced, and from a damaged database.
 //!
 //! The records in memory may be the last copy, so the writer keeps serving them and refuses
 //! updates. It follows the store on the side, until that has the same records again or an operator
@@ -119,6 +119,9 @@ impl ZoneWriter {
 
     async fn recover(&mut self, choice: RecoveryChoice) -> Result<usize, Refusal> {
         let deadline = Instant::now() + UPDATE_TIMEOUT;
+        if self.zone.is_damaged() {
+            return self.replace_damaged(choice, deadline).await;
+        }
         let update = self.store.catch_up(deadline).await.map_err(refusal)?;
         if self.accept(update) && *self.zone.is_loaded.borrow() {
             self.publish().await.map_err(refusal)?;
@@ -172,6 +175,35 @@ impl ZoneWriter {
         let accepts_loss = choice == RecoveryChoice::AcceptLoss;
         tracing::info!(plugin = PLUGIN, %zone, records, accepts_loss, "zone recovered");
         Ok(records)
+    }
+
+    /// Sets a damaged database aside, and writes the records that are still served to a new one.
+    async fn replace_damaged(
+        &mut self,
+        choice: RecoveryChoice,
+        deadline: Instant,
+    ) -> Result<usize, Refusal> {
+        if choice == RecoveryChoice::PutBack && !*self.zone.is_loaded.borrow() {
+            let refusal =
+                Refusal::new(RefusalKind::Conflict, "this host does not have the records");
+            return Err(refusal.with_hint("Restore a backup, or add --accept-loss."));
+        }
+        self.store.replace_damaged().await.map_err(refusal)?;
+        let served = self.zone.records().clone();
+        let totals = served.totals;
+        if served.serial.is_some() {
+            let content = StoredContent::Whole(Box::new(served));
+            let commit = ZoneCommit {
+                content,
+                is_recovery: true,
+                restored_commits: None,
+                totals,
+                deadline,
+            };
+            self.commit(commit).await.map_err(refusal)?;
+        }
+        self.clear_error();
+        Ok(totals.records)
     }
 
     /// Returns the served records, with the RRsets that a host without them has changed in `stored`

@@ -25,6 +25,7 @@ fn repeats_make_one_entry_a_minute_with_exact_counts() {
             1,
             &format!("n{}.example", number / 7),
         );
+        history.seal(START_MS + number * 100);
         history.expire(START_MS + number * 100);
     }
     let found = find(&history.snapshot(), of_client("192.0.2.9"));
@@ -129,13 +130,16 @@ fn entries_older_than_max_age_are_removed() {
     for day in 0..4 {
         record(&mut history, day * day_ms, 1, &format!("day{day}.example"));
     }
+    history.seal(START_MS + 7 * day_ms);
     history.expire(START_MS + 7 * day_ms);
     assert_eq!(history.entry_count(), 4);
+    history.seal(START_MS + 8 * day_ms + 1);
     history.expire(START_MS + 8 * day_ms + 1);
     assert_eq!(
         names(&history.snapshot()),
         ["day3.example.", "day2.example."]
     );
+    history.seal(START_MS + 11 * day_ms);
     history.expire(START_MS + 11 * day_ms);
     assert_eq!((history.entry_count(), history.size()), (0, 0));
 }
@@ -146,6 +150,7 @@ fn lowering_the_limit_keeps_the_newest_entries_that_fit() {
     for number in 0..20_000 {
         record(&mut history, number, 1, &format!("n{number}.example"));
     }
+    history.seal(START_MS + 600_000);
     history.expire(START_MS + 600_000);
     history.set_limits(HistoryLimits::new(SMALL, WEEK));
     assert!((64 << 10..=128 << 10).contains(&history.size()));
@@ -182,7 +187,8 @@ proptest! {
             let chunks = vec![Arc::new(chunk)];
             history.restore(vec![HistorySegment { number: 0, chunks }], 1, None);
             find(&history.snapshot(), HistoryFilter::default());
-            history.expire(u64::MAX / 2);
+            history.seal(u64::MAX / 2);
+    history.expire(u64::MAX / 2);
             history.remove_clients(|_| true);
             record(&mut history, 9, 1, "new.example");
             prop_assert_eq!(&names(&history.snapshot())[0], "new.example.");

@@ -19,7 +19,7 @@ use super::buffers::RecordBuffers;
 use super::exclusions::ExclusionRegistry;
 use super::held::{HeldRecordVerdict, HeldRecords};
 use super::record::QueryRecord;
-use crate::clock::now_us;
+use crate::clock::{corrected_ms, expiry_ms, now_ms, now_us};
 use crate::entry::{EncodedEntry, QueryDetails, RecordedClient};
 use crate::history::QueryHistory;
 use crate::limits::HistoryLimits;
@@ -34,6 +34,8 @@ pub(crate) struct RecordCollector {
     batch: Vec<u8>,
     /// The time at which old entries were last removed, in microseconds since the Unix epoch.
     maintained_us: u64,
+    /// The time that entries get while the clock is behind it, or else zero.
+    least_ms: u64,
 }
 
 /// The collector's inputs and outputs.
@@ -100,6 +102,7 @@ impl CollectorHandle {
             links,
             batch: Vec::new(),
             maintained_us: 0,
+            least_ms: 0,
         };
         let builder = thread::Builder::new().name("querylog".to_owned());
         let running = builder.spawn(move || collector.run(receiver))?;
@@ -172,6 +175,7 @@ impl RecordCollector {
         let mut batch = std::mem::take(&mut self.batch);
         batch.clear();
         self.links.buffers.drain(&mut batch);
+        self.least_ms = corrected_ms().unwrap_or(0);
         self.retry_held(now_us);
         let (mut positions, mut offset) = (Vec::new(), 0);
         for record in QueryRecord::read_all(&batch) {
@@ -223,7 +227,8 @@ impl RecordCollector {
 
     #[inline]
     fn record(&mut self, query: &EncodedEntry<'_>) {
-        if let Some(id) = self.history.record(query)
+        let first_ms = query.first_ms.max(self.least_ms);
+        if let Some(id) = self.history.record(&EncodedEntry { first_ms, ..*query })
             && let Some(details) = QueryDetails::read(query.details)
             && details.directive == CONTAINER_DIRECTIVE
             && details.source.is_empty()
@@ -237,7 +242,8 @@ impl RecordCollector {
 
     fn maintain(&mut self, now_us: u64) {
         self.maintained_us = now_us;
-        self.history.expire(now_us / 1_000);
+        self.history.seal(now_ms());
+        self.history.expire(expiry_ms());
         let (entries, bytes) = (self.history.entry_count(), self.history.size());
         let links = &self.links;
         links.entries_gauge.set(gauge_value(entries));

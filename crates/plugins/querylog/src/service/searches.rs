@@ -9,7 +9,7 @@ use portolan_state::{MEMBER_REPLY_TIMEOUT, MemberFailure, MemberReplies, MemberR
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::QueryHistoryService;
-use crate::clock::now_ms;
+use crate::clock::{expiry_ms, now_ms};
 use crate::limits::milliseconds;
 use crate::search::cursor::LOCAL_MEMBER;
 use crate::search::item::LoggedQuery;
@@ -164,10 +164,10 @@ impl QueryHistoryService {
         let running = self.0.running.get()?;
         let segments = running.collector.run(|it| it.history.snapshot()).await?;
         let age_ms = search.filter.since.map_or(u64::MAX, milliseconds);
-        let age_ms = age_ms.min(self.0.limits.borrow().max_age_ms);
+        let oldest_ms = expiry_ms().saturating_sub(self.0.limits.borrow().max_age_ms);
         let bounds = ScanBounds {
             ids,
-            since_ms: now_ms().saturating_sub(age_ms),
+            since_ms: now_ms().saturating_sub(age_ms).max(oldest_ms),
             until_ms: search
                 .filter
                 .until

@@ -7,7 +7,7 @@ use portolan_console::scan;
 use portolan_state::MEMBER_REPLY_TIMEOUT;
 
 use super::QueryHistoryService;
-use crate::clock::now_ms;
+use crate::clock::{expiry_ms, now_ms};
 use crate::statistics::report::StatisticsReport;
 use crate::{HistorySearchError, MissingMember};
 
@@ -81,7 +81,7 @@ impl QueryHistoryService {
         self.wait_until_loaded().await;
         let statistics = self
             .collector()?
-            .run(|it| it.history.statistics(now_ms()))
+            .run(|it| it.history.statistics(expiry_ms()))
             .await?;
         scan::run(move || statistics.report(hours, now_ms()))
             .await

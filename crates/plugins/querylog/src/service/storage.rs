@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_problems::ProblemReporter;
 
 use super::QueryHistoryService;
-use crate::clock::now_ms;
+use crate::clock::expiry_ms;
 use crate::directive::HistoryStorage;
 use crate::plugin::STATE_SUBDIRECTORY;
 use crate::problems::{QUERYLOG_NOT_STORED, not_stored};
@@ -118,13 +118,16 @@ impl QueryHistoryService {
             return Ok(());
         };
         let snapshot = collector
-            .run(|it| (it.history.snapshot(), it.history.statistics(now_ms())))
+            .run(|it| (it.history.snapshot(), it.history.statistics(expiry_ms())))
             .await;
+        let cutoff_ms = expiry_ms().saturating_sub(self.0.limits.borrow().max_age_ms);
         let saving = self.0.runtime.spawn_blocking(move || {
             let result = snapshot.map_or(Ok(()), |(segments, statistics)| {
                 let saved = store.save(&segments);
                 let counted = store.save_statistics(&statistics);
-                saved.and(counted)
+                let expired =
+                    store.expire_damaged_files(UNIX_EPOCH + Duration::from_millis(cutoff_ms));
+                saved.and(counted).and(expired)
             });
             (store, result)
         });

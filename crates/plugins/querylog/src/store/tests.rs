@@ -21,6 +21,7 @@ fn open(directory: &TempDir) -> (SegmentStore, LoadedSegments) {
 /// Records a query and seals it, so that it is a chunk of its own.
 fn record_sealed(history: &mut QueryHistory, minute: u64, name: &str) {
     record(history, minute * 60_000, 1, name);
+    history.seal(START_MS + (minute + 1) * 60_000);
     history.expire(START_MS + (minute + 1) * 60_000);
 }
 

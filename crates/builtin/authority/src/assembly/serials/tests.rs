@@ -30,7 +30,7 @@ impl SimulatedPrimary {
             unlisted: [&Name::root()].into_iter().collect(),
         };
         Self {
-            serials: ZoneSerialRegistry::default().for_block(
+            serials: ZoneSerialRegistry::new(&StateDirectory::new(None)).for_block(
                 ServerBlockId::default(),
                 secondaries,
                 started,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_metrics::{HeldGauge, gauge_value};
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
-use portolan_runtime::clock::unix_time;
+use portolan_runtime::clock::{corrections, time_of_day, unix_time};
 use portolan_zone::{
     LoadedZone, SoaTimes, TransferError, TransferProgress, Zone, ZoneUnavailable, is_newer,
 };
@@ -34,6 +34,8 @@ struct ZoneRefreshTask<'c> {
     /// Whether the zone came from other primaries, so that its serial cannot be compared with those
     /// of the current ones.
     is_foreign: bool,
+    /// The time of the stored confirmation in Unix seconds, while the zone's expiry relies on it.
+    stored_confirmation: Option<u64>,
     schedule: ZoneRefreshSchedule,
     /// The zone's series of the expiry gauge.
     expiry_gauge: HeldGauge,
@@ -67,6 +69,7 @@ pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
         zone: None,
         is_unsaved: false,
         is_foreign: false,
+        stored_confirmation: None,
         schedule: ZoneRefreshSchedule::new(now()),
         expiry_gauge: set
             .shared
@@ -75,6 +78,7 @@ pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
         error: None,
         reporter: ProblemReporter::new(),
     };
+    let mut corrections = corrections();
     let inherited = set.snapshots.lock().get(apex).cloned();
     match inherited {
         Some(snapshot) => task.inherit(snapshot),
@@ -99,6 +103,7 @@ pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
                     task.refresh(None).await;
                 }
             }
+            Ok(()) = corrections.changed() => task.follow_clock(),
             () = wake.notified() => {
                 task.schedule.notified(now());
                 task.refresh(expires).await;
@@ -129,21 +134,13 @@ impl<'c> ZoneRefreshTask<'c> {
         let loaded = tokio::task::spawn_blocking(move || store.load(&apex)).await;
         match loaded {
             Ok(Ok(Some(stored))) => {
-                let times = stored.zone.soa();
-                // If the clock was set back, the age is zero rather than negative.
-                let age = unix_time().as_secs().saturating_sub(stored.confirmed);
-                self.schedule =
-                    ZoneRefreshSchedule::resumed(&times, Duration::from_secs(age), now());
-                self.set_expiry_gauge(u64::from(times.expire).saturating_sub(age));
-                if age >= u64::from(times.expire) {
-                    // Keep the expired zone as the base for an incremental transfer.
-                    self.zone = Some(Arc::new(stored.zone));
-                    return self.expire();
+                let (zone, serial) = (self.apex, stored.zone.soa().serial);
+                // An expired zone is kept as the base for an incremental transfer.
+                self.zone = Some(Arc::new(stored.zone));
+                self.stored_confirmation = Some(stored.confirmed);
+                if let Some(age) = self.resume() {
+                    info!(%zone, serial, age, "stored copy is served");
                 }
-                let (zone, serial) = (self.apex, times.serial);
-                info!(%zone, serial, age, "stored copy is served");
-                self.serve(Arc::new(stored.zone));
-                self.update_snapshot();
             }
             Ok(Ok(None)) | Err(_) => {}
             Ok(Err(error)) => {
@@ -154,6 +151,35 @@ impl<'c> ZoneRefreshTask<'c> {
                     warn!(%zone, %file, %error, problem, hint, "stored copy not taken");
                 });
             }
+        }
+    }
+
+    /// Serves or withdraws the stored copy according to its age, and returns that if it is served.
+    fn resume(&mut self) -> Option<u64> {
+        let (zone, confirmed) = self.zone.clone().zip(self.stored_confirmation)?;
+        // A clock in doubt expires nothing. If it was set back, the age is zero rather than negative.
+        let (times, age) = (
+            zone.soa(),
+            time_of_day().earliest().as_secs().saturating_sub(confirmed),
+        );
+        self.schedule = ZoneRefreshSchedule::resumed(&times, Duration::from_secs(age), now());
+        self.set_expiry_gauge(u64::from(times.expire).saturating_sub(age));
+        if age >= u64::from(times.expire) {
+            self.expire();
+            return None;
+        }
+        self.serve(zone);
+        self.update_snapshot();
+        Some(age)
+    }
+
+    /// Reconsiders what has relied on the clock, which has been corrected.
+    fn follow_clock(&mut self) {
+        match self.stored_confirmation {
+            Some(_) => _ = self.resume(),
+            // The last confirmation was stored with the wrong time, so another one replaces it.
+            None if self.set.store.is_some() => self.schedule.notified(now()),
+            None => {}
         }
     }
 
@@ -259,6 +285,7 @@ impl<'c> ZoneRefreshTask<'c> {
 
     /// Restarts the refresh and expiry timers after a primary has confirmed the zone.
     fn confirmed(&mut self, times: &SoaTimes) {
+        self.stored_confirmation = None;
         self.schedule.confirmed(times, now());
         self.set_expiry_gauge(u64::from(times.expire));
     }
@@ -433,9 +460,10 @@ impl<'c> ZoneRefreshTask<'c> {
             return;
         };
         let (file, is_unsaved) = (store.path(self.apex), self.is_unsaved);
+        let confirmed = time_of_day().latest().as_secs();
         let write = move || match is_unsaved {
-            true => store.save(&zone, unix_time().as_secs()),
-            false => store.confirm(zone.apex(), unix_time().as_secs()),
+            true => store.save(&zone, confirmed),
+            false => store.confirm(zone.apex(), confirmed),
         };
         let written = tokio::task::spawn_blocking(write).await;
         self.is_unsaved = !matches!(written, Ok(Ok(())));

@@ -1,0 +1,160 @@
+//! The remaining times of the temporary settings that were read from a file.
+//!
+//! They rely on the time of day, so they are computed again whenever the clock is corrected.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portolan_runtime::clock::TimeOfDay;
+
+use crate::entry::{SettingEntry, SettingRecord, milliseconds};
+use crate::merge::MergePolicy;
+use crate::settings_file::StoredSetting;
+use crate::snapshot::{SettingsSnapshot, active};
+
+/// What the file says about each of those settings, by key.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Estimates(BTreeMap<Arc<str>, StoredLifetime>);
+
+#[derive(Clone, Copy, Debug)]
+struct StoredLifetime {
+    /// The checksum of the entry.
+    checksum: u64,
+    written_at_ms: u64,
+    /// The time that remained then.
+    remaining_ms: u64,
+    read_at: Instant,
+    stays_in_doubt: bool,
+}
+
+impl Estimates {
+    /// Returns the entry of a stored setting, with the time that remains of it.
+    pub(crate) fn read(
+        &mut self,
+        stored: StoredSetting,
+        policy: &MergePolicy,
+        time: TimeOfDay,
+        now: Instant,
+    ) -> SettingEntry {
+        let StoredSetting {
+            written_at_ms,
+            record,
+        } = stored;
+        let record = SettingRecord {
+            is_estimate: record.lifetime_ms.is_some(),
+            ..record
+        };
+        let entry = SettingEntry::new(record, false, now);
+        let Some(end) = entry.expires() else {
+            return entry;
+        };
+        let stays = policy.stays_in_doubt.zip(active(&entry, now));
+        let lifetime = StoredLifetime {
+            checksum: entry.checksum,
+            written_at_ms,
+            remaining_ms: milliseconds(end - now),
+            read_at: now,
+            stays_in_doubt: stays.is_some_and(|(stays, setting)| stays(&setting)),
+        };
+        self.0.insert(Arc::clone(&entry.key), lifetime);
+        entry.ending_at(lifetime.end(time, now))
+    }
+
+    /// Returns an entry as it must be stored. An estimate keeps the times that it was made from.
+    pub(crate) fn to_stored(
+        &self,
+        entry: &SettingEntry,
+        time: TimeOfDay,
+        now: Instant,
+    ) -> StoredSetting {
+        let mut stored = StoredSetting {
+            written_at_ms: milliseconds(time.latest()),
+            record: entry.to_record(now),
+        };
+        if let Some(lifetime) = self.of(entry) {
+            stored.written_at_ms = lifetime.written_at_ms;
+            stored.record.remaining_ms = Some(lifetime.remaining_ms);
+        }
+        stored
+    }
+
+    /// Computes the ends in `settings` again.
+    pub(crate) fn reconsider(
+        &self,
+        settings: &mut SettingsSnapshot,
+        time: TimeOfDay,
+        now: Instant,
+    ) {
+        for key in self.0.keys() {
+            let entry = settings.entry(key);
+            if let Some((entry, lifetime)) = entry.zip(entry.and_then(|entry| self.of(entry))) {
+                settings.replace(entry.ending_at(lifetime.end(time, now)));
+            }
+        }
+    }
+
+    /// Returns whether `received` is only another member's estimate for a setting that stays in doubt.
+    /// That member's clock may be ahead, so this one goes by its own.
+    pub(crate) fn overrules(&self, received: &SettingEntry) -> bool {
+        self.of(received)
+            .is_some_and(|lifetime| lifetime.stays_in_doubt)
+    }
+
+    fn of(&self, entry: &SettingEntry) -> Option<&StoredLifetime> {
+        let lifetime = self.0.get(&entry.key)?;
+        (entry.is_estimate() && lifetime.checksum == entry.checksum).then_some(lifetime)
+    }
+}
+
+impl StoredLifetime {
+    fn end(&self, time: TimeOfDay, now: Instant) -> Instant {
+        let elapsed = time
+            .presumed()
+            .checked_sub(Duration::from_millis(self.written_at_ms));
+        let elapsed = match elapsed {
+            Some(elapsed) if time.remembered.is_none() => elapsed,
+            _ if self.stays_in_doubt => elapsed.unwrap_or_default(),
+            _ => return now,
+        };
+        let elapsed = elapsed.max(now.saturating_duration_since(self.read_at));
+        now + Duration::from_millis(self.remaining_ms).saturating_sub(elapsed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_runtime::clock::now;
+
+    use super::*;
+
+    #[test]
+    fn in_doubt_a_pause_ends_and_a_restriction_runs_by_the_remembered_time() {
+        let (now, seconds) = (now(), Duration::from_secs);
+        // Each was written at 1,000 s with 300 s left.
+        for (clock, remembered, pause, restriction) in [
+            (1_100, None, 200, 200),
+            (2_000, None, 0, 0),
+            (999, None, 0, 300),
+            (0, Some(1_050), 0, 250),
+            (900_000, Some(1_050), 0, 250),
+            (0, Some(2_000), 0, 0),
+        ] {
+            let time = TimeOfDay {
+                clock: seconds(clock),
+                remembered: remembered.map(seconds),
+            };
+            let remaining = [false, true].map(|stays_in_doubt| {
+                let lifetime = StoredLifetime {
+                    checksum: 0,
+                    written_at_ms: 1_000_000,
+                    remaining_ms: 300_000,
+                    read_at: now,
+                    stays_in_doubt,
+                };
+                (lifetime.end(time, now) - now).as_secs()
+            });
+            assert_eq!(remaining, [pause, restriction], "{time:?}");
+        }
+    }
+}
