@@ -8,5 +8,5 @@ mod files;
 pub(crate) mod fixture;
 mod formats;
 mod household;
-mod import;
+pub(crate) mod import;
 pub(crate) mod nginx;

@@ -16,6 +16,7 @@ mod docker;
 mod dynupdate;
 mod encrypted;
 mod etcd;
+mod faults;
 mod gossip;
 mod kubernetes;
 mod observe;

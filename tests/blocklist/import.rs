@@ -4,7 +4,7 @@ mod adguard_home;
 mod bad_input;
 mod pi_hole;
 mod precedence;
-pub(super) mod teleporter;
+pub(crate) mod teleporter;
 
 use std::fs;
 

@@ -1,7 +1,7 @@
 //! A randomized test that no serial is ever seen with two contents, and that BIND follows.
 //!
 //! Each seed gives a set-up and a series of updates, changes of the configuration, restarts,
-//! restores and failovers. `PORTOLAN_SOAK_SECONDS` goes on with further seeds for that time, and
+//! restores, failovers and wrong clocks. `PORTOLAN_SOAK_SECONDS` goes on with further seeds for that time, and
 //! `PORTOLAN_SEED` sets the first one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +21,7 @@ use super::client::Update;
 use super::fixture::{ALLOW_ADMIN, SEED, UpdateServer, ZONE, corefile};
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::dns::transfers::peer::{TransferPeer, transfer};
+use crate::faults::clock::{DAY, ShiftedClock};
 use crate::support::portolan;
 
 const STEPS: usize = 16;
@@ -34,6 +35,8 @@ struct Site {
     /// The host that is down, while the other one serves.
     stopped: Option<usize>,
     backup: NamedTempFile,
+    /// The clock of each host.
+    clocks: Vec<ShiftedClock>,
     versions: BTreeMap<u32, BTreeSet<String>>,
     /// The last serial of each host.
     serials: Vec<Option<u32>>,
@@ -84,6 +87,7 @@ fn run(seed: u64, uses_etcd: bool) -> anyhow::Result<usize> {
     for number in 0..STEPS {
         site.step().with_context(|| format!("step {number}"))?;
         site.observe(secondary)?;
+        site.correct_clocks()?;
     }
     // Hosts whose configurations or signatures differ keep different serials. The secondary may
     // have that of a stopped host, and then follows the other one from its next change.
@@ -147,10 +151,16 @@ impl Site {
             let zone = format!("{SEED}www A 192.0.2.{variant}\n");
             command.file(&format!("{variant}.db"), &zone)
         });
-        let start = |_| UpdateServer::launch(command.clone(), &setup.corefile(1));
+        let clocks = (0..count)
+            .map(|_| ShiftedClock::new())
+            .collect::<Result<Vec<_>, _>>()?;
+        let start = |clock: &ShiftedClock| {
+            UpdateServer::launch(clock.apply(command.clone())?, &setup.corefile(1))
+        };
         Ok(Self {
             rng: StdRng::seed_from_u64(seed),
-            hosts: (0..count).map(start).collect::<Result<_, _>>()?,
+            hosts: clocks.iter().map(start).collect::<Result<_, _>>()?,
+            clocks,
             setup,
             etcd,
             stopped: None,
@@ -175,6 +185,7 @@ impl Site {
             5 | 6 => {
                 self.hosts[at].replace_corefile(&corefile);
                 self.hosts[at].kill()?;
+                self.shift_clock(at, &[0, -9, -100 * DAY, 100 * DAY])?;
                 self.hosts[at].start_again()
             }
             7 => self.back_up(),
@@ -188,6 +199,15 @@ impl Site {
                 }
             },
         }
+    }
+
+    fn shift_clock(&mut self, at: usize, shifts: &[i64]) -> anyhow::Result<()> {
+        self.clocks[at].shift(shifts[self.rng.random_range(0..shifts.len())])
+    }
+
+    /// Sets each clock right, or wrong by no more than signed updates allow.
+    fn correct_clocks(&mut self) -> anyhow::Result<()> {
+        (0..self.clocks.len()).try_for_each(|at| self.shift_clock(at, &[0, 0, -9, 9, -240, 240]))
     }
 
     fn update(&mut self, at: usize) -> anyhow::Result<()> {

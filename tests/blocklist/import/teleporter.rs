@@ -25,7 +25,7 @@ const SCHEMA: &str = "
     INSERT INTO \"group\" (id, enabled, name) VALUES (0, 1, 'Default');";
 
 /// Returns an archive with this `pihole.toml`, and a database that `sql` has filled.
-pub(in crate::blocklist) fn archive(config: &str, sql: &str) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn archive(config: &str, sql: &str) -> anyhow::Result<Vec<u8>> {
     let mut connection = Connection::open_in_memory()?;
     connection.execute_batch(&format!("{SCHEMA}{sql}"))?;
     let database = match connection.serialize(MAIN_DB)? {

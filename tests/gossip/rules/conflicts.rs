@@ -5,6 +5,7 @@ use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
 use super::fixture::BlockingCluster;
 use super::{ADS, GAMES, SHOP};
+use crate::faults::clock::{DAY, ShiftedClock};
 use crate::gossip::fixture::on_loopback;
 use crate::gossip::mixed_versions::with_old;
 use crate::releases::with_each_release;
@@ -121,4 +122,22 @@ fn a_member_of_a_release_applies_a_list_with_exceptions_and_follows_a_dismissal(
         site.command(1, "dismiss")?;
         site.await_rules(0, &[ADS, SHOP], &[], TEST_TIMEOUT)
     })
+}
+
+#[test]
+fn a_change_under_a_clock_that_is_far_ahead_does_not_beat_later_ones() -> anyhow::Result<()> {
+    let (mut site, clock) = (BlockingCluster::new(on_loopback(2)?)?, ShiftedClock::new()?);
+    for (name, value) in clock.variables()? {
+        site.node(0).settings.set(name, &value);
+    }
+    site.cluster.start()?;
+    clock.shift(400 * DAY)?;
+    site.await_problem(0, "clock_ahead")?;
+    change_apart(
+        &mut site,
+        &["block allow shop.example.org"],
+        &["block deny shop.example.org"],
+    )?;
+    site.await_rules(0, &[SHOP], &[], TEST_TIMEOUT)?;
+    site.await_rules(1, &[SHOP], &[], TEST_TIMEOUT)
 }

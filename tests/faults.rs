@@ -1,0 +1,11 @@
+//! Tests of a disk, a clock and a memory limit that fail. `stores` is the table of all that the server
+//! keeps on a disk, and `rows` has the faults that each goes through.
+
+pub(crate) mod clock;
+mod disk;
+mod host;
+mod memory;
+mod recovery;
+mod rows;
+mod stores;
+mod time;

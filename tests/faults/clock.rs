@@ -1,0 +1,52 @@
+//! A time of day that a test sets for its servers, with libfaketime.
+
+use std::fs;
+use std::path::PathBuf;
+
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::program::faketime_library;
+use tempfile::TempDir;
+
+pub(crate) const DAY: i64 = 86_400;
+
+/// A clock that is right until it is shifted. The monotonic clock never jumps, as under NTP.
+pub(crate) struct ShiftedClock(TempDir);
+
+impl ShiftedClock {
+    pub(crate) fn new() -> anyhow::Result<Self> {
+        let clock = Self(TempDir::new()?);
+        clock.shift(0).map(|()| clock)
+    }
+
+    /// Returns the environment of a program that goes by this clock.
+    pub(crate) fn variables(&self) -> anyhow::Result<[(&'static str, String); 6]> {
+        Ok([
+            ("LD_PRELOAD", faketime_library()?.display().to_string()),
+            ("FAKETIME_TIMESTAMP_FILE", self.file().display().to_string()),
+            ("FAKETIME_NO_CACHE", "1".to_owned()),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
+            // The times of files stay as they were written.
+            ("NO_FAKE_STAT", "1".to_owned()),
+            ("FAKE_UTIME", "0".to_owned()),
+        ])
+    }
+
+    pub(crate) fn apply(&self, command: ProcessBuilder) -> anyhow::Result<ProcessBuilder> {
+        Ok(self
+            .variables()?
+            .iter()
+            .fold(command, |command, (name, value)| command.env(name, value)))
+    }
+
+    /// Sets the clock to this many seconds ahead of the right time.
+    pub(crate) fn shift(&self, seconds: i64) -> anyhow::Result<()> {
+        // A server must never read half of the file.
+        let new = self.file().with_extension("new");
+        fs::write(&new, format!("{seconds:+}\n"))?;
+        Ok(fs::rename(&new, self.file())?)
+    }
+
+    fn file(&self) -> PathBuf {
+        self.0.path().join("offset")
+    }
+}

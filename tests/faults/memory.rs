@@ -1,0 +1,337 @@
+//! Gives a server the worst shape of each input at its stated limit, under the memory limit of the
+//! shipped containers. The input must work or be refused, and DNS must keep answering.
+//! `docker::image::blocklist` does so for block lists.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::etcd::EtcdCluster;
+use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::program::require_root;
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::backup::fixture::{file_with, rules};
+use crate::blocklist::import::teleporter::archive;
+use crate::problems::await_raised;
+use crate::server::TestServer;
+use crate::support::portolan;
+
+const LIMIT: usize = 128 << 20;
+
+const REFUSAL: &str = "not enough memory";
+
+const SOA: &str = "@ 60 SOA ns admin 1 60 60 600 60\n@ NS ns.example.net.\n";
+
+/// A server in a cgroup, which its commands share as they do with `docker exec`.
+struct LimitedServer {
+    server: TestServer,
+    group: MemoryGroup,
+    state: TempDir,
+}
+
+struct MemoryGroup(PathBuf);
+
+impl MemoryGroup {
+    fn new() -> anyhow::Result<Self> {
+        require_root()?;
+        let groups = fs::read_to_string("/proc/self/cgroup")?;
+        let own = groups.lines().find_map(|line| line.split_once(":memory:"));
+        // In version 2, a group that has processes cannot limit groups below it.
+        let (parent, limit, swap) = match own {
+            Some((_, path)) => (
+                format!("/sys/fs/cgroup/memory{path}"),
+                "memory.limit_in_bytes",
+                "memory.swappiness",
+            ),
+            None => ("/sys/fs/cgroup".to_owned(), "memory.max", "memory.swap.max"),
+        };
+        let group =
+            Self(Path::new(&parent).join(format!("portolan-test-{:x}", rand::random::<u64>())));
+        fs::create_dir(&group.0)?;
+        fs::write(group.0.join(limit), LIMIT.to_string())
+            .context("this test needs the memory controller")?;
+        // A kernel without swap has no such file.
+        drop(fs::write(group.0.join(swap), "0"));
+        Ok(group)
+    }
+
+    /// Returns a command that runs the binary under test in the group.
+    fn portolan(&self) -> anyhow::Result<ProcessBuilder> {
+        let script = format!(
+            r#"echo $$ >{}/cgroup.procs && exec "$0" "$@""#,
+            self.0.display()
+        );
+        Ok(ProcessBuilder::program("sh")?.args(["-c", &script, env!("CARGO_BIN_EXE_portolan")]))
+    }
+}
+
+impl Drop for MemoryGroup {
+    fn drop(&mut self) {
+        drop(fs::remove_dir(&self.0));
+    }
+}
+
+fn corefile(directives: &str) -> String {
+    let directives = directives.replace(';', "\n");
+    format!(
+        ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nhosts {{\n192.0.2.7 local.test\nfallthrough\n}}\n{directives}\n}}\n"
+    )
+}
+
+/// Repeats `piece` to just below `size` bytes.
+fn repeated(piece: &str, size: usize) -> String {
+    piece.repeat((size - 200) / piece.len())
+}
+
+impl LimitedServer {
+    fn start(directives: &str, files: &[(&str, &str)]) -> anyhow::Result<Self> {
+        let (group, state) = (MemoryGroup::new()?, TempDir::new()?);
+        let command = group
+            .portolan()?
+            .env("STATE_DIRECTORY", &state.path().to_string_lossy());
+        let command = files
+            .iter()
+            .fold(command, |command, (name, text)| command.file(name, text));
+        Ok(Self {
+            server: TestServer::launch(command, &corefile(directives))?,
+            group,
+            state,
+        })
+    }
+
+    /// Writes a file that is not in the server's working directory, and returns its path.
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) -> anyhow::Result<String> {
+        let path = self.state.path().join(name);
+        fs::write(&path, content)?;
+        Ok(path.display().to_string())
+    }
+
+    /// Runs a command, and returns whether it has succeeded, with its output. DNS must still answer.
+    fn run(&self, line: &str) -> anyhow::Result<(bool, String)> {
+        let line = line.replace(
+            "@server",
+            &format!("--at portolan/{}", self.server.ports.dns),
+        );
+        let mut command = self.group.portolan()?.args(line.split(' ')).start()?;
+        let status = command.wait()?;
+        ensure!(status.code().is_some(), "{line}: {status}");
+        self.ensure_answers()?;
+        Ok((status.success(), command.lines().join("\n")))
+    }
+
+    fn ensure_refused(&self, line: &str, cause: &str) -> anyhow::Result<()> {
+        let (has_succeeded, output) = self.run(line)?;
+        ensure!(
+            !has_succeeded && output.contains(cause),
+            "{line}: {output:.2000}"
+        );
+        Ok(())
+    }
+
+    /// Checks that a reload with `directives` fails with `cause`.
+    fn ensure_reload_refused(&self, directives: &str, cause: &str) -> anyhow::Result<()> {
+        let failures = self.server.count(cause);
+        self.server.rewrite(&corefile(directives))?;
+        self.server.process.signal(Signal::SIGUSR1)?;
+        self.server.await_count(cause, failures + 1)?;
+        self.ensure_answers()
+    }
+
+    fn ensure_answers(&self) -> anyhow::Result<()> {
+        let answered = self
+            .server
+            .ports
+            .await_address("local.test", [192, 0, 2, 7]);
+        answered.with_context(|| format!("{:.5000}", self.server.output()))
+    }
+}
+
+#[test]
+fn hosts_files() -> anyhow::Result<()> {
+    let deep = "a.".repeat(100);
+    for prefix in ["", &deep] {
+        let lines = (0..).map(|number| format!("0.0.0.0 {prefix}h{number}.org\n"));
+        let text = String::from_iter(lines.take((64 << 20) / (prefix.len() + 22)));
+        let site = LimitedServer::start("hosts large {;fallthrough;}", &[("large", &text)])?;
+        await_raised(&site.server, "file_too_large", REFUSAL)?;
+        site.ensure_answers()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn zone_files_and_keys() -> anyhow::Result<()> {
+    let site = LimitedServer::start("", &[])?;
+    let many = site.write("many", format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n"))?;
+    site.ensure_reload_refused(&format!("file {many} example.org"), REFUSAL)?;
+    let long = site.write("long", SOA)?;
+    File::options()
+        .write(true)
+        .open(&long)?
+        .set_len(256 << 20)?;
+    site.ensure_reload_refused(&format!("file {long} example.org"), REFUSAL)?;
+    site.ensure_reload_refused(&format!("zone example.org {{;ns ns.example.net;}};dnssec example.org {{;pem_key {long} ECDSAP256SHA256;}}"), "the limit is 1 MiB")
+}
+
+#[test]
+fn an_incoming_transfer() -> anyhow::Result<()> {
+    let text = Vec::from_iter((0..16).map(|_| "x".repeat(250))).join(" ");
+    let zone = String::from_iter((0..16_000).map(|number| format!("h{number} TXT {text}\n")));
+    let command = portolan().file("zone", &(SOA.to_owned() + &zone));
+    let primary = TestServer::launch(
+        command,
+        "example.org:@dns {\nbind 127.0.0.1\nfile zone\ntransfer {\nto *\n}\n}\n",
+    )?;
+    let site = LimitedServer::start(
+        &format!(
+            "secondary example.org {{;transfer from {};}}",
+            primary.addr()
+        ),
+        &[],
+    )?;
+    await_raised(&site.server, "zone_missing", REFUSAL)?;
+    site.ensure_answers()
+}
+
+#[test]
+fn keys_in_etcd() -> anyhow::Result<()> {
+    let (etcd, value) = (
+        EtcdCluster::start(1)?,
+        json!({"text": "x".repeat(47_000)}).to_string(),
+    );
+    for batch in 0..70 {
+        etcd.put_many(
+            (0..20).map(|number| (format!("/skydns/org/example/h{batch}-{number}"), &value)),
+        )?;
+    }
+    let site = LimitedServer::start(
+        &format!("etcd example.org {{;{};}}", etcd.endpoint_property()),
+        &[],
+    )?;
+    await_raised(&site.server, "etcd_too_large", REFUSAL)?;
+    site.ensure_answers()
+}
+
+#[test]
+fn files_of_traefik() -> anyhow::Result<()> {
+    let good = "http:\n  routers:\n    www:\n      rule: Host(`www.example.org`)\n";
+    let files = [
+        ("routers/good.yml", good),
+        (
+            "routers/brackets.yml",
+            &format!("[{}]", repeated("[],", 1 << 20)),
+        ),
+        (
+            "routers/fewer-brackets.yml",
+            &format!("[{}]", repeated("[],", 390_000)),
+        ),
+        ("routers/dashes.yml", &repeated("- ", 1 << 20)),
+        (
+            "routers/tables.toml",
+            &format!("a = [{}]", repeated("{a.a.a.a=1},", 1 << 20)),
+        ),
+        (
+            "routers/fewer-tables.toml",
+            &format!("a = [{}]", repeated("{a.a.a.a=1},", 290_000)),
+        ),
+    ];
+    let site = LimitedServer::start(
+        "traefik-externals {;directory routers;host_ip 192.0.2.1;fallthrough;}",
+        &files,
+    )?;
+    site.server
+        .ports
+        .await_address("www.example.org", [192, 0, 2, 1])?;
+    for cause in [REFUSAL, "400000 brackets", "256 levels", "100000 tables"] {
+        site.server.await_count(cause, 1)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn configurations() -> anyhow::Result<()> {
+    let site = LimitedServer::start("", &[])?;
+    site.ensure_reload_refused(&repeated("a\n", 7 << 20), REFUSAL)?;
+    let imported = site.write(
+        "imported",
+        repeated(&format!("{}\n", "a".repeat(60_000)), 64 << 20),
+    )?;
+    site.ensure_reload_refused(&format!("import {imported}"), REFUSAL)?;
+    site.ensure_reload_refused(&"rewrite name regex (a{300}){300} b;".repeat(30), REFUSAL)?;
+    let tables = site.write(
+        "tables.toml",
+        format!("a = [{}]", repeated("{a=1},", 16 << 20)),
+    )?;
+    site.ensure_refused(&format!("check {tables}"), "split the file")?;
+    let values = site.write(
+        "values.toml",
+        format!("a = [{}]", repeated("1,", 1_900_000)),
+    )?;
+    site.ensure_refused(&format!("check {values}"), REFUSAL)
+}
+
+#[test]
+fn kubeconfigs_and_the_files_of_other_servers() -> anyhow::Result<()> {
+    let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
+    for (size, cause) in [(4 << 20, "400000 brackets"), (390_000, REFUSAL)] {
+        let path = site.write(
+            "nested.yml",
+            format!("schema_version: 29\ndns:\n  - [{}]", repeated("[],", size)),
+        )?;
+        site.ensure_reload_refused(
+            &format!("k8s_gateway example.org {{;kubeconfig {path};}}"),
+            cause,
+        )?;
+        for command in [
+            "import external-dns",
+            "import adguard-home",
+            "restore @server",
+        ] {
+            site.ensure_refused(&format!("{command} {path}"), cause)?;
+        }
+    }
+    let sql = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 50000)
+        INSERT INTO domainlist (id, type, domain, enabled, comment) SELECT i, 1, 'n' || i || '.example.net', 1, hex(zeroblob(100)) FROM n;";
+    let path = site.write("teleporter.zip", archive("[dns]\n", sql)?)?;
+    site.ensure_refused(&format!("restore @server {path}"), REFUSAL)
+}
+
+#[test]
+fn backups_with_the_most_settings_are_restored_again_and_again() -> anyhow::Result<()> {
+    let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
+    for zone in ["a.example", "b.example", "c.example"] {
+        let path = site.write("backup.json", file_with(rules(50_000, zone)).to_string())?;
+        let (has_succeeded, output) = site.run(&format!("restore @server {path}"))?;
+        ensure!(
+            has_succeeded || output.contains(REFUSAL) && zone != "a.example",
+            "{zone}: {output}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn the_largest_backups() -> anyhow::Result<()> {
+    let site = LimitedServer::start(
+        "blocklist;dynupdate example.org {;max_records 500000;};forward . 127.0.0.1:9",
+        &[],
+    )?;
+    let comment = |(key, _): (String, String)| {
+        (
+            key.replace("block/", "block/comment/"),
+            "\u{1f600}".repeat(200),
+        )
+    };
+    let commented =
+        file_with(rules(33_000, "example.net").chain(rules(33_000, "example.net").map(comment)));
+    let mut zone = file_with([]);
+    let records = (0..500_000).map(|number| format!("h{number}.example.org. 60 IN A 192.0.2.1"));
+    zone["zones"] = json!([{"name": "example.org.", "records": Vec::from_iter(records)}]);
+    for backup in [commented, zone] {
+        let path = site.write("backup.json", backup.to_string())?;
+        site.ensure_refused(&format!("restore @server {path}"), REFUSAL)?;
+    }
+    Ok(())
+}
