@@ -9,3 +9,4 @@ mod recovery;
 mod rows;
 mod stores;
 mod time;
+mod wear;

@@ -76,7 +76,7 @@ impl Drop for MemoryGroup {
 fn corefile(directives: &str) -> String {
     let directives = directives.replace(';', "\n");
     format!(
-        ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nhosts {{\n192.0.2.7 local.test\nfallthrough\n}}\n{directives}\n}}\n"
+        ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nhosts large {{\n192.0.2.7 local.test\nfallthrough\n}}\n{directives}\n}}\n"
     )
 }
 
@@ -90,6 +90,7 @@ impl LimitedServer {
         let (group, state) = (MemoryGroup::new()?, TempDir::new()?);
         let command = group
             .portolan()?
+            .file("large", "")
             .env("STATE_DIRECTORY", &state.path().to_string_lossy());
         let command = files
             .iter()
@@ -154,7 +155,7 @@ fn hosts_files() -> anyhow::Result<()> {
     for prefix in ["", &deep] {
         let lines = (0..).map(|number| format!("0.0.0.0 {prefix}h{number}.org\n"));
         let text = String::from_iter(lines.take((64 << 20) / (prefix.len() + 22)));
-        let site = LimitedServer::start("hosts large {;fallthrough;}", &[("large", &text)])?;
+        let site = LimitedServer::start("", &[("large", &text)])?;
         await_raised(&site.server, "file_too_large", REFUSAL)?;
         site.ensure_answers()?;
     }

@@ -88,7 +88,8 @@ fn the_sample_with_exceptions_and_a_lost_change_opens_whole() -> anyhow::Result<
         include_bytes!("settings-conflicts.redb"),
     )?;
     let site = FilteringServer::with_state(&state, "blocklist")?;
-    site.ensure_output("block", 0, "except adults")?;
+    let lists = site.command("block", "")?.stdout;
+    ensure!(lists.contains("for all groups except adults"), "{lists}");
     let api = OpenApiDocument(api_get(&site.server, "openapi.json")?);
     let report = site.json("dismiss --json")?;
     ensure!(

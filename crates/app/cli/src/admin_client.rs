@@ -74,6 +74,11 @@ pub struct RequestRefusedError {
     detail: String,
 }
 
+/// Returns whether a request has failed after the connection was made, so that its effect is unknown.
+pub(crate) fn is_unanswered(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(HttpError::Http(_)))
+}
+
 impl HealthAddressArgs {
     /// Returns the address given with `--at` or as the positional argument.
     pub(crate) fn explicit(&self) -> Option<&str> {

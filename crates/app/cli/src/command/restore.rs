@@ -1,6 +1,5 @@
 //! `portolan restore`: replaces the settings and the dynamic zones with those of a file.
 
-use std::error::Error;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ use portolan_console::backup::{BackupError, MAX_FILE_BYTES, RestoreReport};
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::admin_client::{AdminApiAddress, RequestRefusedError};
+use crate::admin_client::{AdminApiAddress, RequestRefusedError, is_unanswered};
 use crate::api::{ServerConnectionArgs, parse_response, show};
 
 /// The arguments of `portolan restore`.
@@ -45,8 +44,7 @@ pub(super) fn run(options: &ServerOptions, args: &RestoreArgs) -> anyhow::Result
         .map_err(|error| {
             // A server that refuses the sender closes the connection before a large file is through.
             let cause = server.request(RouteMethod::Post, &path).err();
-            let is_gone = |error: &anyhow::Error| error.chain().any(<dyn Error>::is::<io::Error>);
-            let is_cut_off = !args.dry_run && cause.iter().chain([&error]).any(is_gone);
+            let is_cut_off = !args.dry_run && is_unanswered(&error);
             match cause.filter(|cause| cause.is::<RequestRefusedError>()) {
                 Some(cause) => cause,
                 None if is_cut_off => {
