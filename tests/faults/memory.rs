@@ -150,7 +150,7 @@ impl LimitedServer {
 }
 
 #[test]
-fn hosts_files() -> anyhow::Result<()> {
+fn hosts_files_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let deep = "a.".repeat(100);
     for prefix in ["", &deep] {
         let lines = (0..).map(|number| format!("0.0.0.0 {prefix}h{number}.org\n"));
@@ -163,7 +163,7 @@ fn hosts_files() -> anyhow::Result<()> {
 }
 
 #[test]
-fn zone_files_and_keys() -> anyhow::Result<()> {
+fn oversized_zone_files_and_keys_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("", &[])?;
     let many = site.write("many", format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n"))?;
     site.ensure_reload_refused(&format!("file {many} example.org"), REFUSAL)?;
@@ -177,7 +177,34 @@ fn zone_files_and_keys() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_incoming_transfer() -> anyhow::Result<()> {
+fn zones_that_do_not_fit_at_the_start_leave_the_other_names_answered() -> anyhow::Result<()> {
+    let zone = format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n");
+    let site = LimitedServer::start(
+        "file many example.org;file many example.net",
+        &[("many", &zone)],
+    )?;
+    await_raised(&site.server, "zone_missing", REFUSAL)?;
+    site.ensure_answers()
+}
+
+#[test]
+fn a_reload_fails_if_a_hosts_file_does_not_fit_beside_its_loaded_copy() -> anyhow::Result<()> {
+    let text = String::from_iter(
+        (0..17_000).map(|number| format!("192.0.2.9 {}h{number}.org\n", "a.".repeat(20))),
+    );
+    let site = LimitedServer::start("", &[("large", &text)])?;
+    let name = format!("{}h7.org", "a.".repeat(20));
+    site.server.ports.await_address(&name, [192, 0, 2, 9])?;
+    site.server
+        .rewrite(&corefile("").replace("fallthrough", "ttl 5\nfallthrough"))?;
+    site.server.process.signal(Signal::SIGUSR1)?;
+    site.server
+        .await_count("beside the running configuration", 1)?;
+    site.server.ports.await_address(&name, [192, 0, 2, 9])
+}
+
+#[test]
+fn a_transfer_that_does_not_fit_is_refused() -> anyhow::Result<()> {
     let text = Vec::from_iter((0..16).map(|_| "x".repeat(250))).join(" ");
     let zone = String::from_iter((0..16_000).map(|number| format!("h{number} TXT {text}\n")));
     let command = portolan().file("zone", &(SOA.to_owned() + &zone));
@@ -197,7 +224,7 @@ fn an_incoming_transfer() -> anyhow::Result<()> {
 }
 
 #[test]
-fn keys_in_etcd() -> anyhow::Result<()> {
+fn keys_in_etcd_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let (etcd, value) = (
         EtcdCluster::start(1)?,
         json!({"text": "x".repeat(47_000)}).to_string(),
@@ -216,7 +243,7 @@ fn keys_in_etcd() -> anyhow::Result<()> {
 }
 
 #[test]
-fn files_of_traefik() -> anyhow::Result<()> {
+fn oversized_files_of_traefik_are_skipped() -> anyhow::Result<()> {
     let good = "http:\n  routers:\n    www:\n      rule: Host(`www.example.org`)\n";
     let files = [
         ("routers/good.yml", good),
@@ -252,7 +279,7 @@ fn files_of_traefik() -> anyhow::Result<()> {
 }
 
 #[test]
-fn configurations() -> anyhow::Result<()> {
+fn oversized_configurations_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("", &[])?;
     site.ensure_reload_refused(&repeated("a\n", 7 << 20), REFUSAL)?;
     let imported = site.write(
@@ -274,7 +301,7 @@ fn configurations() -> anyhow::Result<()> {
 }
 
 #[test]
-fn kubeconfigs_and_the_files_of_other_servers() -> anyhow::Result<()> {
+fn oversized_kubeconfigs_and_imports_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
     for (size, cause) in [(4 << 20, "400000 brackets"), (390_000, REFUSAL)] {
         let path = site.write(
@@ -302,19 +329,16 @@ fn kubeconfigs_and_the_files_of_other_servers() -> anyhow::Result<()> {
 #[test]
 fn backups_with_the_most_settings_are_restored_again_and_again() -> anyhow::Result<()> {
     let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
-    for zone in ["a.example", "b.example", "c.example"] {
+    for zone in ["a.example", "b.example", "c.example", "d.example"] {
         let path = site.write("backup.json", file_with(rules(50_000, zone)).to_string())?;
         let (has_succeeded, output) = site.run(&format!("restore @server {path}"))?;
-        ensure!(
-            has_succeeded || output.contains(REFUSAL) && zone != "a.example",
-            "{zone}: {output}"
-        );
+        ensure!(has_succeeded, "{zone}: {output}");
     }
     Ok(())
 }
 
 #[test]
-fn the_largest_backups() -> anyhow::Result<()> {
+fn backups_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start(
         "blocklist;dynupdate example.org {;max_records 500000;};forward . 127.0.0.1:9",
         &[],

@@ -44,7 +44,7 @@ fn a_bad_archive_is_refused_with_the_cause() -> anyhow::Result<()> {
         (vec![0; 17 << 20], "the limit is 16 MiB"),
         (
             archive(&format!("a = [{}]", "{a.b.c.d=1},".repeat(80_000)), "")?,
-            "5000 tables",
+            "100000 tables",
         ),
         (version_5, "from Pi-hole 5: upgrade"),
         (good[..good.len() / 2].to_vec(), "truncated"),
@@ -137,7 +137,7 @@ fn bad_yaml_is_refused_with_the_cause() -> anyhow::Result<()> {
         (YAML.replace("28", "99"), "99 is newer"),
         (
             format!("{YAML}#{}", "-".repeat(4 << 20)),
-            "larger than 4 MiB",
+            "the limit is 4 MiB",
         ),
         (
             format!("{YAML}a0: &a0 x\n{}", String::from_iter(levels)),

@@ -102,6 +102,15 @@ impl ConfigGeneration {
             };
             // A source that misses the deadline is served once it has loaded.
             drop(timeout_at(deadline, source.loaded()).await);
+            // The new source may replace one that still serves the file.
+            if let Some(path) = source
+                .oversized_file()
+                .filter(|_| !self.retained.sources.all().is_empty())
+            {
+                anyhow::bail!(
+                    "not enough memory to load {path} beside the running configuration: raise the memory limit, or restart the server"
+                );
+            }
         }
         clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters).await;
         for startup in &next.startups {

@@ -1,45 +1,61 @@
 //! Refuses an input that would take the process beyond its memory limit.
 
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::limit::MemoryLimit;
 
-/// The memory that one load may take, which is what was free when it began.
-#[derive(Clone, Debug, Default)]
+/// The memory that one load may take: what was free when it began, less what other loads have taken
+/// since.
+#[derive(Debug, Default)]
 pub struct MemoryBudget {
     spent: u64,
-    /// The free memory, which is measured when the load exceeds [`UNCHECKED_BYTES`].
-    room: Option<Room>,
+    /// The state of the memory when the load exceeded [`UNCHECKED_BYTES`].
+    start: Option<Usage>,
 }
 
 /// The error for an input that does not fit into the free memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not enough memory, because only {} of {} MiB are free: raise the memory limit, or make the input smaller",
-    .0.free >> 20,
-    .0.limit >> 20
+    "not enough memory, because only {free_mib} of {limit_mib} MiB are free: raise the memory limit, or make the input smaller"
 )]
-pub struct NotEnoughMemory(Room);
+pub struct NotEnoughMemory {
+    /// The memory that the input could have had.
+    pub free_mib: u64,
+    /// The memory limit.
+    pub limit_mib: u64,
+}
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Room {
-    free: u64,
+#[derive(Clone, Copy, Debug)]
+struct Usage {
     limit: u64,
+    used: u64,
+    /// The part of [`SPENT`] that belongs to other loads.
+    spent_by_others: u64,
 }
 
 /// The size up to which a load is never refused, so that small changes work on a full server.
-const UNCHECKED_BYTES: u64 = 2 << 20;
+const UNCHECKED_BYTES: u64 = 256 << 10;
+
+/// The size up to which a load may take half of the reserve.
+const SMALL_BYTES: u64 = 2 << 20;
 
 /// One in this many bytes of the limit stay free for queries and for the program's code.
 const RESERVE_DIVISOR: u64 = 8;
 
-/// Checks that `bytes` more can be allocated.
+/// The sum of all budgets so far, except those that were refused. It wraps around.
+static SPENT: AtomicU64 = AtomicU64::new(0);
+
+/// Checks that `bytes` more can be allocated for a moment.
 ///
 /// # Errors
 ///
 /// Fails if they would come too close to the memory limit.
 pub fn ensure_room(bytes: usize) -> Result<(), NotEnoughMemory> {
-    MemoryBudget::default().spend(bytes)
+    match bytes as u64 {
+        ..=UNCHECKED_BYTES => Ok(()),
+        bytes => Usage::measure(0).check(bytes, 0),
+    }
 }
 
 impl MemoryBudget {
@@ -47,32 +63,53 @@ impl MemoryBudget {
     ///
     /// # Errors
     ///
-    /// Fails if the whole load no longer fits.
+    /// Fails if the whole load no longer fits. It must then be given up, and the budget is as new.
     #[inline]
     pub fn spend(&mut self, bytes: usize) -> Result<(), NotEnoughMemory> {
-        self.spent = self.spent.saturating_add(bytes as u64);
+        let bytes = bytes as u64;
+        self.spent = self.spent.saturating_add(bytes);
+        let all = SPENT
+            .fetch_add(bytes, Ordering::Relaxed)
+            .wrapping_add(bytes);
         if self.spent <= UNCHECKED_BYTES {
             return Ok(());
         }
-        let room = *self.room.get_or_insert_with(Room::measure);
-        match self.spent > room.free {
-            true => Err(NotEnoughMemory(room)),
-            false => Ok(()),
-        }
+        let others = all.wrapping_sub(self.spent);
+        let start = *self.start.get_or_insert_with(|| Usage::measure(others));
+        // The sum of the others falls when one of them is refused.
+        let taken = others
+            .wrapping_sub(start.spent_by_others)
+            .cast_signed()
+            .max(0)
+            .cast_unsigned();
+        start.check(self.spent, taken).inspect_err(|_| {
+            SPENT.fetch_sub(std::mem::take(self).spent, Ordering::Relaxed);
+        })
     }
 }
 
-impl Room {
-    fn measure() -> Self {
-        match MemoryLimit::read() {
-            Some(limit) => Self::new(limit.bytes, limit.used_bytes()),
-            None => Self::new(u64::MAX, 0),
+impl Usage {
+    fn measure(spent_by_others: u64) -> Self {
+        let (limit, used) =
+            MemoryLimit::read().map_or((u64::MAX, 0), |limit| (limit.bytes, limit.used_bytes()));
+        Self {
+            limit,
+            used,
+            spent_by_others,
         }
     }
 
-    fn new(limit: u64, used: u64) -> Self {
-        let free = (limit - limit / RESERVE_DIVISOR).saturating_sub(used);
-        Self { free, limit }
+    /// Checks that `bytes` fit beside those that other loads have `taken` since the measurement.
+    fn check(self, bytes: u64, taken: u64) -> Result<(), NotEnoughMemory> {
+        let reserve = self.limit / RESERVE_DIVISOR / if bytes <= SMALL_BYTES { 2 } else { 1 };
+        let free = (self.limit - reserve).saturating_sub(self.used + taken);
+        match bytes > free {
+            true => Err(NotEnoughMemory {
+                free_mib: free >> 20,
+                limit_mib: self.limit >> 20,
+            }),
+            false => Ok(()),
+        }
     }
 }
 
@@ -86,24 +123,38 @@ impl From<NotEnoughMemory> for io::Error {
 mod tests {
     use super::*;
 
-    fn budget(used_mib: u64) -> MemoryBudget {
-        MemoryBudget {
-            spent: 0,
-            room: Some(Room::new(128 << 20, used_mib << 20)),
+    fn usage(used_mib: u64) -> Usage {
+        Usage {
+            limit: 128 << 20,
+            used: used_mib << 20,
+            spent_by_others: SPENT.load(Ordering::Relaxed),
         }
     }
 
     #[test]
-    fn a_load_may_take_the_free_memory_except_for_the_reserve() {
-        let mut budget = budget(12);
-        budget.spend(60 << 20).unwrap();
-        budget.spend(40 << 20).unwrap();
-        let error = budget.spend(1).unwrap_err().to_string();
-        assert!(error.contains("only 100 of 128 MiB are free"), "{error}");
+    fn concurrent_loads_share_the_free_memory_and_a_refused_one_leaves_its_part() {
+        let [mut one, mut other] = [(); 2].map(|()| MemoryBudget {
+            spent: 0,
+            start: Some(usage(12)),
+        });
+        one.spend(60 << 20).unwrap();
+        other.spend(40 << 20).unwrap();
+        assert_eq!(
+            other.spend(1),
+            Err(NotEnoughMemory {
+                free_mib: 40,
+                limit_mib: 128
+            })
+        );
+        one.spend(40 << 20).unwrap();
+        one.spend(1).unwrap_err();
     }
 
     #[test]
-    fn a_small_load_fits_into_a_full_server() {
-        assert_eq!(budget(127).spend(1 << 20), Ok(()));
+    fn a_small_load_may_take_half_of_the_reserve() {
+        assert_eq!(
+            [118, 120].map(|used| usage(used).check(1 << 20, 0).is_ok()),
+            [true, false]
+        );
     }
 }

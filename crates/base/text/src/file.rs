@@ -12,7 +12,7 @@ use std::io::{
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-use portolan_memory::{MemoryBudget, ensure_room};
+use portolan_memory::ensure_room;
 
 /// The error for a path that is a pipe, a socket or a device.
 #[derive(Debug, thiserror::Error)]
@@ -20,7 +20,7 @@ use portolan_memory::{MemoryBudget, ensure_room};
 struct NotRegularFileError;
 
 /// The amount that is read between two checks of the memory.
-const PIECE_BYTES: u64 = 1 << 20;
+const PIECE_BYTES: usize = 4 << 20;
 
 /// Reads a regular file of at most `limit` bytes.
 ///
@@ -78,13 +78,17 @@ pub fn read_to_limit(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
 ///
 /// The error of `source`, or [`ErrorKind::OutOfMemory`] if the bytes do not fit into the memory limit.
 pub fn read_start(source: impl Read, length: u64) -> io::Result<Vec<u8>> {
-    let (mut bytes, mut budget) = (Vec::new(), MemoryBudget::default());
-    let mut source = source.take(length);
+    let (mut bytes, mut source) = (Vec::new(), source.take(length));
     loop {
-        match source.by_ref().take(PIECE_BYTES).read_to_end(&mut bytes)? {
-            0 => return Ok(bytes),
-            count => budget.spend(count)?,
+        if (source
+            .by_ref()
+            .take(PIECE_BYTES as u64)
+            .read_to_end(&mut bytes)?)
+            < PIECE_BYTES
+        {
+            return Ok(bytes);
         }
+        ensure_room(PIECE_BYTES)?;
     }
 }
 

@@ -99,7 +99,13 @@ impl ZoneFileTasks {
             return Ok(known);
         }
         let tasks = self.tasks.child();
-        let task = ZoneFileTask::start(directive.files(), &tasks);
+        let replaces = self
+            .running
+            .lock()
+            .with_zones(directive.zones())
+            .next()
+            .is_some();
+        let task = ZoneFileTask::start(directive.files(), replaces, &tasks);
         let running = Arc::new(RunningZoneFiles {
             zones: task.await?,
             directive,
@@ -112,9 +118,16 @@ impl ZoneFileTasks {
 
 impl ZoneFileIndex {
     fn get(&self, directive: &ZoneFileDirective) -> Option<Arc<RunningZoneFiles>> {
-        let same_zones = self.by_zones.get(directive.zones())?.iter();
-        let mut running = same_zones.filter_map(Weak::upgrade);
-        running.find(|it| it.directive == *directive)
+        self.with_zones(directive.zones())
+            .find(|running| running.directive == *directive)
+    }
+
+    fn with_zones(&self, zones: &[Name]) -> impl Iterator<Item = Arc<RunningZoneFiles>> {
+        self.by_zones
+            .get(zones)
+            .into_iter()
+            .flatten()
+            .filter_map(Weak::upgrade)
     }
 
     fn insert(&mut self, running: &Arc<RunningZoneFiles>) {

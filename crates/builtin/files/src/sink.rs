@@ -15,7 +15,7 @@ pub struct FileTaskHandle {
     pub ready: watch::Receiver<bool>,
     /// Becomes `true` once all files exist, have been parsed and are served.
     pub complete: watch::Receiver<bool>,
-    /// The files that cannot be parsed at all. A hosts file is never among them.
+    /// The files that cannot be parsed at all. A hosts file is among them only if it does not fit into the memory.
     pub broken: watch::Receiver<BTreeSet<Arc<str>>>,
 }
 

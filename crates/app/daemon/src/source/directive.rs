@@ -1,5 +1,6 @@
 //! The traits through which directives configure and start their name sources.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -102,6 +103,8 @@ pub(crate) struct RecordSourceHandles {
     /// The election that decides which cluster member publishes to external DNS servers; `None`
     /// unless the source belongs to a cluster.
     pub(crate) election: Option<PublisherElection>,
+    /// The files that do not fit into the memory. A reload that starts the source fails if there are any.
+    pub(crate) oversized_files: Option<watch::Receiver<BTreeSet<Arc<str>>>>,
     /// Whether the source can load its records without the network.
     pub(crate) is_local: bool,
 }
@@ -139,6 +142,7 @@ impl RecordSourceHandles {
         Self {
             loads: vec![files],
             inspector,
+            oversized_files: None,
             is_local: true,
             ..Self::default()
         }

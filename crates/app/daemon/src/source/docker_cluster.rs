@@ -239,6 +239,7 @@ impl DockerSourceConfig {
             }
         }
         Ok(RecordSourceHandles {
+            oversized_files: None,
             is_local: false,
             awaited: member.map(|member| member.settled()).into_iter().collect(),
             on_served: attachment.map(|attachment| {

@@ -99,6 +99,7 @@ impl RecordSourceConfig for HostsSourceConfig {
                     is_complete: Some(handle.complete),
                     ..it
                 }),
+                oversized_files: Some(handle.broken),
                 ..RecordSourceHandles::from_files(handle.ready, inspector)
             })
         })

@@ -132,6 +132,16 @@ impl RunningRecordSource {
         }
     }
 
+    /// Returns a file of the source that does not fit into the memory, if there is one.
+    pub(crate) fn oversized_file(&self) -> Option<Arc<str>> {
+        self.handles
+            .oversized_files
+            .as_ref()?
+            .borrow()
+            .first()
+            .cloned()
+    }
+
     /// Delays `/ready` until the source's inputs that readiness depends on have loaded. Called only
     /// once the source is served, so that a failed reload does not affect readiness.
     pub(crate) fn gate_readiness(&self, parts: &RecordSourceServices) {

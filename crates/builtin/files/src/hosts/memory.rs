@@ -9,7 +9,7 @@ use portolan_proto::Name;
 /// The memory for the files of one scan.
 #[derive(Debug, Default)]
 pub(crate) struct HostsMemory {
-    pub(super) budget: MemoryBudget,
+    budget: MemoryBudget,
     /// The hashes of the names above the owners so far. The table has a node for each.
     ancestors: HashSet<u64>,
 }

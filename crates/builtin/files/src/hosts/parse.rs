@@ -91,12 +91,10 @@ pub(crate) fn parse_file(
     options: &HostsParseOptions,
     memory: &mut HostsMemory,
 ) -> Result<ParsedHosts, NotEnoughMemory> {
-    let (mut parser, before) = (HostsParser::new(options), memory.budget.clone());
+    let mut parser = HostsParser::new(options);
     for (index, line) in text.split(|&octet| octet == b'\n').enumerate() {
         let mut rows = parser.add_line(index + 1, line).iter();
-        let counted = rows.try_for_each(|row| memory.add_row(&row.owner));
-        // A file that is refused leaves its room to the others.
-        counted.inspect_err(|_| memory.budget = before.clone())?;
+        rows.try_for_each(|row| memory.add_row(&row.owner))?;
     }
     Ok(parser.finish())
 }

@@ -105,6 +105,9 @@ impl HostsTask {
         for load in scan.loads {
             self.metrics.record_reload(load.seen.stamp.modified);
             let path = load.path;
+            if let Some(parsed) = &load.parsed {
+                self.sink.set_broken(&path, parsed.is_err());
+            }
             match load.parsed {
                 Some(Ok(parsed)) => {
                     self.reporter.clear(problems::FILE_TOO_LARGE, &path);
@@ -118,6 +121,7 @@ impl HostsTask {
         for path in scan.withdrawn {
             info!(plugin = PLUGIN, hostsfile = %path, "hosts file is gone, entries withdrawn");
             self.gauges.remove(&path);
+            self.sink.set_broken(&path, false);
             self.reporter.clear(BAD_HOSTS_LINES, &path);
             self.reporter.clear(problems::FILE_TOO_LARGE, &path);
             self.reporter.clear(problems::DOUBTFUL_FILE, &path);
@@ -201,13 +205,20 @@ impl HostsTask {
     }
 }
 
-fn not_enough_memory(path: &str, error: NotEnoughMemory) -> Problem {
-    let title = format!("The hosts file {path} has too many names.");
+fn not_enough_memory(
+    path: &str,
+    NotEnoughMemory {
+        free_mib,
+        limit_mib,
+    }: NotEnoughMemory,
+) -> Problem {
+    let title = format!("There is not enough memory for the names in {path}.");
+    let detail = format!(
+        "Only {free_mib} of {limit_mib} MiB are free. An earlier version of the file stays in effect, if one was read."
+    );
     Problem::new(problems::FILE_TOO_LARGE, path, title)
         .with_plugin(PLUGIN)
-        .with_detail(format!(
-            "What was read before stays in effect. There is {error}."
-        ))
+        .with_detail(detail)
         .with_remedy(
             "Raise the server's memory limit, or move the names that are blocked to a block list.",
         )

@@ -6,7 +6,7 @@ use portolan_file_watch::problems::{self, DOUBTFUL_FILE, FILE_MISSING};
 use portolan_file_watch::{FileMonitorConfig, PathError};
 use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
-use portolan_zone::{ParseError, ZoneWarning, ZoneWarningKind};
+use portolan_zone::{ParseError, ParseErrorKind, ZoneWarning, ZoneWarningKind};
 use tracing::warn;
 
 const ZONE_MISSING: ProblemKind = ProblemKind::critical("zone_missing");
@@ -66,7 +66,10 @@ impl ZoneFileReporter {
                 "zone not loaded, its names are answered SERVFAIL",
             )
         };
-        let remedy = problems::with_restart(&self.target, format!("Correct {error}."));
+        let remedy = match error.kind {
+            ParseErrorKind::Memory(error) => format!("There is {error}."),
+            _ => problems::with_restart(&self.target, format!("Correct {error}.")),
+        };
         self.reporter.raise_with(problem.with_remedy(remedy), |problem| {
             let (problem, hint) = (problem.kind.code, &*problem.remedy);
             warn!(plugin = self.target.plugin, zone = %apex, error = %error, problem, hint, "{message}");

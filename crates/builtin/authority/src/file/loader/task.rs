@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portolan_file_watch::{FileMonitor, FileTaskError, PathError, blocking, problems};
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
-use portolan_zone::{LoadedZone, ParseError, Zone, ZoneMap, ZoneUnavailable};
+use portolan_zone::{LoadedZone, ParseError, ParseErrorKind, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -60,9 +60,11 @@ impl ZoneFileTask {
     /// # Errors
     ///
     /// Fails if the directive names a single file and that file has an error. In a directory, an
-    /// error affects only its own zone.
+    /// error affects only its own zone. So does a lack of memory, unless the task `replaces` one that
+    /// serves the zone.
     pub(crate) async fn start(
         config: ZoneFileConfig,
+        replaces: bool,
         tasks: &Tasks,
     ) -> Result<watch::Receiver<ZoneMap>, ParseError> {
         let monitor = FileMonitor::new(config.target());
@@ -84,6 +86,7 @@ impl ZoneFileTask {
         }
         if let ZoneFileMapping::Fixed(_) = task.config.naming
             && let Some(error) = task.zones.values().find_map(|zone| zone.error.clone())
+            && (replaces || !matches!(error.kind, ParseErrorKind::Memory(_)))
         {
             return Err(error);
         }

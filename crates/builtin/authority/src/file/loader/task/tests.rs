@@ -41,7 +41,7 @@ impl ZoneTaskFixture {
             reload: Some(Duration::from_secs(1)),
         };
         let tasks = Tasks::default();
-        let zones = ZoneFileTask::start(config, &tasks).await?;
+        let zones = ZoneFileTask::start(config, false, &tasks).await?;
         Ok(Self {
             dir,
             zones,
