@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::fixture::{
-    ADS, Household, SAMPLE, backup, command, ensure_refused, ensure_sample, file_with, is_blocked,
+    Household, SAMPLE, backup, command, ensure_refused, ensure_sample, file_with, is_blocked,
     output, restore, rules,
 };
 use crate::cli::fixture::BINARY;
@@ -153,7 +153,7 @@ fn settings_without_an_effect_are_restored_with_a_note() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_store_that_has_not_loaded_fails_both_commands_and_the_file_stays() -> anyhow::Result<()> {
+fn a_store_that_has_not_loaded_fails_a_backup_and_the_last_file_stays() -> anyhow::Result<()> {
     for store in ["settings.redb", "dynupdate/example.org.redb"] {
         let mut home = Household::start()?;
         home.server.kill()?;
@@ -168,8 +168,6 @@ fn a_store_that_has_not_loaded_fails_both_commands_and_the_file_stays() -> anyho
             "{ended:?}"
         );
         ensure!(fs::read_to_string(&path)? == SAMPLE);
-        ensure_refused(&server, SAMPLE, "loaded")?;
-        ensure!(!is_blocked(&server, ADS)?);
     }
     Ok(())
 }

@@ -139,7 +139,10 @@ impl Site {
             properties: format!("{ALLOW_ADMIN}\n{file}\n{}", store.unwrap_or_default()),
             has_zone_file: !has_bit(0) && has_bit(4),
             has_hosts: has_bit(1),
-            key: has_bit(2).then(DnssecKeyFiles::recommended).transpose()?,
+            // The key must be active under a clock that is behind.
+            key: has_bit(2)
+                .then(|| DnssecKeyFiles::new("-a 13 -f KSK -P -1y -A -1y example.org"))
+                .transpose()?,
             secondaries: match has_bit(3) {
                 true => "*".to_owned(),
                 false => secondary.to_string(),

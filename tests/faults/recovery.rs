@@ -1,9 +1,11 @@
 //! Tests of the automatic backups, and of restores after and during a fault.
 
 use std::fs;
+use std::time::UNIX_EPOCH;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::etcd::EtcdCluster;
+use portolan_testkit::http;
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 use serde_json::json;
@@ -65,6 +67,104 @@ fn a_backup_applies_even_if_the_damaged_file_is_on_a_read_only_disk() -> anyhow:
     await_raised(&host.server, "settings_recovered", "")?;
     ensure!(host.output("backup -")?.contains("ads.example.net"));
     Ok(())
+}
+
+#[test]
+fn a_stop_makes_a_backup_and_a_nearly_full_disk_leaves_no_empty_database() -> anyhow::Result<()> {
+    let mut host = Host::start("blocklist")?;
+    host.output("block deny first.example.net")?;
+    host.await_files(".redb", 2)?;
+    host.restore(&file_with(rules(2_000, "example.net")).to_string())?;
+    host.server.end()?;
+    fs::remove_file(host.disk.path().join("settings.redb"))?;
+    let room = host.disk.path().join("room");
+    fs::write(&room, vec![1; 100 << 10])?;
+    host.disk.fill()?;
+    fs::remove_file(room)?;
+    host.start_again()?;
+    await_raised(&host.server, "settings_not_stored", "stay in effect")?;
+    host.kill()?;
+    host.disk.free()?;
+    host.start_again()?;
+    host.await_answers("n1999.example.net", "first.example.net")
+}
+
+#[test]
+fn deleted_settings_whose_backups_are_damaged_are_reported_until_a_restore() -> anyhow::Result<()> {
+    let mut host = Host::start("blocklist")?;
+    host.output("block deny ads.example.net")?;
+    host.server.end()?;
+    fs::remove_file(host.disk.path().join("settings.redb"))?;
+    host.disk
+        .files(".redb")?
+        .iter()
+        .try_for_each(|path| fs::write(path, DAMAGE))?;
+    host.start_again()?;
+    await_raised(&host.server, "settings_not_stored", "portolan restore")?;
+    host.restore(&file_with(rules(1, "example.net")).to_string())?;
+    host.await_answers("n0.example.net", "")?;
+    ensure!(host.disk.has(DAMAGE)?);
+    Ok(())
+}
+
+#[test]
+fn settings_that_are_deleted_or_overwritten_under_a_running_server_are_stored_again()
+-> anyhow::Result<()> {
+    let mut host = Host::start("blocklist")?;
+    host.restore(&file_with(rules(5_000, "example.net")).to_string())?;
+    let path = host.disk.path().join("settings.redb");
+    let noise = Vec::from_iter(fs::read(&path)?.iter().map(|byte| byte ^ 0x55));
+    fs::write(&path, noise)?;
+    host.output("block deny later.example.net")?;
+    ensure!(
+        host.server.count("panicked") == 0,
+        "{}",
+        host.server.output()
+    );
+    host.restart()?;
+    host.disk.files("")?.iter().try_for_each(fs::remove_file)?;
+    host.restart()?;
+    host.await_answers("n7.example.net later.example.net", "")
+}
+
+#[test]
+fn the_password_logs_in_on_a_read_only_disk() -> anyhow::Result<()> {
+    let mut host = Host::start("blocklist")?;
+    host.run("password", "correct-horse\n")?.ensure_code(0)?;
+    host.server.end()?;
+    host.disk.make_read_only()?;
+    host.start_again()?;
+    let login = http::post_form(
+        host.server.ports.health,
+        "/login",
+        &["Origin: http://localhost"],
+        "token=correct-horse",
+    )?;
+    ensure!(login.field("set-cookie").is_some(), "{login:?}");
+    Ok(())
+}
+
+#[test]
+fn a_restore_does_not_empty_a_zone_that_shares_its_damaged_database() -> anyhow::Result<()> {
+    let mut host = Host::start(
+        "dynupdate example.org {;database @disk/both;};dynupdate example.net {;database @disk/both;}",
+    )?;
+    host.output("record set nas.example.org A 192.0.2.20")?;
+    host.output("record set nas.example.net A 192.0.2.20")?;
+    let whole = host.output("backup -")?;
+    host.server.end()?;
+    fs::write(host.disk.path().join("both"), DAMAGE)?;
+    host.start_again()?;
+    host.server.await_count("dynupdate_store_failed", 2)?;
+    let mut part: serde_json::Value = serde_json::from_str(&whole)?;
+    part["zones"].as_array_mut().context("no zones")?.pop();
+    ensure!(
+        host.run("restore -", &part.to_string())?
+            .stderr
+            .contains("shares a damaged database")
+    );
+    host.restore(&whole)?;
+    host.await_answers("", "nas.example.org nas.example.net")
 }
 
 #[test]
@@ -141,6 +241,8 @@ fn a_restore_that_is_cut_off_is_reported_by_the_command_and_at_the_next_start() 
     host.await_files("/restore-unfinished", 0)
 }
 
+const START_OF_2026: u32 = 1_767_225_600;
+
 const TRANSFERRED: &str = "dynupdate example.org;transfer example.org {;to *;}";
 
 /// Adds a record, and returns the serial of the version that has it.
@@ -181,14 +283,15 @@ fn a_serial_that_a_wrong_clock_has_raised_never_falls_even_on_a_new_host() -> an
 
 #[test]
 fn the_serial_of_a_seeded_zone_is_passed_on_a_host_without_the_seed() -> anyhow::Result<()> {
+    let started: u32 = UNIX_EPOCH.elapsed()?.as_secs().try_into()?;
     let host = Host::start(TRANSFERRED)?;
     let (mut backup, base) = (file_with([]), 2_026_010_101_u32);
     let soa =
         format!("example.org. 60 IN SOA ns.example.org. admin.example.org. {base} 60 60 600 60");
     backup["zones"] = json!([{"name": "example.org.", "serial": base, "serial_base": base, "records": [soa, "example.org. 60 IN NS ns.example.net."]}]);
     host.restore(&backup.to_string())?;
-    // The other server has added the seconds since 2026, which are those of more than 300 days.
-    ensure!(serial_with(&host, "later")? > base + 300 * 86_400);
+    let served_by_other = base + (started - START_OF_2026);
+    ensure!(serial_with(&host, "later")? > served_by_other);
     Ok(())
 }
 

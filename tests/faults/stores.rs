@@ -10,7 +10,7 @@ use portolan_testkit::wait::eventually;
 use super::host::Host;
 use crate::blocklist::nginx::ListServer;
 use crate::console::lists::api_get;
-use crate::problems::await_raised;
+use crate::problems::{await_cleared, await_raised};
 use crate::querylog::fixture::api;
 use crate::server::{ServerPorts, TestServer};
 use crate::support::portolan;
@@ -66,7 +66,8 @@ pub(super) trait Store: Sized {
     /// Makes the server write, which must succeed.
     fn write(&mut self, host: &Host) -> anyhow::Result<()>;
 
-    /// Does what the manual says after a loss, which takes no shell. The data must then be served.
+    /// Does what the manual says after a loss, which takes no shell. The data must then be served,
+    /// or new data if nothing can bring it back.
     fn recover(&mut self, host: &Host) -> anyhow::Result<()> {
         self.write(host)
     }
@@ -86,6 +87,7 @@ fn ensure_refused(host: &Host, line: &str, problem: &str) -> anyhow::Result<()> 
 }
 
 fn ensure_blocked(host: &Host, name: &str) -> anyhow::Result<()> {
+    ensure!(host.address("www.example.com")?.is_some());
     ensure!(
         host.address(name)?
             .is_none_or(|address| address.is_unspecified()),
@@ -296,7 +298,17 @@ impl Store for DynamicZones {
     }
 
     fn recover(&mut self, host: &Host) -> anyhow::Result<()> {
-        host.restore(&self.0).map(drop)
+        host.until(|host| {
+            let problems = api_get(&host.server, "status")?["problems"].to_string();
+            ensure!(
+                problems.contains("dynupdate_store_failed")
+                    || problems.contains("dynupdate_database_deleted"),
+                "{problems}"
+            );
+            Ok(())
+        })?;
+        host.restore(&self.0)?;
+        await_cleared(&host.server, "dynupdate_database_deleted")
     }
 }
 

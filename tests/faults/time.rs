@@ -70,6 +70,29 @@ fn offline_time_that_was_set_under_a_wrong_clock_is_stored_again_after_the_corre
 }
 
 #[test]
+fn offline_time_that_was_set_under_a_clock_far_ahead_does_not_begin_anew_at_each_start()
+-> anyhow::Result<()> {
+    let mut host = Host::start("blocklist")?;
+    reboot(&mut host, 400 * DAY)?;
+    host.output("group offline default 4h")?;
+    reboot(&mut host, 0)?;
+    host.await_answers(WWW, "")?;
+    reboot(&mut host, 5 * 3_600)?;
+    host.await_answers("", WWW)
+}
+
+#[test]
+fn a_restore_under_a_clock_that_is_ahead_keeps_offline_time() -> anyhow::Result<()> {
+    let mut host = Host::start("blocklist")?;
+    host.output("group offline default 4h")?;
+    let backup = host.output("backup -")?;
+    host.output("group online default")?;
+    reboot(&mut host, 400 * DAY)?;
+    host.restore(&backup)?;
+    host.await_answers(WWW, "")
+}
+
+#[test]
 fn a_schedule_keeps_a_group_offline_while_a_wrong_clock_shows_another_time() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     let hour = std::time::UNIX_EPOCH.elapsed()?.as_secs() / 3_600;

@@ -120,7 +120,7 @@ fn a_damaged_file_is_reported_and_kept() -> anyhow::Result<()> {
     let file = fixture.directory.path().join("settings.redb");
     fs::write(&file, "damaged")?;
     let server = fixture.start()?;
-    await_raised(&server, "settings_not_stored", "move it away")?;
+    await_raised(&server, "settings_not_stored", "Restore a backup")?;
     ensure!(deny(&server, NAME)?.code != Some(0) && !is_blocked(&server, NAME)?);
     ensure!(fs::read_to_string(&file)? == "damaged");
     Ok(())

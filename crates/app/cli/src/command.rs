@@ -81,7 +81,7 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Replace the settings and the dynamic zones with those of a backup
     Restore(restore::RestoreArgs),
-    /// Dismiss the changes of the settings that have lost to those of another member
+    /// Dismiss the changes that were lost in a conflict between members, or in a fault
     Dismiss(ServerConnectionArgs),
     /// List the upstream servers and their state (exit code 4 if one is down)
     Upstreams(ServerConnectionArgs),

@@ -97,16 +97,20 @@ impl Console {
         }
         let console = self.clone();
         let described = scan::run(move || {
-            let notices = console.stored_notices().map(StoredNotice::title);
+            let notices = console.stored_notices();
             let conflicts = describe(console.household().conflicts());
-            notices.into_iter().flatten().chain(conflicts).collect()
+            notices
+                .iter()
+                .filter_map(StoredNotice::title)
+                .chain(conflicts)
+                .collect()
         });
         described.await.unwrap_or_default()
     }
 
     /// Returns the notices of changes that a fault has lost.
-    pub(crate) fn stored_notices(&self) -> [&StoredNotice; 2] {
-        [self.0.settings.recovery(), &self.0.unfinished_restore]
+    fn stored_notices(&self) -> Vec<StoredNotice> {
+        StoredNotice::all(self.0.settings.directory())
     }
 
     /// Clears those notices, and returns the titles of the ones that were raised.
@@ -115,7 +119,7 @@ impl Console {
         let cleared = scan::run(move || {
             console
                 .stored_notices()
-                .into_iter()
+                .iter()
                 .filter_map(StoredNotice::clear)
                 .collect()
         });
@@ -131,7 +135,6 @@ impl Console {
             .author()
             .map(|author| author.to_string())
             .unwrap_or_default();
-        let mut dismissed = self.clear_stored_notices().await;
         let conflicts = match self.lost_changes(request).await.is_empty() {
             true => Vec::new(),
             false => {
@@ -141,6 +144,7 @@ impl Console {
                 .await?
             }
         };
+        let mut dismissed = self.clear_stored_notices().await;
         dismissed.extend(describe(&conflicts));
         let text = match dismissed.len() {
             0 => "There are no lost changes to dismiss.".to_owned(),

@@ -138,7 +138,8 @@ impl Console {
         }
         let (digest, cookie) = identity.log_in_with_password(hash);
         let author = ChangeAuthor::Login.to_string();
-        let update = settings.update(&author, move |current, edits| {
+        // On a failing disk, a login is needed to download a backup.
+        let update = settings.update_even_if_unstored(&author, move |current, edits| {
             let mut logins = Vec::from_iter(current.below(LOGIN_PREFIX, now()).map(|(_, it)| it));
             logins.sort_by_key(|login| std::cmp::Reverse(login.expires));
             for oldest in logins.iter().skip(MAX_LOGINS - 1) {

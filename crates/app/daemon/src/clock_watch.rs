@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::version::BUILD_TIME;
 
-/// The handle to the task that does so.
+/// The handle to the task that stores the trusted time and reports a wrong clock.
 #[derive(Debug)]
 pub(crate) struct ClockWatch {
     is_needed: watch::Sender<bool>,
@@ -99,7 +99,7 @@ fn in_doubt(time: TimeOfDay) -> Option<Problem> {
             .with_remedy("If it is right, as after a long stop, do nothing: it is believed after an hour. Otherwise set it."),
     };
     Some(problem.with_detail(format!(
-        "It shows {clock}, and the latest time that the server trusts is {known}. Meanwhile, offline times \
-         follow both, and nothing is deleted by the later one."
+        "It shows {clock}, and the latest time that the server trusts is {known}. Until they agree, a group \
+         is offline if either time says so, and the query log expires by the earlier one."
     )))
 }

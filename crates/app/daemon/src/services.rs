@@ -16,7 +16,7 @@ use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_server::{ClientLimits, InheritedSockets, RefusedClientLog, Server};
 use portolan_state::{
-    MemberRequests, MergePolicy, RECOVERY_DIRECTORY, SharedSettings, StateDirectory,
+    MemberRequests, RECOVERY_DIRECTORY, SettingsPolicy, SharedSettings, StateDirectory,
 };
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordTable, TableBuilder};
@@ -137,13 +137,13 @@ impl SharedServices {
         let caches = ActiveCaches::default();
 
         let secrets = plugins.iter().flat_map(|plugin| plugin.secret_settings);
-        let policy = MergePolicy {
+        let policy = SettingsPolicy {
             secret_prefixes: secrets.copied().chain([PRIVATE_PREFIX]).collect(),
             review: Some(portolan_household::merge::review),
             stays_in_doubt: Some(portolan_household::stays_in_doubt),
         };
         let settings = SharedSettings::with_policy(state_directory.clone(), policy);
-        tasks.spawn(settings.clone().maintain());
+        tasks.spawn_to_end(settings.clone().maintain(tasks.clone()));
         let clients = ClientDirectory::default();
         let member_requests = MemberRequests::default();
         let for_plugins = PluginServices {

@@ -4,7 +4,9 @@ mod plausibility;
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-pub use self::plausibility::{TimeOfDay, corrections, remember, time_of_day, trusted_time};
+pub use self::plausibility::{
+    MAX_AHEAD, TimeOfDay, corrections, remember, time_of_day, trusted_time,
+};
 
 /// Returns the monotonic time from tokio's clock, which tests can pause.
 #[inline]
@@ -30,6 +32,12 @@ pub fn unix_time() -> Duration {
 #[inline]
 pub fn wrapping_seconds() -> u32 {
     u32::try_from(unix_time().as_secs() & u64::from(u32::MAX)).unwrap_or_default()
+}
+
+/// Returns the seconds from 1970 to `time`, saturating at both ends.
+pub fn unix_seconds(time: SystemTime) -> u32 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u32::try_from(since.as_secs()).unwrap_or(u32::MAX)
 }
 
 /// Sleeps until `deadline`, or forever if there is none. Cancel safe.

@@ -3,7 +3,7 @@
 //! Each is a database like `settings.redb`, named `settings-NUMBER-DIGEST.redb`. A later one has a
 //! higher number, whatever the clock says, and the digest shows whether the settings have changed.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::RECOVERY_DIRECTORY;
@@ -44,18 +44,9 @@ pub(crate) fn save<'a>(
     let number = earlier
         .first()
         .map_or(1, |newest| newest.number.saturating_add(1));
-    let temporary = directory.join("settings.part");
     create_private(&directory)?;
-    // A crash may have left the file behind.
-    drop(fs::remove_file(&temporary));
-    let written =
-        SettingsDatabase::open(&temporary).and_then(|database| database.commit(settings, false));
-    written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    fs::rename(
-        &temporary,
-        directory.join(format!("settings-{number}-{digest:016x}.redb")),
-    )?;
-    File::open(&directory)?.sync_all()?;
+    let replacement = SettingsDatabase::write_new(directory.join("settings.new"), settings)?;
+    replacement.commit(&directory.join(format!("settings-{number}-{digest:016x}.redb")))?;
     let mut oldest = earlier.iter().skip(MAX_BACKUPS - 1);
     Ok(oldest.try_for_each(|backup| fs::remove_file(&backup.path))?)
 }

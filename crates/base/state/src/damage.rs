@@ -6,6 +6,8 @@ use std::{fs, io};
 /// The start of the extension that such a file gets. A number follows it.
 const EXTENSION: &str = "damaged-";
 
+const MAX_DAMAGED_COPIES: u32 = 3;
+
 /// Renames a damaged file to one that does not exist yet, such as `NAME.damaged-1`, and returns the
 /// new path. This blocks.
 ///
@@ -24,6 +26,18 @@ pub fn set_aside(path: &Path) -> io::Result<PathBuf> {
     fs::rename(path, &new_path)?;
     tracing::warn!(file = %new_path.display(), "a damaged file was set aside");
     Ok(new_path)
+}
+
+/// Sets aside a damaged file that can be fetched again, unless a failing disk has left several such
+/// files already. This blocks.
+pub fn set_aside_copy(path: &Path) {
+    if !path
+        .with_added_extension(format!("{EXTENSION}{MAX_DAMAGED_COPIES}"))
+        .exists()
+    {
+        // Otherwise the next copy replaces the file.
+        drop(set_aside(path));
+    }
 }
 
 /// Returns whether a file has a name that [`set_aside`] gives.

@@ -192,7 +192,20 @@ impl Database {
     /// Creates an empty database under a temporary name and then renames it, so that a crash or a
     /// full disk cannot leave a file that looks damaged.
     fn create(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
-        let temporary = path.with_added_extension("new");
+        let (database, replacement) =
+            Self::create_temporary(path.with_added_extension("new"), format)?;
+        replacement.commit(path)?;
+        Ok(Self {
+            path: path.to_owned(),
+            ..database
+        })
+    }
+
+    /// Creates an empty database, whose file is removed unless the replacement is committed.
+    pub(crate) fn create_temporary(
+        temporary: PathBuf,
+        format: &DatabaseFormat,
+    ) -> Result<(Self, FileReplacement), DatabaseError> {
         let replacement = FileReplacement::create(temporary.clone(), 0o600)?;
         let database = Self::open_file(&temporary, format)?;
         database.write(|transaction| {
@@ -201,11 +214,7 @@ impl Database {
                 .insert("version", format.version)?;
             (format.create_tables)(transaction)
         })?;
-        replacement.commit(path)?;
-        Ok(Self {
-            path: path.to_owned(),
-            ..database
-        })
+        Ok((database, replacement))
     }
 }
 

@@ -6,13 +6,15 @@ use std::os::unix::fs::{
     DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
 };
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use tokio::sync::watch;
 
 use crate::location::{self, SYSTEM_DIRECTORY};
+use crate::notice::StoredNoticeInner;
 use crate::ownership;
 
 /// A handle to the state directory. Clones share the same state.
@@ -28,6 +30,7 @@ struct StateDirectoryInner {
     path: Option<PathBuf>,
     is_held: watch::Sender<bool>,
     problems: ProblemReporter,
+    notices: Mutex<Vec<Weak<StoredNoticeInner>>>,
 }
 
 const NO_STATE_DIRECTORY: ProblemKind = ProblemKind::info("no_state_directory");
@@ -44,6 +47,7 @@ impl StateDirectory {
             path,
             is_held: watch::Sender::new(false),
             problems: ProblemReporter::new(),
+            notices: Mutex::default(),
         }))
     }
 
@@ -118,6 +122,10 @@ impl StateDirectory {
     pub fn clear_problems(&self) {
         self.0.problems.replace(NO_STATE_DIRECTORY, None);
         self.0.problems.replace(STATE_DIRECTORY_UNUSABLE, None);
+    }
+
+    pub(crate) fn notices(&self) -> &Mutex<Vec<Weak<StoredNoticeInner>>> {
+        &self.0.notices
     }
 
     /// Creates and checks the state directory or one of its subdirectories. This blocks.
@@ -212,8 +220,9 @@ fn unusable(root: &Path, path: &Path, error: &io::Error) -> Problem {
     let path = path.display().to_string();
     let title = format!("Cannot write to the state directory {path}: {error}.");
     let remedy = if error.kind() == ErrorKind::ReadOnlyFilesystem {
-        "Mount the file system for writing, and restart the server. In a container, mount a \
-         writable volume there that belongs to user 1000."
+        "If the disk has turned read-only by itself, it is failing: run portolan backup, and replace \
+         it. Otherwise mount it for writing, and restart the server. In a container, mount a writable \
+         volume there that belongs to user 1000."
     } else if error.kind() == ErrorKind::PermissionDenied {
         &ownership::remedy(root)
     } else {
@@ -221,7 +230,9 @@ fn unusable(root: &Path, path: &Path, error: &io::Error) -> Problem {
          server. In a container, mount a writable volume there that belongs to user 1000."
     };
     Problem::new(STATE_DIRECTORY_UNUSABLE, path, title)
-        .with_detail("Files that can be read stay in use, but nothing new is stored.")
+        .with_detail(
+            "Files that can be read stay in use. Anything new is refused, or only kept in memory.",
+        )
         .with_remedy(remedy)
 }
 

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portolan_runtime::clock::TimeOfDay;
+use portolan_runtime::clock::{MAX_AHEAD, TimeOfDay};
 
 use crate::entry::{SettingEntry, SettingRecord, milliseconds};
-use crate::merge::MergePolicy;
+use crate::merge::SettingsPolicy;
 use crate::settings_file::StoredSetting;
 use crate::snapshot::{SettingsSnapshot, active};
 
@@ -33,7 +33,7 @@ impl Estimates {
     pub(crate) fn read(
         &mut self,
         stored: StoredSetting,
-        policy: &MergePolicy,
+        policy: &SettingsPolicy,
         time: TimeOfDay,
         now: Instant,
     ) -> SettingEntry {
@@ -79,13 +79,29 @@ impl Estimates {
         stored
     }
 
+    /// Returns whether a setting was stored under a clock that was far ahead. Unless it is
+    /// [reconsidered](Self::reconsider) and stored again, it would begin anew at each start.
+    pub(crate) fn has_future_write(&self, time: TimeOfDay) -> bool {
+        self.0
+            .values()
+            .any(|lifetime| lifetime.is_from_future(time))
+    }
+
     /// Computes the ends in `settings` again.
     pub(crate) fn reconsider(
-        &self,
+        &mut self,
         settings: &mut SettingsSnapshot,
         time: TimeOfDay,
         now: Instant,
     ) {
+        for lifetime in self
+            .0
+            .values_mut()
+            .filter(|lifetime| lifetime.is_from_future(time))
+        {
+            lifetime.remaining_ms = milliseconds(lifetime.end(time, now) - now);
+            (lifetime.written_at_ms, lifetime.read_at) = (milliseconds(time.clock), now);
+        }
         for key in self.0.keys() {
             let entry = settings.entry(key);
             if let Some((entry, lifetime)) = entry.zip(entry.and_then(|entry| self.of(entry))) {
@@ -108,6 +124,10 @@ impl Estimates {
 }
 
 impl StoredLifetime {
+    fn is_from_future(&self, time: TimeOfDay) -> bool {
+        time.remembered.is_none() && self.written_at_ms > milliseconds(time.clock + MAX_AHEAD)
+    }
+
     fn end(&self, time: TimeOfDay, now: Instant) -> Instant {
         let elapsed = time
             .presumed()

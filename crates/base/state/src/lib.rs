@@ -33,13 +33,13 @@ mod settings_file;
 mod snapshot;
 mod store;
 
-pub use self::damage::{is_set_aside, set_aside};
+pub use self::damage::{is_set_aside, set_aside, set_aside_copy};
 pub use self::database::{Database, DatabaseError, DatabaseFormat};
 pub use self::directory::StateDirectory;
 pub use self::edits::SettingEdits;
 pub use self::entry::{MAX_KEY_BYTES, MAX_LIFETIME, MAX_VALUE_BYTES, SettingRecord};
 pub use self::error::SettingsError;
-pub use self::merge::{LostChange, MergeOutcome, MergePolicy};
+pub use self::merge::{LostChange, MergeOutcome, SettingsPolicy};
 pub use self::notice::StoredNotice;
 pub use self::recovery_file::{RECOVERY_DIRECTORY, RecoveryFile};
 pub use self::replacement::{FileReplacement, write_private_file};

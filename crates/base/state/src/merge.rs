@@ -7,7 +7,7 @@ use crate::{ActiveSetting, SettingEdits, SettingsSnapshot};
 
 /// The knowledge about the meaning of settings that the store needs.
 #[derive(Debug, Default)]
-pub struct MergePolicy {
+pub struct SettingsPolicy {
     /// The starts of the keys whose values are never logged.
     pub secret_prefixes: Vec<&'static str>,
     /// Runs after each merge that has changed something, and adds the edits that follow from it.
@@ -71,7 +71,7 @@ impl LostChange {
             .then(|| [known, received].map(change))
     }
 
-    pub(crate) fn log(&self, policy: &MergePolicy) {
+    pub(crate) fn log(&self, policy: &SettingsPolicy) {
         let is_secret = policy
             .secret_prefixes
             .iter()

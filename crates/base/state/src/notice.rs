@@ -1,6 +1,6 @@
 //! Problems that tell of a past event, and so must outlive a restart.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_problems::{Problem, ProblemReporter};
@@ -13,7 +13,7 @@ use crate::{RecoveryFile, StateDirectory};
 pub struct StoredNotice(Arc<StoredNoticeInner>);
 
 #[derive(Debug)]
-struct StoredNoticeInner {
+pub(crate) struct StoredNoticeInner {
     file: RecoveryFile<u64>,
     describe: fn(&str) -> Problem,
     problems: ProblemReporter,
@@ -23,25 +23,34 @@ struct StoredNoticeInner {
 const END_OF_DATES: u64 = 253_402_300_800;
 
 impl StoredNotice {
-    /// Creates the handle of the file `name`, without accessing it. `describe` makes the problem from
-    /// the time of the event.
+    /// Creates the notice with the file `name`, and raises it if an earlier run has stored it. `describe`
+    /// makes the problem from the time of the event.
     pub fn new(
         directory: &StateDirectory,
         name: &'static str,
         describe: fn(&str) -> Problem,
     ) -> Self {
-        Self(Arc::new(StoredNoticeInner {
+        let notice = Self(Arc::new(StoredNoticeInner {
             file: RecoveryFile::new(directory, name),
             describe,
             problems: ProblemReporter::new(),
-        }))
+        }));
+        directory.notices().lock().push(Arc::downgrade(&notice.0));
+        if let Some(seconds) = notice.0.file.read() {
+            notice.report(seconds);
+        }
+        notice
     }
 
-    /// Raises the problem if an earlier run has stored it.
-    pub fn load(&self) {
-        if let Some(seconds) = self.0.file.read() {
-            self.report(seconds);
-        }
+    /// Returns all notices of a directory, whether or not they are raised.
+    pub fn all(directory: &StateDirectory) -> Vec<Self> {
+        directory
+            .notices()
+            .lock()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .map(Self)
+            .collect()
     }
 
     /// Stores the problem for the next run, if that is possible.

@@ -7,17 +7,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use portolan_runtime::Tasks;
 use portolan_runtime::clock::{corrections, now};
 use tokio::sync::{Mutex, watch};
 
+use crate::backups;
 use crate::directory::StateDirectory;
 use crate::edits::SettingEdits;
 use crate::entry::{MAX_NAME_BYTES, SettingEntry, SettingRecord};
 use crate::error::SettingsError;
-use crate::merge::MergePolicy;
+use crate::merge::SettingsPolicy;
 use crate::snapshot::SettingsSnapshot;
-use crate::store::{FILE_NAME, SettingsStore, StoreHandles, recovery_notice};
-use crate::{StoredNotice, backups};
+use crate::store::{Durability, FILE_NAME, SettingsStore, StoreHandles, recovery_notice};
 
 /// A last-writer-wins map from keys to small values, which is stored in the state directory and
 /// shared with the members of a cluster. Clones share the same state.
@@ -56,14 +57,17 @@ const MERGE_AUTHOR: &str = "merge";
 /// The shortest time between two automatic backups.
 const BACKUP_INTERVAL: Duration = Duration::from_mins(10);
 
+/// The interval at which the file is checked for having been deleted or overwritten.
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+
 impl SharedSettings {
     /// Creates the settings of `directory`, without opening them.
     pub fn new(directory: StateDirectory) -> Self {
-        Self::with_policy(directory, MergePolicy::default())
+        Self::with_policy(directory, SettingsPolicy::default())
     }
 
-    /// Creates settings whose merges follow a policy.
-    pub fn with_policy(directory: StateDirectory, policy: MergePolicy) -> Self {
+    /// Creates settings that follow a policy.
+    pub fn with_policy(directory: StateDirectory, policy: SettingsPolicy) -> Self {
         Self(Arc::new(SharedSettingsInner {
             shared: StoreHandles {
                 published: watch::Sender::default(),
@@ -162,15 +166,17 @@ impl SharedSettings {
         self.with_store(SettingsStore::replace_if_lost).await?
     }
 
-    /// Returns the notice that an automatic backup has taken the place of the stored settings.
-    pub fn recovery(&self) -> &StoredNotice {
-        &self.0.shared.recovery
+    /// Returns the state directory.
+    pub fn directory(&self) -> &StateDirectory {
+        &self.0.directory
     }
 
-    /// Makes the automatic backups, and follows corrections of the clock. Never returns.
-    pub async fn maintain(self) {
-        let (mut changes, mut corrections) = (self.subscribe(), corrections());
-        // Neither channel can close, and settings that are not open need no work.
+    /// Keeps the file in place, makes the automatic backups and follows corrections of the clock, until
+    /// `tasks` are cancelled. It then makes a last backup.
+    pub async fn maintain(self, tasks: Tasks) {
+        let (mut changes, mut corrections, mut opened) =
+            (self.subscribe(), corrections(), self.opened());
+        // No channel can close, and settings that are not open need no work.
         let backups = async {
             loop {
                 if self.with_store(|store| store.back_up()).await == Ok(true) {
@@ -185,7 +191,18 @@ impl SharedSettings {
                 drop(self.with_store(SettingsStore::follow_clock).await);
             }
         };
-        tokio::join!(backups, clock);
+        let file = async {
+            while opened.wait_for(|is_open| *is_open).await.is_ok() {
+                tokio::time::sleep(FILE_CHECK_INTERVAL).await;
+                drop(self.with_store(SettingsStore::check_file).await);
+            }
+        };
+        tasks
+            .token()
+            .run_until_cancelled(async { tokio::join!(backups, clock, file) })
+            .await;
+        drop(self.with_store(SettingsStore::check_file).await);
+        drop(self.with_store(|store| store.back_up()).await);
     }
 
     /// Returns a receiver that sees every new snapshot, whichever member made the change.
@@ -219,12 +236,37 @@ impl SharedSettings {
         author: &str,
         decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E> {
+        self.update_with(Durability::Required, author, decide).await
+    }
+
+    /// Like [`Self::update`], but changes that cannot be stored apply until the server stops.
+    ///
+    /// # Errors
+    ///
+    /// Fails without any effect if `decide` does, or if a change exceeds a limit.
+    pub async fn update_even_if_unstored<
+        T: Send + 'static,
+        E: From<SettingsError> + Send + 'static,
+    >(
+        &self,
+        author: &str,
+        decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E> {
+        self.update_with(Durability::Optional, author, decide).await
+    }
+
+    async fn update_with<T: Send + 'static, E: From<SettingsError> + Send + 'static>(
+        &self,
+        durability: Durability,
+        author: &str,
+        decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E> {
         let (settings, mut edits) = (self.clone(), SettingEdits::new(self.tombstone("", author)));
         let updated = self.with_store(move |store| {
             // A file that was restored may add entries, which the decision must see.
-            store.connect()?;
+            durability.check(store.connect())?;
             let result = decide(&settings.snapshot(), &mut edits)?;
-            store.change(edits)?;
+            store.change(edits, durability)?;
             Ok(result)
         });
         updated.await?

@@ -3,11 +3,12 @@
 //! It is a [`Database`] whose table `settings` holds one JSON object for each key.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use redb::{ReadableTable as _, ReadableTableMetadata as _, TableDefinition};
 use serde::{Deserialize, Serialize};
 
+use crate::FileReplacement;
 use crate::database::{Database, DatabaseError, DatabaseFormat};
 use crate::entry::SettingRecord;
 
@@ -51,6 +52,17 @@ impl SettingsDatabase {
     /// Opens a copy in memory, and so leaves the file as it is.
     pub(crate) fn open_copy(path: &Path) -> Result<Self, DatabaseError> {
         Self::in_any_format(|format| Database::open_copy(path, format))
+    }
+
+    /// Writes a whole database under a temporary name, because one that is empty or incomplete would look
+    /// intact. The caller commits it.
+    pub(crate) fn write_new<'a>(
+        temporary: PathBuf,
+        settings: impl Iterator<Item = (&'a str, Option<StoredSetting>)>,
+    ) -> Result<FileReplacement, DatabaseError> {
+        let (database, replacement) = Database::create_temporary(temporary, &FORMAT)?;
+        Self(database).commit(settings, false)?;
+        Ok(replacement)
     }
 
     fn in_any_format(

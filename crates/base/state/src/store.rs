@@ -15,7 +15,7 @@ use crate::edits::SettingEdits;
 use crate::entry::{SettingEntry, milliseconds};
 use crate::error::SettingsError;
 use crate::estimates::Estimates;
-use crate::merge::{LostChange, MergeOutcome, MergePolicy};
+use crate::merge::{LostChange, MergeOutcome, SettingsPolicy};
 use crate::settings_file::{SettingsDatabase, StoredSetting};
 use crate::snapshot::{MAX_SETTINGS, SettingsSnapshot};
 use crate::{StoredNotice, backups, ownership};
@@ -44,9 +44,16 @@ pub(crate) struct SettingsStore {
 #[derive(Clone, Debug)]
 pub(crate) struct StoreHandles {
     pub(crate) published: watch::Sender<Arc<SettingsSnapshot>>,
-    pub(crate) policy: Arc<MergePolicy>,
+    pub(crate) policy: Arc<SettingsPolicy>,
     /// The notice that a backup has taken the place of the database.
     pub(crate) recovery: StoredNotice,
+}
+
+/// Whether a change that cannot be stored is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Durability {
+    Required,
+    Optional,
 }
 
 pub(crate) const FILE_NAME: &str = "settings.redb";
@@ -57,7 +64,6 @@ impl SettingsStore {
     /// Loads and publishes the settings that are stored in `directory`.
     pub(crate) fn open(directory: Option<&Path>, shared: StoreHandles) -> Self {
         let has_earlier_entries = shared.published.borrow().entries().next().is_some();
-        shared.recovery.load();
         let mut store = Self {
             shared,
             path: directory.map(|directory| directory.join(FILE_NAME)),
@@ -71,13 +77,19 @@ impl SettingsStore {
         };
         // A failure has raised a problem, and queries must be answered regardless.
         drop(store.connect());
+        if store.estimates.has_future_write(time_of_day()) {
+            store.follow_clock();
+        }
         store
     }
 
     /// Gives local changes the next versions, commits them together and then publishes them.
-    /// Deleting a key without a value changes nothing.
-    pub(crate) fn change(&mut self, edits: SettingEdits) -> Result<(), SettingsError> {
-        self.connect()?;
+    /// Deleting a key without a value changes nothing. The caller must [connect](Self::connect) first.
+    pub(crate) fn change(
+        &mut self,
+        edits: SettingEdits,
+        durability: Durability,
+    ) -> Result<(), SettingsError> {
         let (mut next, now) = (self.current(), now());
         let (mut changed, mut has_new_key) = (Vec::new(), false);
         let time_ms = milliseconds(time_of_day().presumed());
@@ -101,7 +113,7 @@ impl SettingsStore {
             return Err(SettingsError::TooMany { limit });
         }
         if !changed.is_empty() {
-            self.write(&next, &changed)?;
+            durability.check(self.write(&next, &changed))?;
             self.shared.published.send_replace(Arc::new(next));
         }
         Ok(())
@@ -183,6 +195,21 @@ impl SettingsStore {
             // Those of this run were stored with the wrong time. A failure raises a problem.
             drop(self.write(&next, &temporary));
             self.shared.published.send_replace(Arc::new(next));
+        }
+    }
+
+    /// Writes the database again if its file has been deleted or overwritten.
+    pub(crate) fn check_file(&mut self) {
+        if self
+            .database
+            .as_ref()
+            .is_some_and(SettingsDatabase::is_detached)
+        {
+            // A failure raises a problem.
+            drop(
+                self.connect()
+                    .and_then(|()| self.write(&self.current(), &[])),
+            );
         }
     }
 
@@ -268,14 +295,24 @@ impl SettingsStore {
     }
 }
 
+impl Durability {
+    /// Returns the error of the database, unless the change goes on without it.
+    pub(crate) fn check(self, stored: Result<(), SettingsError>) -> Result<(), SettingsError> {
+        match self {
+            Self::Required => stored,
+            Self::Optional => Ok(()),
+        }
+    }
+}
+
 fn not_stored(path: &Path, error: &DatabaseError, is_loaded: bool) -> Problem {
     let remedy = match error {
         DatabaseError::Damaged(_) if is_loaded => {
-            "Make the disk writable, or save the settings with portolan backup and replace it."
+            "Make the disk writable, or save the settings with portolan backup and replace the disk."
         }
         DatabaseError::Damaged(_) => {
             "Restore a backup, with portolan restore or in the console. That sets the file aside. To go on \
-             without a backup, move the file away."
+             without a backup, move the file and the directory recovery away."
         }
         DatabaseError::UnknownFormat { .. } => {
             "Run the release that wrote the file, or move the file away and restart the server."
@@ -286,7 +323,7 @@ fn not_stored(path: &Path, error: &DatabaseError, is_loaded: bool) -> Problem {
             &ownership::remedy(path.parent().unwrap_or(path))
         }
         DatabaseError::Io(_) => {
-            "Free space on the disk, and check that it is not read-only. If it fails, save the settings \
+            "Free space on the disk, and check that it is not read-only. If it is failing, save the settings \
              with portolan backup. The \
              problem clears when the next change has been stored."
         }
@@ -295,7 +332,9 @@ fn not_stored(path: &Path, error: &DatabaseError, is_loaded: bool) -> Problem {
     let title = format!("Cannot store the settings in {path}: {error}.");
     let detail = match is_loaded {
         true => "The settings stay in effect, but this server refuses changes to them.",
-        false => "Its settings do not apply, and this server refuses changes. The file is kept.",
+        false => {
+            "No stored list, rule, record or password applies, and this server refuses changes. The file is kept."
+        }
     };
     Problem::new(SETTINGS_NOT_STORED, path, title)
         .with_detail(detail)

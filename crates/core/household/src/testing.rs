@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_clients::ClientName;
 use portolan_runtime::clock::now;
-use portolan_state::{MergePolicy, SettingsError, SharedSettings, StateDirectory};
+use portolan_state::{SettingsError, SettingsPolicy, SharedSettings, StateDirectory};
 
 use crate::backup::{self, SavedSetting};
 use crate::change::{ClientChange, Draft, GroupChange};
@@ -22,9 +22,9 @@ impl Member {
     pub(crate) async fn new(name: &str) -> Self {
         Self::with_policy(
             name,
-            MergePolicy {
+            SettingsPolicy {
                 review: Some(merge::review),
-                ..MergePolicy::default()
+                ..SettingsPolicy::default()
             },
         )
         .await
@@ -32,10 +32,10 @@ impl Member {
 
     /// Returns a member that merges as earlier releases do.
     pub(crate) async fn without_review(name: &str) -> Self {
-        Self::with_policy(name, MergePolicy::default()).await
+        Self::with_policy(name, SettingsPolicy::default()).await
     }
 
-    async fn with_policy(name: &str, policy: MergePolicy) -> Self {
+    async fn with_policy(name: &str, policy: SettingsPolicy) -> Self {
         let settings = SharedSettings::with_policy(StateDirectory::new(None), policy);
         settings.set_member_name(name);
         settings.open().await;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use portolan_runtime::clock::time_of_day;
-use portolan_state::{FileReplacement, set_aside};
+use portolan_state::{FileReplacement, set_aside_copy};
 use serde::{Deserialize, Serialize};
 
 /// The validators with which a server can tell whether a list has changed (RFC 9110 §8.8).
@@ -127,7 +127,7 @@ impl StoredCopy {
             .as_ref()
             .is_err_and(|error| error.kind() == ErrorKind::InvalidData)
         {
-            drop(set_aside(path));
+            set_aside_copy(path);
         }
         verified.and_then(|()| Self::open(path))
     }

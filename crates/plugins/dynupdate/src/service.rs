@@ -104,8 +104,8 @@ impl DynupdateService {
         tasks: &Tasks,
     ) -> prometheus::Result<Self> {
         Ok(Self {
+            files: DatabaseFiles::new(&state_directory),
             state_directory,
-            files: DatabaseFiles::default(),
             metrics: DynupdateMetrics::register(registry)?,
             writers: Vec::new(),
             has_activated: false,

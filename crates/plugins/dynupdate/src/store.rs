@@ -4,6 +4,7 @@ mod database;
 pub(crate) mod embedded;
 pub(crate) mod etcd;
 pub(crate) mod format;
+mod known;
 
 use std::collections::BTreeSet;
 use std::pin::Pin;

@@ -1,8 +1,8 @@
 //! The wall clock. Everything else receives the time as an argument.
 
-use std::time::Duration;
-
 use portolan_runtime::clock::{time_of_day, unix_time};
+
+use crate::limits::milliseconds;
 
 /// Returns the reading of the clock in microseconds since the Unix epoch.
 #[inline]
@@ -25,8 +25,4 @@ pub(crate) fn corrected_ms() -> Option<u64> {
 /// Returns the time by which entries become too old. A clock that is ahead would delete all of them.
 pub(crate) fn expiry_ms() -> u64 {
     milliseconds(time_of_day().earliest())
-}
-
-fn milliseconds(time: Duration) -> u64 {
-    time.as_millis().try_into().unwrap_or(u64::MAX)
 }

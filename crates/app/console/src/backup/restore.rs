@@ -39,13 +39,11 @@ const DAMAGED_SETTINGS: &str = "The stored settings are damaged, so a restore ke
 /// Returns the notice of a restore that was cut off, which is raised if the last run has left it. This
 /// blocks.
 pub fn unfinished_restore(directory: &StateDirectory) -> StoredNotice {
-    let notice = StoredNotice::new(directory, "restore-unfinished", |date| {
+    StoredNotice::new(directory, "restore-unfinished", |date| {
         Problem::new(RESTORE_UNFINISHED, "", format!("The restore that began at {date} did not finish."))
             .with_detail("Some dynamic records may be those of the backup, while others and the settings are not.")
             .with_remedy("Restore the backup again. To keep what is there now, run portolan dismiss.")
-    });
-    notice.load();
-    notice
+    })
 }
 
 impl Console {
@@ -103,14 +101,7 @@ impl Console {
             let _turn = turn;
             let mut plan = console.plan_restore(&file, &request).await?;
             if !is_dry_run {
-                if console.replace_damaged(&file.backup).await? {
-                    let notes = plan.report.notes;
-                    plan = console.plan_restore(&file, &request).await?;
-                    plan.report.notes = notes;
-                }
-                console
-                    .apply_restore(&file.backup, &mut plan, &request)
-                    .await?;
+                plan = console.apply_restore(&file, plan, &request).await?;
             }
             plan.report
                 .notes
@@ -172,19 +163,45 @@ impl Console {
         })
     }
 
-    /// Sets aside the damaged files that `backup` replaces, and returns whether a zone had one.
-    async fn replace_damaged(&self, backup: &Backup) -> Result<bool, RequestError> {
-        if self.0.settings.are_lost().await {
-            self.0.settings.replace_if_lost().await?;
+    /// Carries out a plan, and returns it as it was finally made.
+    async fn apply_restore(
+        &self,
+        file: &Arc<ConvertedBackup>,
+        mut plan: RestorePlan,
+        request: &AdminRequest,
+    ) -> Result<RestorePlan, RequestError> {
+        if !plan.steps.is_empty() || self.0.settings.are_lost().await {
+            self.update_notice(|notice| notice.store(unix_time())).await;
         }
         let mut has_replaced = false;
-        for part in self.backup_parts() {
-            has_replaced |= part.replace_damaged(backup).await?;
+        let applied = async {
+            if self.0.settings.are_lost().await {
+                self.0.settings.replace_if_lost().await?;
+                has_replaced = true;
+            }
+            for part in self.backup_parts() {
+                has_replaced |= part.replace_damaged(&file.backup).await?;
+            }
+            if has_replaced {
+                let notes = std::mem::take(&mut plan.report.notes);
+                plan = self.plan_restore(file, request).await?;
+                plan.report.notes = notes;
+            }
+            self.write_changes(&file.backup, &mut plan, request).await
+        };
+        match applied.await {
+            Err(error) if has_replaced => {
+                self.update_notice(|notice| notice.raise(unix_time())).await;
+                Err(with_outcome(
+                    error,
+                    "The damaged files were set aside, however: restore again",
+                ))
+            }
+            applied => applied.map(|()| plan),
         }
-        Ok(has_replaced)
     }
 
-    async fn apply_restore(
+    async fn write_changes(
         &self,
         backup: &Backup,
         plan: &mut RestorePlan,
@@ -195,9 +212,6 @@ impl Console {
             .author()
             .map(|it| it.to_string())
             .unwrap_or_default();
-        if !plan.steps.is_empty() {
-            self.update_notice(|notice| notice.store(unix_time())).await;
-        }
         for (index, step) in plan.steps.iter().enumerate() {
             if let Err(error) = step.apply().await {
                 // The failed step is included, because only its reply may have been lost.
@@ -257,11 +271,7 @@ impl Console {
                       remove the cause, and restore again"
             }
         };
-        let (status, detail) = error.into_parts();
-        failure(
-            status,
-            format!("{}. {outcome}", detail.trim_end_matches('.')),
-        )
+        with_outcome(error, outcome)
     }
 
     async fn update_notice(&self, update: impl FnOnce(&StoredNotice) + Send + 'static) {
@@ -269,4 +279,12 @@ impl Console {
         // The task fails only if the runtime is shutting down.
         drop(scan::run(move || update(&notice)).await);
     }
+}
+
+fn with_outcome(error: RequestError, outcome: &str) -> RequestError {
+    let (status, detail) = error.into_parts();
+    failure(
+        status,
+        format!("{}. {outcome}", detail.trim_end_matches('.')),
+    )
 }

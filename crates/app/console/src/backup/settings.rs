@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use portolan_household::backup::{self, RestoreError, SavedSetting};
 use portolan_household::{Conflict, Edit, Household, SettingKind};
 use portolan_memory::{MemoryBudget, NotEnoughMemory};
-use portolan_runtime::clock::{now, wall_time};
+use portolan_runtime::clock::{now, time_of_day, wall_time};
 use portolan_state::{
     ActiveSetting, MAX_KEY_BYTES, MAX_LIFETIME, MAX_SETTINGS, MAX_VALUE_BYTES, SettingEdits,
     SettingsError, SettingsSnapshot,
@@ -74,14 +74,14 @@ pub(super) fn check(
     current: &SettingsSnapshot,
     report: &mut RestoreReport,
 ) -> Result<RestoredSettings, RequestError> {
-    // A clock that is behind must not lengthen a pause.
-    let (now, time) = (
-        now(),
+    // A wrong clock must neither lengthen a pause nor end a restriction.
+    let (now, time) = (now(), time_of_day());
+    let [presumed, latest] = [time.presumed(), time.latest()].map(|time| {
         file.backup
             .created_at()
             .into_iter()
-            .fold(wall_time(), Ord::max),
-    );
+            .fold(UNIX_EPOCH + time, Ord::max)
+    });
     let mut saved: Vec<SavedSetting<'_>> = Vec::with_capacity(file.backup.settings.len());
     let mut memory = MemoryBudget::default();
     for setting in &file.backup.settings {
@@ -89,6 +89,11 @@ pub(super) fn check(
         if saved.last().is_some_and(|previous| previous.key == key) {
             return Err(invalid_entry(key, "the file has it twice"));
         }
+        let time = if setting.ends.is_some() && setting.stays_in_doubt(now) {
+            presumed
+        } else {
+            latest
+        };
         let lifetime = setting
             .check(time)
             .map_err(|cause| invalid_entry(key, cause))?;
@@ -241,6 +246,17 @@ impl Corrections {
 }
 
 impl BackupSetting {
+    fn stays_in_doubt(&self, now: Instant) -> bool {
+        portolan_household::stays_in_doubt(&ActiveSetting {
+            key: &self.key,
+            value: &self.value,
+            author: "",
+            member: "",
+            expires: Some(now),
+            version: 0,
+        })
+    }
+
     /// Checks the limits of the store. Returns the time from `now` until the setting ends, which is zero
     /// if it has ended.
     fn check(&self, now: SystemTime) -> Result<Option<Duration>, String> {

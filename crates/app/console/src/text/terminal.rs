@@ -89,7 +89,7 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
         lines.extend([String::new(), unlisted]);
     }
     if !status.lost_changes.is_empty() {
-        lines.extend([String::new(), "These changes have lost:".to_owned()]);
+        lines.extend([String::new(), "Lost changes:".to_owned()]);
         lines.extend(status.lost_changes.iter().map(|text| format!("  {text}")));
     }
     lines.push(String::new());

@@ -41,8 +41,8 @@ struct Reading {
 /// The amount by which the clock may be behind the trusted time.
 const MAX_BEHIND: Duration = Duration::from_mins(1);
 
-/// The amount by which it may be ahead, which cannot be told from a stop of that length.
-const MAX_AHEAD: Duration = Duration::from_hours(24);
+/// The amount by which the clock may be ahead of the trusted time, which cannot be told from a stop.
+pub const MAX_AHEAD: Duration = Duration::from_hours(24);
 
 /// The time after which a clock that has not jumped is believed. NTP needs far less.
 const PATIENCE: Duration = Duration::from_hours(1);

@@ -1,4 +1,4 @@
-//! The file of a database, which is no longer written once another program has changed it.
+//! The file of a database, which is no longer used once another program has changed it.
 //!
 //! `cp` restores a backup into the same inode. Any later write would damage it, including the one
 //! with which redb closes a file.
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
-/// A backend that refuses to write to a file that was overwritten.
+/// A backend that refuses to use a file that was overwritten.
 #[derive(Debug)]
 pub(super) struct GuardedBackend {
     inner: FileBackend,
@@ -45,7 +45,7 @@ impl GuardedBackend {
     ) -> Result<(), BackendError> {
         let mut own = self.stamp.own.lock();
         if size_and_time(&self.stamp.file)? != *own {
-            return Err(io::Error::other("another program has changed the file").into());
+            return Err(changed_elsewhere());
         }
         let result = change();
         *own = size_and_time(&self.stamp.file)?;
@@ -59,6 +59,10 @@ impl FileStamp {
         let own = self.own.lock();
         size_and_time(&self.file).is_ok_and(|current| current != *own)
     }
+}
+
+fn changed_elsewhere() -> BackendError {
+    io::Error::other("another program has changed the file").into()
 }
 
 fn size_and_time(file: &File) -> io::Result<(u64, SystemTime)> {
@@ -80,6 +84,10 @@ impl StorageBackend for GuardedBackend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        // redb trusts the pages of an open file, and would panic on foreign ones.
+        if self.stamp.is_outdated() {
+            return Err(changed_elsewhere());
+        }
         self.inner.read(offset, out)
     }
 

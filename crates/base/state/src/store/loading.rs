@@ -1,19 +1,18 @@
 //! Opens the database of the settings, and falls back to a backup if it is damaged or gone.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
 use portolan_problems::{Problem, ProblemKind};
 use portolan_runtime::clock::{now, time_of_day};
 
-use super::SettingsStore;
+use super::{SETTINGS_NOT_STORED, SettingsStore};
 use crate::database::DatabaseError;
 use crate::directory::create_writable;
 use crate::error::SettingsError;
 use crate::settings_file::SettingsDatabase;
-use crate::{FileReplacement, StateDirectory, StoredNotice, backups, set_aside};
+use crate::{StateDirectory, StoredNotice, backups, set_aside};
 
 const SETTINGS_RECOVERED: ProblemKind = ProblemKind::warning("settings_recovered");
 
@@ -31,10 +30,16 @@ impl SettingsStore {
         !self.load() && self.is_damaged
     }
 
-    /// Sets a database that [is lost](Self::is_lost) aside, and opens a new one.
+    /// Sets the damaged files aside if the database [is lost](Self::is_lost), and opens a new one.
     pub(crate) fn replace_if_lost(&mut self) -> Result<(), SettingsError> {
         if let Some(path) = self.path.clone().filter(|_| self.is_lost()) {
-            set_aside(&path).map_err(|error| self.fail(&error.into()))?;
+            let backups = backups::list(path.parent().unwrap_or(&path))
+                .into_iter()
+                .map(|backup| backup.path);
+            let mut files = backups.chain([path]).filter(|file| file.exists());
+            files
+                .try_for_each(|file| set_aside(&file).map(drop))
+                .map_err(|error| self.fail(&error.into()))?;
         }
         self.connect()
     }
@@ -45,31 +50,12 @@ impl SettingsStore {
         let (Some(path), None) = (self.path.clone(), &self.database) else {
             return Ok(());
         };
-        let is_missing = matches!(path.try_exists(), Ok(false));
-        if is_missing {
-            // If this fails, so does opening the database, with the same cause.
-            drop(path.parent().map(create_writable));
-            if !self.is_loaded {
-                self.fall_back(&path);
-            }
-        }
-        let mut opened = self.open_database(&path);
-        if matches!(opened, Err(DatabaseError::Io(_))) && !self.is_loaded && path.exists() {
-            // The disk may be read-only.
-            let copied =
-                SettingsDatabase::open_copy(&path).and_then(|copy| self.publish_stored(&copy));
-            opened = copied.and(opened);
-        }
+        let opened = match path.try_exists() {
+            Ok(false) => self.create(&path),
+            _ => self.open_or_recover(&path),
+        };
         self.is_damaged = matches!(opened, Err(DatabaseError::Damaged(_)));
-        if self.is_damaged && self.recover(&path) {
-            opened = self.open_database(&path);
-        }
-        opened.map_err(|error| self.fail(&error))?;
-        // A new database must not stay empty, because it would look intact at the next start.
-        match (is_missing || self.is_damaged) && self.needs_full_write {
-            true => self.write(&self.current(), &[]),
-            false => Ok(()),
-        }
+        opened.map_err(|error| self.fail(&error))
     }
 
     /// Closes a database whose file was deleted or replaced. The next write then stores everything
@@ -84,6 +70,36 @@ impl SettingsStore {
         }
     }
 
+    fn create(&mut self, path: &Path) -> Result<(), DatabaseError> {
+        // If this fails, so does writing the database, with the same cause.
+        drop(path.parent().map(create_writable));
+        if !self.is_loaded {
+            self.fall_back(path)?;
+        }
+        self.rewrite(path)
+    }
+
+    fn open_or_recover(&mut self, path: &Path) -> Result<(), DatabaseError> {
+        let mut opened = self.open_database(path);
+        if matches!(opened, Err(DatabaseError::Io(_))) && !self.is_loaded {
+            // The disk may be read-only.
+            let copied =
+                SettingsDatabase::open_copy(path).and_then(|copy| self.publish_stored(&copy));
+            opened = copied.and(opened);
+        }
+        if !matches!(opened, Err(DatabaseError::Damaged(_))) {
+            return opened;
+        }
+        if !self.is_loaded {
+            self.fall_back(path)?;
+        }
+        if self.is_loaded {
+            self.rewrite(path)
+        } else {
+            opened
+        }
+    }
+
     fn open_database(&mut self, path: &Path) -> Result<(), DatabaseError> {
         let database = SettingsDatabase::open(path)?;
         // Otherwise the file may contain a change that was refused because its commit failed.
@@ -94,33 +110,42 @@ impl SettingsStore {
         Ok(())
     }
 
-    /// Makes room for a new database in place of a damaged one, if the settings are known from memory
-    /// or from a backup. Returns whether it has.
-    fn recover(&mut self, path: &Path) -> bool {
-        if self.is_loaded {
-            self.needs_full_write = true;
-            return set_aside(path).is_ok();
+    /// Writes the map to a new database, and sets aside the damaged one, if there is one.
+    fn rewrite(&mut self, path: &Path) -> Result<(), DatabaseError> {
+        let settings = self.current();
+        let rows = self.to_stored(&settings, settings.entries().map(|entry| &*entry.key));
+        let replacement = SettingsDatabase::write_new(path.with_added_extension("new"), rows)?;
+        if path.try_exists()? {
+            set_aside(path)?;
         }
-        self.fall_back(path)
+        replacement.commit(path)?;
+        (self.is_loaded, self.is_replaced, self.needs_full_write) = (true, false, false);
+        self.problems.replace(SETTINGS_NOT_STORED, None);
+        self.open_database(path)
     }
 
-    /// Publishes the newest backup that can be read, and returns whether it has also taken the place of
-    /// the database.
-    fn fall_back(&mut self, path: &Path) -> bool {
+    /// Publishes the newest backup that can be read. Fails if there are backups, and none can be.
+    fn fall_back(&mut self, path: &Path) -> Result<(), DatabaseError> {
+        let (mut result, mut damaged) = (Ok(()), Vec::<PathBuf>::new());
         for backup in backups::list(path.parent().unwrap_or(path)) {
             let copy = SettingsDatabase::open_copy(&backup.path);
             match copy.and_then(|copy| self.publish_stored(&copy)) {
                 Ok(time) => {
                     self.shared.recovery.raise(time);
-                    let is_in_place = put_in_place(&backup.path, path).is_ok();
-                    self.needs_full_write |= !is_in_place;
-                    return is_in_place;
+                    for path in damaged {
+                        drop(set_aside(&path));
+                    }
+                    return Ok(());
                 }
-                Err(DatabaseError::Damaged(_)) => drop(set_aside(&backup.path)),
-                Err(_) => {}
+                Err(error @ DatabaseError::Damaged(_)) => {
+                    damaged.push(backup.path);
+                    result = Err(error);
+                }
+                // A later attempt may succeed, and must find the backup.
+                Err(error) => return Err(error),
             }
         }
-        false
+        result
     }
 
     /// Merges the settings of a file into the map, and returns the time of its last write.
@@ -137,16 +162,6 @@ impl SettingsStore {
         self.shared.published.send_replace(Arc::new(next));
         Ok(Duration::from_millis(written_at_ms))
     }
-}
-
-/// Copies a backup to `path`, and sets aside the file that is there.
-fn put_in_place(backup: &Path, path: &Path) -> io::Result<()> {
-    let replacement = FileReplacement::create(path.with_added_extension("new"), 0o600)?;
-    io::copy(&mut fs::File::open(backup)?, &mut replacement.file())?;
-    if path.try_exists()? {
-        set_aside(path)?;
-    }
-    replacement.commit(path)
 }
 
 /// Returns the notice that a backup has taken the place of the database.

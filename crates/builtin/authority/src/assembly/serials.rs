@@ -262,6 +262,7 @@ impl ZoneSerialAssigner {
         }
         let is_ahead = |zone: &Name, other: &mut u32| zone != apex || is_newer(*other, serial);
         state.secondary_serials.retain(is_ahead);
+        drop(state);
         self.served.record(apex, serial);
         run_blocking(|| self.save());
         announce(versions, apex, serial, content);

@@ -52,9 +52,13 @@ impl ServedSerials {
 
     /// Notes a serial that is about to be served. Call [`Self::save`] before it is.
     pub(super) fn record(&self, apex: &Name, serial: u32) {
-        if self.get(apex).is_none_or(|known| is_newer(serial, known)) {
-            let mut state = self.state.lock();
-            state.by_zone.insert(apex.to_string(), serial);
+        let (mut state, zone) = (self.state.lock(), apex.to_string());
+        if state
+            .by_zone
+            .get(&zone)
+            .is_none_or(|known| is_newer(serial, *known))
+        {
+            state.by_zone.insert(zone, serial);
             state.is_changed = true;
         }
     }

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use portolan_corefile::position::Located;
 use portolan_metrics::GaugeShare;
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::unix_seconds;
 use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::{
     LocalRecordLayer, ServedZones, ServerBlockId, SigningQueue, ZoneSigningContext,
@@ -26,7 +27,7 @@ use tracing::warn;
 use self::metrics::SigningMetrics;
 pub(crate) use self::signers::SignerFactory;
 use self::versions::SignedZoneVersions;
-use super::clock::{now, unix_seconds};
+use super::clock::now;
 use super::keys::LoadedDnssecKey;
 use super::problems;
 use super::setup::DnssecSettings;

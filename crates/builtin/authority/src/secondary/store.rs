@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use portolan_proto::Name;
-use portolan_state::{FileReplacement, set_aside};
+use portolan_state::{FileReplacement, set_aside_copy};
 use portolan_zone::{InputFile, LoadedZone, MAX_OCTETS, ParseError, ParseErrorKind, Zone};
 
 /// A directory in which the latest version of each secondary zone is stored.
@@ -98,7 +98,7 @@ impl ZoneStore {
                         ..
                     })
                 ) {
-                    drop(set_aside(&path));
+                    set_aside_copy(&path);
                 }
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

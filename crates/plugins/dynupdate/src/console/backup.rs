@@ -58,6 +58,17 @@ impl ZonesPart {
         Self(zones.collect())
     }
 
+    /// Returns whether a restore would replace the damaged database of `zone` for another zone.
+    fn is_emptied_by(&self, backup: &Backup, zone: &StoredZone) -> bool {
+        let shared = &zone.handle.shared;
+        let mut neighbors = self
+            .0
+            .iter()
+            .filter(|other| other.handle.shared.location() == shared.location());
+        shared.is_damaged()
+            && neighbors.any(|other| backup.zones.iter().any(|saved| other.is(saved)))
+    }
+
     fn no_such_zone(&self, apex: &Name, saved: &BackupZone) -> RequestError {
         let same = Vec::from_iter(
             self.0
@@ -135,6 +146,17 @@ impl BackupPart for ZonesPart {
                 None if saved.records.is_empty() => {}
                 None => return Err(self.no_such_zone(&apex, saved)),
             }
+        }
+        if let Some(zone) = others.iter().find(|zone| self.is_emptied_by(backup, zone)) {
+            let (label, apex) = (zone.label(), display_name(zone.handle.apex()));
+            let detail = format!(
+                "the file lacks {label}, which shares a damaged database with a zone that it has: use a \
+                 backup with both, or first run portolan record recover {apex} --accept-loss"
+            );
+            return Err(RequestError::Server {
+                status: 409,
+                detail,
+            });
         }
         if !others.is_empty() {
             let labels = Vec::from_iter(others.into_iter().map(StoredZone::label));

@@ -16,6 +16,7 @@ use portolan_state::{DatabaseError, StateDirectory, set_aside};
 use tokio::time::{Instant, sleep};
 
 use super::database::RecordDatabase;
+use super::known::KnownDatabases;
 use super::{
     CommitOutcome, StoreChanges, StoreError, StoreErrorKind, StoreFuture, StoreHistory,
     StoreProperties, StoredContent, ZoneCommit, ZoneStore, blocking,
@@ -40,8 +41,11 @@ pub(crate) struct EmbeddedStore {
 }
 
 /// The database files that are in use. Zones that name the same file share it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DatabaseFiles(Arc<Mutex<BTreeMap<PathBuf, Arc<DatabaseFile>>>>);
+#[derive(Clone, Debug)]
+pub(crate) struct DatabaseFiles {
+    open: Arc<Mutex<BTreeMap<PathBuf, Arc<DatabaseFile>>>>,
+    known: Arc<KnownDatabases>,
+}
 
 #[derive(Debug)]
 struct DatabaseFile {
@@ -208,9 +212,17 @@ fn whole(records: ZoneRecords) -> StoreChanges {
 }
 
 impl DatabaseFiles {
+    /// Creates the set, without opening a database. This blocks.
+    pub(crate) fn new(directory: &StateDirectory) -> Self {
+        Self {
+            open: Arc::default(),
+            known: Arc::new(KnownDatabases::new(directory)),
+        }
+    }
+
     /// Closes the files that no zone uses. This blocks.
     pub(crate) fn close_unused(&self) {
-        let mut files = self.0.lock();
+        let mut files = self.open.lock();
         files.retain(|_, file| Arc::strong_count(file) > 1);
     }
 
@@ -218,11 +230,14 @@ impl DatabaseFiles {
     /// creates a missing file, because someone may be about to put a backup in its place. This
     /// blocks.
     fn open(&self, path: PathBuf) -> Result<Arc<DatabaseFile>, StoreError> {
-        let mut files = self.0.lock();
+        let mut files = self.open.lock();
         if let Some(file) = files.get(&path) {
             return Ok(Arc::clone(file));
         }
         let is_new = matches!(path.try_exists(), Ok(false));
+        if is_new {
+            self.known.report_if_deleted(&path);
+        }
         let database = is_new.then(|| RecordDatabase::open_or_create(&path));
         let database = database.transpose();
         let file = Arc::new(DatabaseFile {
@@ -230,6 +245,7 @@ impl DatabaseFiles {
             database: Mutex::new(database.map_err(|it| store_error("open", &path, &it))?),
             openings: AtomicU64::default(),
         });
+        self.known.add(&path);
         files.insert(path, Arc::clone(&file));
         Ok(file)
     }

@@ -54,6 +54,9 @@ const MIN_TOP_CANDIDATES: usize = 200;
 /// The time for which new entries are collected before a follower receives them.
 const FOLLOW_DELAY: Duration = Duration::from_millis(250);
 
+/// How far after the present an entry may be dated and still count as recent.
+const MAX_FUTURE_MS: u64 = 3_600_000;
+
 impl QueryHistoryService {
     /// Searches the histories of all members.
     ///
@@ -168,10 +171,11 @@ impl QueryHistoryService {
         let bounds = ScanBounds {
             ids,
             since_ms: now_ms().saturating_sub(age_ms).max(oldest_ms),
-            until_ms: search
-                .filter
-                .until
-                .map(|age| now_ms().saturating_sub(milliseconds(age))),
+            // Entries from a clock that was ahead are not recent.
+            until_ms: match search.filter.until {
+                Some(age) => Some(now_ms().saturating_sub(milliseconds(age))),
+                None => search.filter.since.map(|_| now_ms() + MAX_FUTURE_MS),
+            },
             clients: self.0.handles.clients.clone(),
         };
         let scanning = self.0.runtime.spawn_blocking(move || {

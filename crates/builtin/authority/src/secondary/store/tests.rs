@@ -4,6 +4,9 @@ use super::*;
 /// the file.
 const VERSION_1: &str = include_str!("../../../tests/copy-version-1.zone");
 
+/// The same zone with a checksum.
+const WITH_CHECKSUM: &str = include_str!("../../../tests/copy-version-1-checksum.zone");
+
 fn apex() -> Name {
     "example.org".parse().unwrap()
 }
@@ -28,11 +31,23 @@ fn format_version_1_is_still_readable() {
 }
 
 #[test]
+fn an_altered_record_is_noticed_and_the_file_is_set_aside() {
+    let altered = WITH_CHECKSUM.replace("192.0.2.25", "192.0.2.24");
+    let (_directory, store) = store(&altered);
+    assert!(matches!(store.load(&apex()), Err(ZoneStoreError::Altered)));
+    let kept = store.path(&apex()).with_added_extension("damaged-1");
+    assert_eq!(fs::read_to_string(kept).unwrap(), altered);
+}
+
+#[test]
 fn saving_reproduces_the_loaded_file() {
     let (_directory, store) = store(VERSION_1);
     let stored = store.load(&apex()).unwrap().unwrap();
     store.save(&stored.zone, stored.confirmed).unwrap();
-    assert_eq!(fs::read_to_string(store.path(&apex())).unwrap(), VERSION_1);
+    assert_eq!(
+        fs::read_to_string(store.path(&apex())).unwrap(),
+        WITH_CHECKSUM
+    );
     store.confirm(&apex(), 1_766_464_999).unwrap();
     let later = store.load(&apex()).unwrap().unwrap();
     assert_eq!(later.confirmed, 1_766_464_999);
@@ -107,7 +122,10 @@ fn every_ttl_is_kept() {
     store.save(&load(), 1).unwrap();
     store.save(&load(), 1).unwrap();
     let saved = fs::read_to_string(store.path(&apex())).unwrap();
-    let ttls = saved.lines().skip(3).filter_map(|it| it.split(' ').nth(1));
+    let ttls = saved
+        .lines()
+        .filter(|line| !line.starts_with(';'))
+        .filter_map(|it| it.split(' ').nth(1));
     let ttls: Vec<&str> = ttls.collect();
     assert_eq!(ttls, ["0", "2147483647", "0", "2147483647", "7", "8"]);
 }
@@ -132,7 +150,7 @@ fn no_temporary_file_remains_after_a_crash_or_a_failed_save() {
 fn a_zone_beyond_the_size_limit_is_neither_written_nor_read() {
     let (directory, store) = store(VERSION_1);
     let zone = store.load(&apex()).unwrap().unwrap().zone;
-    let size = VERSION_1.len() as u64;
+    let size = WITH_CHECKSUM.len() as u64;
     let file = |name| File::create(directory.path().join(name)).unwrap();
     write(&file("fits"), &zone, 1, size).unwrap();
     let error = write(&file("large"), &zone, 1, size - 1).unwrap_err();

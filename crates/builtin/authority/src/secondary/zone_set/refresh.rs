@@ -168,6 +168,7 @@ impl<'c> ZoneRefreshTask<'c> {
             self.expire();
             return None;
         }
+        self.reporter.replace(problems::ZONE_MISSING, None);
         self.serve(zone);
         self.update_snapshot();
         Some(age)

@@ -1,13 +1,12 @@
 //! Keeps the serial of a restored zone above those that the server of the backup may have served.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_console::BoxFuture;
 use portolan_console::backup::{Backup, BackupZone, RestoreStep};
 use portolan_console::http::error::RequestError;
 use portolan_proto::Name;
-use portolan_runtime::clock::wall_time;
+use portolan_runtime::clock::{unix_seconds, wall_time};
 use portolan_server::OtherZoneSources;
 use portolan_zone::{newest, seconds_since_2026};
 
@@ -29,7 +28,10 @@ pub(super) fn step(
     is_seeded: bool,
 ) -> Option<Box<dyn RestoreStep>> {
     let created = backup.created_at().unwrap_or_else(wall_time);
-    let (created, now) = (seconds(created), seconds(created.max(wall_time())));
+    let (created, now) = (
+        unix_seconds(created),
+        unix_seconds(created.max(wall_time())),
+    );
     let base = saved.serial_base.or(saved.serial).filter(|_| is_seeded);
     let by_clock = base.map(|base| base.wrapping_add(seconds_since_2026(now)));
     let leading = saved
@@ -40,14 +42,6 @@ pub(super) fn step(
         apex: zone.apex().clone(),
         serial: by_clock.into_iter().chain(leading).reduce(newest)?,
     }))
-}
-
-fn seconds(time: SystemTime) -> u32 {
-    let seconds = time
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs();
-    u32::try_from(seconds).unwrap_or(u32::MAX)
 }
 
 impl RestoreStep for SerialStep {
