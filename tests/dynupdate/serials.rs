@@ -37,6 +37,9 @@ struct Site {
     backup: NamedTempFile,
     /// The clock of each host.
     clocks: Vec<ShiftedClock>,
+    /// Whether the clocks may be wrong. After a restore, two hosts rely on them to keep their serials
+    /// apart, so they then get no restore.
+    has_wrong_clocks: bool,
     versions: BTreeMap<u32, BTreeSet<String>>,
     /// The last serial of each host.
     serials: Vec<Option<u32>>,
@@ -164,6 +167,7 @@ impl Site {
             rng: StdRng::seed_from_u64(seed),
             hosts: clocks.iter().map(start).collect::<Result<_, _>>()?,
             clocks,
+            has_wrong_clocks: count == 1 || !has_bit(0),
             setup,
             etcd,
             stopped: None,
@@ -192,7 +196,7 @@ impl Site {
                 self.hosts[at].start_again()
             }
             7 => self.back_up(),
-            8 => self.restore(at),
+            8 if !self.has_wrong_clocks || self.hosts.len() == 1 => self.restore(at),
             _ => match self.stopped.take() {
                 Some(stopped) => self.hosts[stopped].start_again(),
                 None if running.len() == 1 => self.update(at),
@@ -205,7 +209,8 @@ impl Site {
     }
 
     fn shift_clock(&mut self, at: usize, shifts: &[i64]) -> anyhow::Result<()> {
-        self.clocks[at].shift(shifts[self.rng.random_range(0..shifts.len())])
+        let shift = shifts[self.rng.random_range(0..shifts.len())];
+        self.clocks[at].shift(if self.has_wrong_clocks { shift } else { 0 })
     }
 
     /// Sets each clock right, or wrong by no more than signed updates allow.

@@ -195,6 +195,7 @@ impl Store for Lists {
         await_raised(&host.server, "list_missing", "")?;
         self.0.restart()?;
         host.output("block refresh")?;
+        host.until(Self::ensure_served)?;
         self.0.stop();
         Ok(())
     }

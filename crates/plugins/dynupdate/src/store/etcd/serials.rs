@@ -5,11 +5,11 @@
 //! one. Serials follow the clock, so that a restored backup of the key repeats none.
 
 use std::pin::Pin;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_etcd_client::{EtcdClient, EtcdError, Transaction};
 use portolan_problems::ProblemReporter;
-use portolan_runtime::clock::{unix_time, wrapping_seconds};
+use portolan_runtime::clock::{time_of_day, unix_seconds, unix_time};
 use portolan_server::{SerialRequest, SharedSerials};
 use portolan_zone::{is_newer, newest};
 use serde::{Deserialize, Serialize};
@@ -78,7 +78,9 @@ impl EtcdSerials {
             {
                 last = Some(stored);
             }
-            let clock = wrapping_seconds().wrapping_add(request.clock_offset);
+            // A clock that is far ahead would put the serials of all hosts ahead of theirs.
+            let clock = unix_seconds(UNIX_EPOCH + time_of_day().presumed())
+                .wrapping_add(request.clock_offset);
             let serial = match decide(last.as_ref(), request, clock) {
                 SerialDecision::Known(serial) => return Ok(serial),
                 // Serials are issued as a second begins. Later in it, etcd may have been restored
