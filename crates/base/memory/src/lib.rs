@@ -3,8 +3,6 @@
 //! The kernel kills a container that exceeds its limit, and DNS stops with it. Code that loads an
 //! input of any size therefore estimates its cost, and asks a [`MemoryBudget`] first.
 
-#![forbid(unsafe_code)]
-
 mod budget;
 mod limit;
 
