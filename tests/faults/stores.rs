@@ -190,7 +190,7 @@ impl Store for Lists {
         Ok(())
     }
 
-    /// The list has not changed, so the web server confirms any ETag that is sent.
+    /// The list has not changed, so the web server confirms any validator that is sent.
     fn recover(&mut self, host: &Host) -> anyhow::Result<()> {
         await_raised(&host.server, "list_missing", "")?;
         self.0.restart()?;

@@ -30,7 +30,6 @@ fn written_bytes(server: &TestServer) -> anyhow::Result<u64> {
 
 #[test]
 #[ignore = "takes minutes: just test-long"]
-#[expect(clippy::print_stderr, reason = "the figure is for the manual")]
 fn the_query_log_of_a_household_writes_less_than_100_mb_a_day() -> anyhow::Result<()> {
     // The default directory for temporary files may be in memory, where writes are not counted.
     let state = TempDir::new_in(env!("CARGO_TARGET_TMPDIR"))?;

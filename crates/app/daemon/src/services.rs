@@ -136,14 +136,7 @@ impl SharedServices {
         pools.register(registry)?;
         let caches = ActiveCaches::default();
 
-        let secrets = plugins.iter().flat_map(|plugin| plugin.secret_settings);
-        let policy = SettingsPolicy {
-            secret_prefixes: secrets.copied().chain([PRIVATE_PREFIX]).collect(),
-            review: Some(portolan_household::merge::review),
-            stays_in_doubt: Some(portolan_household::stays_in_doubt),
-        };
-        let settings = SharedSettings::with_policy(state_directory.clone(), policy);
-        tasks.spawn_to_end(settings.clone().maintain(tasks.clone()));
+        let settings = start_settings(&state_directory, plugins, &tasks);
         let clients = ClientDirectory::default();
         let member_requests = MemberRequests::default();
         let for_plugins = PluginServices {
@@ -209,6 +202,23 @@ impl SharedServices {
             layers: TableLayerIdAllocator::default(),
         })
     }
+}
+
+/// Creates the settings, which are not open yet, and starts the task that maintains their files.
+fn start_settings(
+    directory: &StateDirectory,
+    plugins: &[PluginFactory],
+    tasks: &Tasks,
+) -> SharedSettings {
+    let secrets = plugins.iter().flat_map(|plugin| plugin.secret_settings);
+    let policy = SettingsPolicy {
+        secret_prefixes: secrets.copied().chain([PRIVATE_PREFIX]).collect(),
+        review: Some(portolan_household::merge::review),
+        stays_in_doubt: Some(portolan_household::stays_in_doubt),
+    };
+    let settings = SharedSettings::with_policy(directory.clone(), policy);
+    tasks.spawn_to_end(settings.clone().maintain(tasks.clone()));
+    settings
 }
 
 fn register_plugin_enabled(registry: &Registry) -> prometheus::Result<IntGaugeVec> {

@@ -156,7 +156,7 @@ impl RestoredSettings {
         for (key, setting) in self.differences(current, now) {
             match setting {
                 Some(setting) => {
-                    edits.set(key.to_owned(), setting.value, remaining(setting.ends, now))
+                    edits.set(key.to_owned(), setting.value, remaining(setting.ends, now));
                 }
                 None => edits.delete(key.to_owned()),
             }

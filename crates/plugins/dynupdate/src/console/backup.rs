@@ -141,7 +141,7 @@ impl BackupPart for ZonesPart {
                 .map_err(|_| invalid_entry(&saved.name, "this is not the name of a zone"))?;
             match others.iter().position(|zone| zone.is(saved)) {
                 Some(index) => {
-                    steps.extend(others.remove(index).plan(backup, saved, &origin, report)?)
+                    steps.extend(others.remove(index).plan(backup, saved, &origin, report)?);
                 }
                 None if saved.records.is_empty() => {}
                 None => return Err(self.no_such_zone(&apex, saved)),

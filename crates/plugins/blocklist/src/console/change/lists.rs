@@ -158,7 +158,9 @@ impl ChangeRequest {
                 let groups = Vec::from_iter(names.iter().copied().map(Audience::Group));
                 format!("only {}", join_audiences(&groups))
             }
-            all if all.names().is_empty() => "every group that filters".to_owned(),
+            GroupSelection::AllExcept(names) if names.is_empty() => {
+                "every group that filters".to_owned()
+            }
             with_exceptions @ GroupSelection::AllExcept(_) => with_exceptions.to_string(),
         };
         let warning = match status.error {
