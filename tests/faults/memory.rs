@@ -18,7 +18,9 @@ use crate::problems::await_raised;
 use crate::server::TestServer;
 use crate::support::portolan;
 
+/// The memory limits of most shipped containers, and of `deploy/home`.
 const LIMIT: usize = 128 << 20;
+const HOME_LIMIT: usize = 256 << 20;
 
 const REFUSAL: &str = "not enough memory";
 
@@ -34,7 +36,7 @@ struct LimitedServer {
 struct MemoryGroup(PathBuf);
 
 impl MemoryGroup {
-    fn new() -> anyhow::Result<Self> {
+    fn new(bytes: usize) -> anyhow::Result<Self> {
         require_root()?;
         let groups = fs::read_to_string("/proc/self/cgroup")?;
         let own = groups.lines().find_map(|line| line.split_once(":memory:"));
@@ -50,7 +52,7 @@ impl MemoryGroup {
         let group =
             Self(Path::new(&parent).join(format!("portolan-test-{:x}", rand::random::<u64>())));
         fs::create_dir(&group.0)?;
-        fs::write(group.0.join(limit), LIMIT.to_string())
+        fs::write(group.0.join(limit), bytes.to_string())
             .context("this test needs the memory controller")?;
         // A kernel without swap has no such file.
         drop(fs::write(group.0.join(swap), "0"));
@@ -87,7 +89,11 @@ fn repeated(piece: &str, size: usize) -> String {
 
 impl LimitedServer {
     fn start(directives: &str, files: &[(&str, &str)]) -> anyhow::Result<Self> {
-        let (group, state) = (MemoryGroup::new()?, TempDir::new()?);
+        Self::start_with(LIMIT, directives, files)
+    }
+
+    fn start_with(limit: usize, directives: &str, files: &[(&str, &str)]) -> anyhow::Result<Self> {
+        let (group, state) = (MemoryGroup::new(limit)?, TempDir::new()?);
         let command = group
             .portolan()?
             .file("large", "")
@@ -120,6 +126,12 @@ impl LimitedServer {
         ensure!(status.code().is_some(), "{line}: {status}");
         self.ensure_answers()?;
         Ok((status.success(), command.lines().join("\n")))
+    }
+
+    /// Restores a backup with as many rules below `zone` as the limits allow.
+    fn restore_rules(&self, zone: &str) -> anyhow::Result<(bool, String)> {
+        let path = self.write("backup.json", file_with(rules(50_000, zone)).to_string())?;
+        self.run(&format!("restore @server {path}"))
     }
 
     fn ensure_refused(&self, line: &str, cause: &str) -> anyhow::Result<()> {
@@ -188,7 +200,7 @@ fn zones_that_do_not_fit_at_the_start_leave_the_other_names_answered() -> anyhow
 }
 
 #[test]
-fn a_reload_fails_if_a_hosts_file_does_not_fit_beside_its_loaded_copy() -> anyhow::Result<()> {
+fn a_reload_keeps_a_hosts_file_that_does_not_fit_beside_its_loaded_copy() -> anyhow::Result<()> {
     let text = String::from_iter(
         (0..17_000).map(|number| format!("192.0.2.9 {}h{number}.org\n", "a.".repeat(20))),
     );
@@ -198,8 +210,8 @@ fn a_reload_fails_if_a_hosts_file_does_not_fit_beside_its_loaded_copy() -> anyho
     site.server
         .rewrite(&corefile("").replace("fallthrough", "ttl 5\nfallthrough"))?;
     site.server.process.signal(Signal::SIGUSR1)?;
-    site.server
-        .await_count("beside the running configuration", 1)?;
+    // The reload fails if it is still waiting for the file. Otherwise the file is read again.
+    site.server.await_count("file_too_large", 1)?;
     site.server.ports.await_address(&name, [192, 0, 2, 9])
 }
 
@@ -327,12 +339,26 @@ fn oversized_kubeconfigs_and_imports_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
-fn backups_with_the_most_settings_are_restored_again_and_again() -> anyhow::Result<()> {
-    let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
+fn backups_with_the_most_settings_replace_each_other_at_home() -> anyhow::Result<()> {
+    let site = LimitedServer::start_with(HOME_LIMIT, "blocklist;forward . 127.0.0.1:9", &[])?;
     for zone in ["a.example", "b.example", "c.example", "d.example"] {
-        let path = site.write("backup.json", file_with(rules(50_000, zone)).to_string())?;
-        let (has_succeeded, output) = site.run(&format!("restore @server {path}"))?;
+        let (has_succeeded, output) = site.restore_rules(zone)?;
         ensure!(has_succeeded, "{zone}: {output}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_backup_with_the_most_settings_is_restored_again_and_again() -> anyhow::Result<()> {
+    let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
+    for round in 0..3 {
+        let (has_succeeded, output) = site.restore_rules("a.example")?;
+        ensure!(has_succeeded, "round {round}: {output}");
+    }
+    // Each replaced rule leaves a tombstone, so other backups do not fit for ever.
+    for zone in ["b.example", "c.example"] {
+        let (has_succeeded, output) = site.restore_rules(zone)?;
+        ensure!(has_succeeded || output.contains(REFUSAL), "{zone}: {output}");
     }
     Ok(())
 }

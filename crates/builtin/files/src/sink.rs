@@ -64,6 +64,11 @@ impl FileRecordSink {
         });
     }
 
+    /// Returns whether any file cannot be parsed.
+    pub(crate) fn has_broken_files(&self) -> bool {
+        !self.broken.borrow().is_empty()
+    }
+
     /// Returns whether no batch of changes has been sent to the record table yet.
     pub(crate) fn is_fresh(&self) -> bool {
         self.ready.is_some()

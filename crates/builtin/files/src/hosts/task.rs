@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules, NULL_DEVICE};
 use portolan_file_watch::{
@@ -73,12 +74,18 @@ impl HostsTask {
     async fn run(mut self) -> FileTaskError {
         let target = self.monitor.target();
         loop {
+            let is_first = self.sink.is_fresh();
             let round =
                 problems::while_loading(&target, problems::SLOW_RELOAD, self.scan_and_publish());
             if let Err(error) = round.await {
                 return error;
             }
-            self.monitor.wait_for_change().await;
+            if is_first && self.sink.has_broken_files() {
+                tokio::time::sleep(SECOND_ATTEMPT_DELAY).await;
+                self.monitor.forget();
+            } else {
+                self.monitor.wait_for_change().await;
+            }
         }
     }
 
@@ -252,6 +259,10 @@ pub(crate) fn target(config: &HostsFileConfig) -> FileMonitorConfig {
 }
 
 const PLUGIN: &str = "hosts";
+
+/// The time after which files that did not fit at first are read once more. A reload that has stopped
+/// waiting for them has freed their previous copy by then.
+const SECOND_ATTEMPT_DELAY: Duration = Duration::from_secs(5);
 
 /// The value of the metrics' file label for hosts entries that are written in the configuration.
 const INLINE: &str = "inline";
