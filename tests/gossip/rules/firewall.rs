@@ -5,6 +5,7 @@ use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
 use super::fixture::BlockingCluster;
 use super::{ADS, GAMES};
+use crate::backup::fixture::{file_with, rules};
 use crate::gossip::fixture::on_hosts;
 
 /// Replaces the rules for the incoming packets of a node.
@@ -38,6 +39,25 @@ fn names_and_rules_are_shared_when_one_host_accepts_only_replies() -> anyhow::Re
         }
     }
     Ok(())
+}
+
+#[test]
+fn many_rules_reach_a_host_that_accepts_only_replies_despite_loss() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_hosts(2)?)?;
+    let firewall = "-A INPUT -m statistic --mode random --probability 0.05 -j DROP\n\
+                    -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT\n-A INPUT -j DROP\n";
+    set_firewall(&mut site, 1, firewall)?;
+    site.start(0)?;
+    let backup = tempfile::NamedTempFile::new()?;
+    std::fs::write(&backup, file_with(rules(3_000, "example.org")).to_string())?;
+    site.command(0, &format!("restore {}", backup.path().display()))?;
+    site.start(1)?;
+    eventually(|| {
+        let backup: serde_json::Value = serde_json::from_str(&site.command(1, "backup -")?)?;
+        let settings = backup["settings"].as_array().map_or(0, Vec::len);
+        ensure!(settings == 3_000, "{settings} settings");
+        Ok(())
+    })
 }
 
 #[test]

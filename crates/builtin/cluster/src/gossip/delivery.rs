@@ -23,7 +23,7 @@ const MAX_BACKGROUND_TRANSFERS: usize = 64;
 /// The number of fragments after which the sender pauses, so that the receiver's buffer has room.
 const FRAGMENT_BURST: usize = 16;
 
-const FRAGMENT_PAUSE: Duration = Duration::from_millis(2);
+const FRAGMENT_PAUSE: Duration = Duration::from_millis(4);
 
 /// The members that TCP does not reach, and the limit on concurrent transfers.
 #[derive(Debug)]
@@ -79,9 +79,15 @@ impl GossipNode {
             // Transfers to a member behind a firewall may hold all permits.
             return self.send_over_tcp(to, message).await;
         }
-        let fragments = fragments::split(&message, rand::random()).unwrap_or_default();
-        for (number, fragment) in (1..).zip(fragments) {
-            self.send_datagram(to, fragment).await?;
+        self.send_in_fragments(to, &message).await
+    }
+
+    async fn send_in_fragments(&self, to: SocketAddr, message: &[u8]) -> Result<(), SendError> {
+        let fragments = fragments::split(message, rand::random()).unwrap_or_default();
+        // The copies of a fragment are far apart, because losses come in bursts.
+        let copies = (0..fragments::copies(fragments.len())).flat_map(|_| &fragments);
+        for (number, fragment) in (1..).zip(Vec::from_iter(copies)) {
+            self.send_datagram(to, fragment.clone()).await?;
             if number % FRAGMENT_BURST == 0 {
                 tokio::time::sleep(FRAGMENT_PAUSE).await;
             }

@@ -1,8 +1,8 @@
 //! Carries a message in datagrams to a member that accepts no TCP connection.
 //!
 //! A stateful firewall on one of two hosts drops new connections to that host. It passes datagrams,
-//! which it takes for replies to those that the host sends itself. Nothing is sent again here,
-//! because the protocols above repeat what is lost.
+//! which it takes for replies to those that the host sends itself. Fragments are not
+//! acknowledged, so each is sent several times, and the receiver needs any one of its copies.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,6 +17,15 @@ const FRAGMENT_OCTETS: usize = 1_200;
 
 /// The maximum number of incomplete messages. A further one replaces the oldest.
 const MAX_INCOMPLETE_MESSAGES: usize = 16;
+
+/// The number of completed messages whose further copies are ignored.
+const MAX_COMPLETED_MESSAGES: usize = 256;
+
+/// Returns how often to send each of `fragments`, so that 99 of 100 messages are complete even if
+/// one in ten datagrams is lost.
+pub(super) fn copies(fragments: usize) -> u32 {
+    (100 * fragments.max(1) - 1).ilog10() + 1
+}
 
 /// Splits a message into fragments, each with the random `id`, its index and the total number.
 /// Returns `None` if the message is too large.
@@ -36,7 +45,10 @@ pub(super) fn split(message: &[u8], id: u64) -> Option<Vec<Bytes>> {
 
 /// The messages of which some fragments have arrived.
 #[derive(Debug, Default)]
-pub(crate) struct FragmentAssembler(VecDeque<IncompleteMessage>);
+pub(crate) struct FragmentAssembler {
+    incomplete: VecDeque<IncompleteMessage>,
+    completed: VecDeque<u64>,
+}
 
 #[derive(Debug)]
 struct IncompleteMessage {
@@ -54,18 +66,26 @@ impl FragmentAssembler {
         if index >= count || usize::from(count) > max_count || fields.len() > FRAGMENT_OCTETS {
             return None;
         }
+        if self.completed.contains(&id) {
+            return None;
+        }
         let key = (id, count);
-        let known = self.0.iter().position(|message| message.key == key);
-        let known = known.and_then(|position| self.0.remove(position));
+        let known = self
+            .incomplete
+            .iter()
+            .position(|message| message.key == key);
+        let known = known.and_then(|position| self.incomplete.remove(position));
         let mut parts = known.map(|message| message.parts).unwrap_or_default();
         parts.insert(index, fields);
         if parts.len() == usize::from(count) {
+            self.completed.push_front(id);
+            self.completed.truncate(MAX_COMPLETED_MESSAGES);
             return Some(parts.into_values().flatten().collect());
         }
-        if self.0.len() == MAX_INCOMPLETE_MESSAGES {
-            self.0.pop_front();
+        if self.incomplete.len() == MAX_INCOMPLETE_MESSAGES {
+            self.incomplete.pop_front();
         }
-        self.0.push_back(IncompleteMessage { key, parts });
+        self.incomplete.push_back(IncompleteMessage { key, parts });
         None
     }
 }
@@ -73,6 +93,8 @@ impl FragmentAssembler {
 #[cfg(test)]
 mod tests {
     use portolan_replication::MAX_GOSSIP;
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 
@@ -101,6 +123,23 @@ mod tests {
     }
 
     #[test]
+    fn messages_arrive_once_although_a_tenth_of_the_datagrams_is_lost() {
+        let mut random = StdRng::seed_from_u64(1);
+        for length in [1, 12_000, 256 << 10] {
+            let (mut assembler, mut complete) = (FragmentAssembler::default(), 0);
+            for id in 0..100 {
+                let fragments = split(&vec![0; length], id).unwrap();
+                let sent = (0..copies(fragments.len())).flat_map(|_| &fragments);
+                let arrived = sent.filter(|_| random.random_bool(0.9));
+                let messages = arrived.filter_map(|it| add(&mut assembler, it)).count();
+                assert!(messages <= 1);
+                complete += messages;
+            }
+            assert!(complete >= 95, "{complete} of {length} octets");
+        }
+    }
+
+    #[test]
     fn incomplete_and_invalid_messages_take_limited_memory() {
         let mut assembler = FragmentAssembler::default();
         for id in 0..100 {
@@ -109,11 +148,11 @@ mod tests {
                 None
             );
         }
-        assert_eq!(assembler.0.len(), MAX_INCOMPLETE_MESSAGES);
+        assert_eq!(assembler.incomplete.len(), MAX_INCOMPLETE_MESSAGES);
         let mut assembler = FragmentAssembler::default();
         for numbers in [&[0, 1, 0, 1][..], &[0, 0, 0, 0], &[0, 0, 255, 255], &[0]] {
             assert_eq!(assembler.add([&[0; 8], numbers].concat().into()), None);
         }
-        assert!(assembler.0.is_empty());
+        assert!(assembler.incomplete.is_empty());
     }
 }
