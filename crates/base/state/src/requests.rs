@@ -40,9 +40,15 @@ pub trait MemberTransport: Send + Sync {
     /// Returns the identity of this process in the cluster.
     fn local_member(&self) -> MemberIdentity;
 
-    /// Starts sending a request to all other members. The result arrives within `timeout`.
-    fn send(&self, topic: &str, body: &[u8], timeout: Duration)
-    -> oneshot::Receiver<MemberReplies>;
+    /// Starts sending a request to the members with the IDs in `only`, or else to all others. The
+    /// result arrives within `timeout`.
+    fn send(
+        &self,
+        only: Option<&[String]>,
+        topic: &str,
+        body: &[u8],
+        timeout: Duration,
+    ) -> oneshot::Receiver<MemberReplies>;
 }
 
 /// The identity of a cluster member.
@@ -146,9 +152,20 @@ impl MemberRequests {
 
     /// Sends a request to all other members, and waits for their replies for at most `timeout`.
     pub async fn send(&self, topic: &str, body: &[u8], timeout: Duration) -> MemberReplies {
+        self.send_to(None, topic, body, timeout).await
+    }
+
+    /// Like [`Self::send`], but with `only`, the request goes to the members with those IDs.
+    pub async fn send_to(
+        &self,
+        only: Option<&[String]>,
+        topic: &str,
+        body: &[u8],
+        timeout: Duration,
+    ) -> MemberReplies {
         let mut pending = Vec::new();
         for transport in self.transports() {
-            pending.push(transport.send(topic, body, timeout));
+            pending.push(transport.send(only, topic, body, timeout));
         }
         let mut all = MemberReplies::default();
         for cluster in pending {

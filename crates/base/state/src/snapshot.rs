@@ -131,6 +131,24 @@ impl SettingsSnapshot {
         self.version
     }
 
+    /// Returns the keys and versions of the first `limit` changes that this process has accepted after
+    /// the logical `version`.
+    pub fn local_versions_after(&self, version: u64, limit: usize) -> Vec<(String, u64)> {
+        let changes = self
+            .entries()
+            .filter(|entry| entry.is_local && entry.version > version);
+        changes
+            .take(limit)
+            .map(|entry| (entry.key.to_string(), entry.version))
+            .collect()
+    }
+
+    /// Returns whether `key` has this version or a later one, which may be a deletion.
+    pub fn has_version(&self, key: &str, version: u64) -> bool {
+        self.entry(key)
+            .is_some_and(|entry| entry.version >= version)
+    }
+
     /// Returns the checksums of all entries, including deleted and expired ones.
     pub fn checksums(&self) -> &SettingsChecksums {
         &self.checksums

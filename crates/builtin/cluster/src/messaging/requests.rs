@@ -44,8 +44,9 @@ type ReplyOutcome = Result<Bytes, MemberFailureReason>;
 /// The receivers of the replies that have not arrived, by request number and member.
 type AwaitedReplies = BTreeMap<(u64, MemberId), oneshot::Sender<ReplyOutcome>>;
 
-/// One of our requests, which goes to all other members.
+/// One of our requests.
 struct OutgoingMemberRequest {
+    recipients: Vec<MemberId>,
     number: u64,
     topic: String,
     body: Bytes,
@@ -147,16 +148,22 @@ impl MemberTransport for MemberRequestRouter {
 
     fn send(
         &self,
+        only: Option<&[String]>,
         topic: &str,
         body: &[u8],
         timeout: Duration,
     ) -> oneshot::Receiver<MemberReplies> {
+        let roster = self.roster.load_full();
+        let is_chosen =
+            |id: &&MemberId| only.is_none_or(|ids| ids.iter().any(|it| it == id.as_str()));
+        let all = roster.live.keys().chain(&roster.absent);
         let request = Arc::new(OutgoingMemberRequest {
+            recipients: all.filter(is_chosen).cloned().collect(),
             number: self.next_number.fetch_add(1, Ordering::Relaxed),
             topic: topic.to_owned(),
             body: Bytes::copy_from_slice(body),
             deadline: Instant::now() + timeout,
-            roster: self.roster.load_full(),
+            roster,
             awaited: Arc::clone(&self.awaited),
         });
         let (result, receiver) = oneshot::channel();
@@ -173,7 +180,7 @@ impl MemberTransport for MemberRequestRouter {
 impl OutgoingMemberRequest {
     async fn send_to_all(self: Arc<Self>) -> MemberReplies {
         let mut tasks = JoinSet::new();
-        for id in self.roster.live.keys().chain(&self.roster.absent) {
+        for id in &self.recipients {
             let (request, id) = (Arc::clone(&self), id.clone());
             tasks.spawn(async move { (identity(&id), request.send_to(id).await) });
         }
