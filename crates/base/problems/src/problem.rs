@@ -42,6 +42,9 @@ pub struct Problem {
     pub title: String,
     /// The cause and the consequence of the problem, in full sentences.
     pub detail: String,
+    /// Further sentences that name clients or what they ask for. They are not logged, and only
+    /// authorized users see them.
+    pub private_detail: String,
     /// Instructions for fixing the problem, in full sentences.
     pub remedy: String,
     /// The directive that is affected, if there is one.
@@ -99,6 +102,7 @@ impl Problem {
             subject: subject.into(),
             title: truncated(title.into()),
             detail: String::new(),
+            private_detail: String::new(),
             remedy: String::new(),
             plugin: None,
             zone: None,
@@ -110,6 +114,13 @@ impl Problem {
     #[must_use]
     pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.detail = truncated(detail.into());
+        self
+    }
+
+    /// Sets the sentences that only authorized users see.
+    #[must_use]
+    pub fn with_private_detail(mut self, detail: impl Into<String>) -> Self {
+        self.private_detail = truncated(detail.into());
         self
     }
 

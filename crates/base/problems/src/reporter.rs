@@ -13,6 +13,9 @@ static REGISTRY: Mutex<ProblemRegistry> = Mutex::new(ProblemRegistry::new());
 
 static NEXT_OWNER: AtomicU64 = AtomicU64::new(0);
 
+/// The bit in the ID of a reporter whose problems [`active`] leaves out.
+const UNLISTED: ReporterId = 1 << 63;
+
 /// The handle with which one component raises and clears its problems.
 ///
 /// Dropping the reporter withdraws its problems, so a component that a reload removes leaves none
@@ -24,7 +27,7 @@ pub struct ProblemReporter {
 
 /// Returns all problems of the process, by severity and then oldest first.
 pub fn active() -> Vec<ActiveProblem> {
-    registry().active(|_| true, now())
+    registry().active(|owner| owner & UNLISTED == 0, now())
 }
 
 impl ProblemReporter {
@@ -32,6 +35,14 @@ impl ProblemReporter {
     pub fn new() -> Self {
         Self {
             owner: NEXT_OWNER.fetch_add(1, Ordering::Relaxed),
+        }
+    }
+
+    /// Creates a reporter for problems that are not the fault of this process, such as a difference
+    /// between two members. They are logged, but only [`Self::active`] returns them.
+    pub fn unlisted() -> Self {
+        Self {
+            owner: NEXT_OWNER.fetch_add(1, Ordering::Relaxed) | UNLISTED,
         }
     }
 
