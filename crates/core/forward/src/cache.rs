@@ -131,6 +131,11 @@ impl ResponseCache {
         self.success.flush(names) + self.denial.flush(names)
     }
 
+    /// Returns up to `limit` names whose addresses clients have asked for and got.
+    pub(crate) fn host_names(&self, limit: usize) -> Vec<Name> {
+        self.success.host_names(limit)
+    }
+
     /// Returns a counter that is incremented before each cache flush. An answer must not be cached
     /// if the counter has changed since its query was sent.
     pub(crate) fn generation(&self) -> u64 {

@@ -13,6 +13,7 @@ use tokio_rustls::rustls::{
 use crate::upstream::error::ExchangeErrorKind;
 
 pub(crate) const NO_UPSTREAM: ProblemKind = ProblemKind::critical("no_upstream");
+pub(crate) const UPSTREAM_DENIES_ALL: ProblemKind = ProblemKind::critical("upstream_denies_all");
 pub(crate) const UPSTREAM_FAILS: ProblemKind = ProblemKind::warning("upstream_fails");
 pub(crate) const UPSTREAM_DEGRADED: ProblemKind = ProblemKind::info("upstream_degraded");
 pub(crate) const UPSTREAM_TCP_FAILS: ProblemKind = ProblemKind::warning("upstream_tcp_fails");
@@ -138,6 +139,19 @@ pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
             outage.sentence()
         ))
         .with_remedy(&outage.remedy)
+}
+
+/// Builds the problem report for an upstream that answers NXDOMAIN for every name.
+pub(crate) fn upstream_denies_all(address: &str) -> Problem {
+    let title = format!("{} says that no name exists.", short(address));
+    new(UPSTREAM_DENIES_ALL, address, title)
+        .with_detail(
+            "It answers NXDOMAIN even for the root or for com, and clients take that as final.",
+        )
+        .with_remedy(
+            "Check the filter rules and the upstreams of that server, or use another one. Then run \
+             portolan flush . --below to forget its answers.",
+        )
 }
 
 /// Builds the problem report for an upstream that is slow or fails many queries. The cause may be

@@ -1,5 +1,6 @@
 //! An upstream server and the tracking of its health.
 
+mod denials;
 mod edns;
 pub(crate) mod error;
 mod evidence;
@@ -26,6 +27,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::stanza::quality::QueryCounts;
+use crate::upstream::denials::DenialStreak;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::upstream::evidence::SharedUpstreamFailures;
 use crate::upstream::exchange::{UDP_PAYLOAD, is_usable_rcode};
@@ -61,6 +63,7 @@ pub(crate) struct Upstream {
     failed_queries: AtomicU64,
     /// The failures that health checks do not detect, such as error responses and loops.
     pub(crate) evidence: SharedUpstreamFailures,
+    denials: DenialStreak,
     /// The most recent error, for status reports.
     last_failure: LastUpstreamFailure,
 }
@@ -86,6 +89,7 @@ impl Upstream {
             refusals: AtomicU64::new(0),
             failed_queries: AtomicU64::new(0),
             evidence: SharedUpstreamFailures::default(),
+            denials: DenialStreak::default(),
             last_failure: LastUpstreamFailure::default(),
             transports: UpstreamTransports::new(target, Arc::clone(&settings), context, previous),
             settings,
@@ -213,6 +217,7 @@ impl Upstream {
         }
         if is_usable_rcode(message.rcode()) {
             self.evidence.answered(message);
+            self.count_denial(message.rcode());
         } else {
             self.failed_queries.fetch_add(1, Ordering::Relaxed);
         }
@@ -311,6 +316,13 @@ impl Upstream {
         let now = Instant::now().into_std();
         let is_unwatched = self.health.change(|health| health.on_overdue(now));
         self.schedule_probe(is_unwatched);
+    }
+
+    /// Sends a probe, unless probes are turned off. If it fails, so does the upstream.
+    pub(crate) fn request_probe(self: &Arc<Self>) {
+        if self.settings.max_fails > 0 {
+            self.failed();
+        }
     }
 
     /// Waits until the upstream refuses a query or a probe over UDP.

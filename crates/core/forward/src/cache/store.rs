@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use portolan_proto::{Name, Rtype};
 use quick_cache::{DefaultHashBuilder, Lifecycle, OptionsBuilder, Weighter, sync};
 
 use super::config::CacheStoreLimits;
@@ -104,6 +105,15 @@ impl CacheStore {
             !is_match
         });
         dropped.into_inner()
+    }
+
+    /// Returns the names of up to `limit` entries for IPv4 addresses, in no particular order.
+    pub(crate) fn host_names(&self, limit: usize) -> Vec<Name> {
+        let names = self.entries.iter().filter_map(|(key, _)| {
+            let (name, _) = CacheKey::parts_of(&key).filter(|(_, qtype)| *qtype == Rtype::A)?;
+            Name::from_wire(name).ok()
+        });
+        names.take(limit).collect()
     }
 
     #[cfg(test)]

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use portolan_proto::Name;
+
 use super::loops::LoopDetector;
 use super::{Resolver, UpstreamFetcher};
 use crate::{PeekedCacheAnswer, Question, UpstreamStatus};
@@ -36,6 +38,12 @@ impl Resolver {
     /// Returns the answer that the cache would serve, without side effects.
     pub fn peek(&self, question: &Question, now: Instant) -> Option<PeekedCacheAnswer> {
         self.fetcher.cache.as_ref()?.peek(question, now)
+    }
+
+    /// Returns up to `limit` names whose addresses are in the cache.
+    pub fn cached_names(&self, limit: usize) -> Vec<Name> {
+        let cache = self.fetcher.cache.as_ref();
+        cache.map_or_else(Vec::new, |cache| cache.host_names(limit))
     }
 
     /// Returns the upstreams that would be tried now, or `None` if no `forward` directive matches

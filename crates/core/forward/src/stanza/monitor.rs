@@ -50,6 +50,7 @@ pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: 
         forwarded: 0,
         quality: UpstreamQuality::default(),
     };
+    let mut next_denial_test = Instant::now();
     loop {
         let Some(stanza) = forward.upgrade() else {
             return;
@@ -62,6 +63,15 @@ pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: 
         }
         sleep(INTERVAL).await;
         join_all(upstreams.iter().map(|upstream| upstream.control())).await;
+        if next_denial_test <= Instant::now() {
+            join_all(upstreams.iter().map(|upstream| upstream.test_denials())).await;
+            if upstreams
+                .iter()
+                .any(|upstream| upstream.denies_everything())
+            {
+                next_denial_test = Instant::now() + CHECK_INTERVAL;
+            }
+        }
     }
 }
 
@@ -78,6 +88,10 @@ impl UpstreamProblemMonitor {
         let degraded = self.quality.inspect(upstreams, now).into_iter();
         let degraded = degraded.map(|problem| self.scoped(problem));
         self.reporter.replace(problems::UPSTREAM_DEGRADED, degraded);
+        let denying = upstreams.iter().filter(|it| it.denies_everything());
+        let denying = denying.map(|it| problems::upstream_denies_all(it.label()));
+        self.reporter
+            .replace(problems::UPSTREAM_DENIES_ALL, denying);
         self.report_loops(upstreams, now);
         self.report_tcp(upstreams, now);
         self.report_sockets(upstreams, now);

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_proto::{Class, Name, Rtype};
+use portolan_proto::{Class, Name, Rcode, Rtype};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -18,6 +18,8 @@ use crate::{DohMethod, ForwardConfig, ForwardContext, Question};
 pub(crate) struct UpstreamSettings {
     /// Whether the directive is for a zone other than the root.
     pub(super) is_for_zone: bool,
+    /// Whether the directive has the last word on all names, so that some of them must exist.
+    pub(super) is_for_all_names: bool,
     /// Whether to always use TCP.
     pub(super) force_tcp: bool,
     /// Whether to try UDP first even for clients that use TCP.
@@ -63,6 +65,8 @@ impl UpstreamSettings {
         };
         Self {
             is_for_zone: !config.from.is_root(),
+            is_for_all_names: scope.iter().any(Name::is_root)
+                && !config.next.contains(&Rcode::NXDOMAIN),
             force_tcp: config.force_tcp,
             prefer_udp: config.prefer_udp,
             case_randomization: config.case_randomization,
