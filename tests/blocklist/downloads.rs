@@ -250,3 +250,45 @@ fn a_list_that_cannot_be_stored_still_blocks() -> anyhow::Result<()> {
     await_cleared(&site.server, "list_not_stored")?;
     stored_copy(&store).map(drop)
 }
+
+#[test]
+fn a_rule_for_all_of_com_is_held_back_but_one_for_a_rare_suffix_applies() -> anyhow::Result<()> {
+    let lists = ListServer::start()?;
+    lists.put("ads.txt", "||example.org^\n||com^\n||zip^\n")?;
+    let site = FilteringServer::start(&format!("blocklist {}", lists.url("ads.txt")), &[])?;
+    site.await_rules("example.org example.zip", "example.com")?;
+    await_raised(
+        &site.server,
+        "list_blocks_suffix",
+        "Line 2, ||com^, is skipped",
+    )
+    .map(drop)
+}
+
+#[test]
+fn a_version_that_blocks_most_of_what_clients_use_is_held_back() -> anyhow::Result<()> {
+    let (lists, state) = (list_server()?, TempDir::new()?);
+    let site = start_with_state(
+        &state,
+        &format!("blocklist {} {{; refresh 1s; }}", lists.url("ads.txt")),
+    )?;
+    site.await_rules("example.org", "example.net")?;
+    let used = Vec::from_iter((0..40).map(|number| format!("www.site{number}.ru"))).join(" ");
+    site.expect("example.org", &used)?;
+    lists.put("ads.txt", "||example.org^\n||ru^\n")?;
+    await_raised(&site.server, "list_stale", "for example by line 2, ||ru^")?;
+    site.expect("example.org", &used)?;
+    lists.put("ads.txt", "||example.org^\n||site7.ru^\n")?;
+    site.await_rules("www.site7.ru", "www.site8.ru")
+}
+
+#[test]
+fn an_allow_list_may_have_only_a_comment_so_far() -> anyhow::Result<()> {
+    let lists = ListServer::start()?;
+    lists.put("mine.txt", "# Nothing yet.\n")?;
+    let site = FilteringServer::start(
+        &format!("blocklist {{; allowlist {}; }}", lists.url("mine.txt")),
+        &[],
+    )?;
+    site.server.await_count("loaded a list", 1)
+}

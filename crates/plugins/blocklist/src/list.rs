@@ -34,6 +34,8 @@ pub(crate) struct SharedList {
     has_addresses: AtomicBool,
     /// Whether `rules` contains `$badfilter` rules, likewise.
     has_badfilters: AtomicBool,
+    /// Whether the list is used only to allow names, so that it may be empty or match anything.
+    pub(crate) is_allowlist: AtomicBool,
     /// Whether the first attempt to get a copy is still under way.
     is_loading: AtomicBool,
     /// Cancelled when `is_loading` becomes false. Reading it takes a lock.
@@ -75,6 +77,7 @@ impl SharedList {
             rules: ArcSwap::default(),
             has_addresses: AtomicBool::new(false),
             has_badfilters: AtomicBool::new(false),
+            is_allowlist: AtomicBool::new(false),
             is_loading: AtomicBool::new(true),
             first_attempt_done: CancellationToken::new(),
             local_read_done: CancellationToken::new(),
@@ -97,7 +100,9 @@ impl SharedList {
         }
     }
 
-    pub(crate) fn set_name(&self, name: Arc<str>) {
+    /// Sets what the configuration or the settings say about the list.
+    pub(crate) fn set_use(&self, name: Arc<str>, is_allowlist: bool) {
+        self.is_allowlist.store(is_allowlist, Ordering::Relaxed);
         self.name.store(Arc::new(name));
     }
 

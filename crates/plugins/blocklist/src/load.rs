@@ -28,6 +28,8 @@ pub(crate) struct ParsedList {
     pub(crate) address_regexes: usize,
     /// The first skipped lines.
     pub(crate) examples: Vec<SkippedLine>,
+    /// The first line that matches a whole common suffix such as `com`, with that suffix.
+    pub(crate) suffix_rule: Option<(ListLine, &'static str)>,
     /// Whether the last line has an ending.
     pub(crate) has_whole_lines: bool,
 }
@@ -50,6 +52,12 @@ pub(crate) enum ListLoadError {
     RetryLater(StatusCode, Duration),
     #[error("it has shrunk from {before} rules to {now}")]
     Shrunk { before: usize, now: usize },
+    #[error("it would block {blocked} of {asked} domains that clients use{}", example(line.as_ref()))]
+    BlocksMost {
+        blocked: usize,
+        asked: usize,
+        line: Option<ListLine>,
+    },
     #[error("{0}")]
     Read(io::Error),
     #[error("it is an HTML page, not a list")]
@@ -66,6 +74,12 @@ pub(crate) enum ListLoadError {
     ComplexRegexes,
     #[error("the lists would need more than half of the memory that the server may use")]
     OutOfMemory,
+}
+
+fn example(line: Option<&ListLine>) -> String {
+    line.map_or_else(String::new, |line| {
+        format!(", for example by line {}, {}", line.number, line.text)
+    })
 }
 
 /// Reads a downloaded list that may use the resources in `allowance`. Blocks.
@@ -97,7 +111,7 @@ fn parse(
     // Even a regular expression that is skipped takes time to compile.
     let mut skipped_regexes = 0;
     let mut address_regexes = 0;
-    let mut is_at_start = true;
+    let (mut is_at_start, mut suffix_rule) = (true, None);
     while let Some(line) = lines.next_line()? {
         if is_at_start && let Some(&first) = line.text.trim_ascii_start().first() {
             is_at_start = false;
@@ -107,8 +121,10 @@ fn parse(
         }
         if let Err(reason) = add_line(line.text, &mut builder) {
             skipped_lines += 1;
-            skipped_regexes +=
-                usize::from(matches!(reason, SkipReason::Regex | SkipReason::TooBroad));
+            skipped_regexes += usize::from(matches!(
+                reason,
+                SkipReason::Regex | SkipReason::TooBroad | SkipReason::CommonSuffix(_)
+            ));
             address_regexes += usize::from(reason == SkipReason::AddressRegex);
             if let SkipReason::OtherFormat(format) = reason {
                 foreign_lines += 1;
@@ -118,6 +134,9 @@ fn parse(
                 let line = shown(&line);
                 examples.push(SkippedLine { line, reason });
             }
+        }
+        if let Some(suffix) = builder.matched_suffix.take() {
+            suffix_rule.get_or_insert_with(|| (shown(&line), suffix));
         }
         let size = builder.size();
         if size.patterns > allowance.patterns || skipped_regexes > MAX_PATTERNS {
@@ -137,6 +156,7 @@ fn parse(
             skipped_lines,
             address_regexes,
             examples,
+            suffix_rule,
             has_whole_lines: !lines.has_partial_line,
         }),
     }

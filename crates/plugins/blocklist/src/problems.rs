@@ -9,6 +9,7 @@ use portolan_household::catalog::CATALOG;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
 
+use crate::explanation::ListLine;
 use crate::load::{ListLoadError, ParsedList};
 
 pub(crate) const LIST_MISSING: ProblemKind = ProblemKind::warning("list_missing");
@@ -19,6 +20,8 @@ pub(crate) const LIST_SKIPPED: ProblemKind = ProblemKind::notice("list_mostly_sk
 
 pub(crate) const LIST_ADDRESSES_SKIPPED: ProblemKind =
     ProblemKind::notice("list_addresses_skipped");
+
+pub(crate) const LIST_BLOCKS_SUFFIX: ProblemKind = ProblemKind::info("list_blocks_suffix");
 
 pub(crate) const LIST_NOT_STORED: ProblemKind = ProblemKind::warning("list_not_stored");
 
@@ -99,6 +102,26 @@ pub(crate) fn addresses_skipped(location: &ListLocation, list: &ParsedList) -> O
     Some(problem)
 }
 
+/// Returns the problem if a list has a rule for a whole common suffix such as `com`.
+pub(crate) fn blocks_suffix(location: &ListLocation, list: &ParsedList) -> Option<Problem> {
+    let (ListLine { number, text }, suffix) = list.suffix_rule.as_ref()?;
+    let (detail, remedy) = match location {
+        ListLocation::Url(_) => (
+            "is skipped, because it is almost certainly a mistake",
+            format!("Tell the publisher. If you do want that, run portolan block deny {suffix}."),
+        ),
+        ListLocation::File(_) => (
+            "applies, because the list is a local file",
+            "Remove the line unless you want that.".to_owned(),
+        ),
+    };
+    let title = format!("The list {location} has a rule for every name in {suffix}.");
+    let problem = Problem::new(LIST_BLOCKS_SUFFIX, location.to_string(), title)
+        .with_plugin(BlockedResponse::PLUGIN)
+        .with_detail(format!("Line {number}, {text}, {detail}."));
+    Some(problem.with_remedy(remedy))
+}
+
 pub(crate) fn not_stored(location: &ListLocation, path: &Path, error: &io::Error) -> Problem {
     let directory = path.parent().unwrap_or(path).display();
     let title = format!("The list {location} cannot be stored in {directory}: {error}.");
@@ -130,6 +153,10 @@ fn remedy(location: &ListLocation, error: &ListLoadError) -> &'static str {
         ListLoadError::Shrunk { .. } => {
             "Open the URL to see whether it shows an error. If the list stays this short, it is \
              accepted after 7 days."
+        }
+        ListLoadError::BlocksMost { .. } => {
+            "If the list names the sites to allow, add it as an allow list. Otherwise wait for its publisher to \
+             correct it. To use it as it is, save it as a local file."
         }
         ListLoadError::Html => {
             "Use the URL of the raw text, not that of a page which displays it. A login page of the \

@@ -2,6 +2,7 @@
 
 mod glob;
 mod parse;
+mod suffix;
 
 use ipnet::IpNet;
 use portolan_proto::{Name, Rtype};
@@ -10,6 +11,7 @@ pub use self::glob::GlobPattern;
 pub(crate) use self::glob::GlobStart;
 pub use self::parse::SkipReason;
 pub(crate) use self::parse::parse_line;
+pub(crate) use self::suffix::{common_suffix, matched_suffix};
 
 /// One rule of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]

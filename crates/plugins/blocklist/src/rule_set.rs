@@ -13,7 +13,9 @@ use portolan_proto::MAX_NAME;
 
 use self::entries::{BYTES_PER_ENTRY, EntrySet, SetEntry};
 use self::patterns::{PatternEffect, PatternSet};
-use crate::rule::{ListRule, NameScope, RuleRank, RuleTarget, SkipReason, TypeMatch};
+use crate::rule::{
+    ListRule, NameScope, RuleRank, RuleTarget, SkipReason, TypeMatch, common_suffix, matched_suffix,
+};
 use crate::subject::{self, CheckedName, name_fingerprint, network_fingerprint};
 
 /// The immutable rules of one list.
@@ -35,6 +37,8 @@ pub(crate) struct RuleSetBuilder {
     entries: Vec<SetEntry>,
     /// Whether a pattern may match nearly every name.
     may_be_broad: bool,
+    /// The common public suffix that the last such rule has matched, whether it was added or not.
+    pub(crate) matched_suffix: Option<&'static str>,
 }
 
 /// The identity of a rule, which is the same in every list and for every spelling.
@@ -140,12 +144,24 @@ impl RuleSetBuilder {
             set: RuleSet::default(),
             entries: Vec::new(),
             may_be_broad,
+            matched_suffix: None,
         }
     }
 
     pub(crate) fn add(&mut self, rule: ListRule) -> Result<(), SkipReason> {
         let (set, id) = (&mut self.set, RuleId::of(&rule));
         let may_be_broad = self.may_be_broad || !rule.conditions.is_empty();
+        let blocks_all = rule.conditions.is_empty() && !rule.rank.is_exception();
+        let of_name_or_glob = common_suffix(&rule);
+        let mut check_suffix = |suffix: Option<&'static str>| match suffix.filter(|_| blocks_all) {
+            Some(suffix) => {
+                self.matched_suffix = Some(suffix);
+                may_be_broad
+                    .then_some(())
+                    .ok_or(SkipReason::CommonSuffix(suffix))
+            }
+            None => Ok(()),
+        };
         let effect = PatternEffect {
             id,
             rank: rule.rank,
@@ -154,6 +170,7 @@ impl RuleSetBuilder {
         match rule.target {
             _ if rule.is_badfilter => set.cancelled.push(id),
             RuleTarget::Name(name, _) => {
+                check_suffix(of_name_or_glob)?;
                 let length = name.as_wire().len();
                 if let Some(bits) = set.name_lengths.get_mut(length / 64) {
                     *bits |= 1 << (length % 64);
@@ -173,12 +190,18 @@ impl RuleSetBuilder {
             RuleTarget::Glob(glob) if glob.is_broad() && !may_be_broad => {
                 return Err(SkipReason::TooBroad);
             }
-            RuleTarget::Glob(glob) => set.patterns.add_glob(glob, effect),
+            RuleTarget::Glob(glob) => {
+                check_suffix(of_name_or_glob.filter(|_| !glob.is_broad()))?;
+                set.patterns.add_glob(glob, effect);
+            }
             RuleTarget::Regex(text) => {
                 let regex = compile_one(&text).ok_or(SkipReason::Regex)?;
                 if regex.is_match(b"") && !may_be_broad {
                     return Err(SkipReason::TooBroad);
                 }
+                check_suffix(
+                    matched_suffix(|name| regex.is_match(name)).filter(|_| !regex.is_match(b"")),
+                )?;
                 set.patterns.add_regex(text, effect);
             }
         }

@@ -74,6 +74,8 @@ const VERSION: &str = "portolan-list 1 ";
 
 const LENGTH_DIGITS: usize = 10;
 
+const PARTIAL_EXTENSION: &str = "part";
+
 const MAX_HEADER_BYTES: u64 = 4096;
 
 /// The size up to which the text of a list is kept in memory if there is no store.
@@ -181,6 +183,23 @@ impl CopyWriter {
         }
     }
 
+    /// Returns where the text is until it is committed, if it was kept. Blocks.
+    pub(crate) fn preview(&self) -> Option<ListText> {
+        match self {
+            Self::File(copy) => {
+                copy.replacement
+                    .file()
+                    .write_all_at(copy.header().ok()?.as_bytes(), 0)
+                    .ok()?;
+                Some(ListText::Stored(
+                    copy.path.with_extension(PARTIAL_EXTENSION),
+                ))
+            }
+            Self::Memory(bytes) => Some(ListText::Memory(bytes.as_slice().into())),
+            Self::Discarded | Self::Failed(_) => None,
+        }
+    }
+
     /// Replaces the previous copy, and returns where the text is, if it was kept. Blocks.
     pub(crate) fn commit(self) -> io::Result<Option<ListText>> {
         match self {
@@ -196,7 +215,7 @@ impl PartialCopy {
     fn create(path: &Path, validators: &HttpValidators) -> io::Result<Self> {
         fs::create_dir_all(path.parent().unwrap_or(path))?;
         let copy = Self {
-            replacement: FileReplacement::create(path.with_extension("part"), 0o666)?,
+            replacement: FileReplacement::create(path.with_extension(PARTIAL_EXTENSION), 0o666)?,
             path: path.to_owned(),
             validators: validators.clone(),
             body_bytes: 0,

@@ -2,6 +2,7 @@
 
 mod download;
 mod file;
+mod impact;
 mod url;
 
 use std::path::PathBuf;
@@ -93,6 +94,8 @@ impl ListUpdater {
         let problem = problems::addresses_skipped(&self.list.location, &parsed);
         self.problems
             .replace(problems::LIST_ADDRESSES_SKIPPED, problem);
+        let problem = problems::blocks_suffix(&self.list.location, &parsed);
+        self.problems.replace(problems::LIST_BLOCKS_SUFFIX, problem);
         self.list.publish(parsed.rules);
         let metrics = &self.list.metrics;
         metrics.rules.set(gauge_value(rules));

@@ -192,7 +192,10 @@ impl ActiveInputs {
         for added in &index.lists {
             let list = added.running.as_ref().map(|running| &running.list);
             if let Some(list) = list.filter(|list| !self.configured.contains(&list.location)) {
-                list.set_name(added.settings.name.as_str().into());
+                list.set_use(
+                    added.settings.name.as_str().into(),
+                    added.settings.is_allowlist,
+                );
                 if is_new_configuration || list.download_settings.borrow().is_none() {
                     list.download_settings
                         .send_replace(Some(self.download.clone()));

@@ -99,7 +99,10 @@ impl BlocklistService {
         let locations: Vec<_> = plan.lists.iter().map(|it| &it.list().location).collect();
         for planned in &plan.lists {
             let list = planned.list();
-            list.set_name(list.location.distinct_name(&locations).into());
+            list.set_use(
+                list.location.distinct_name(&locations).into(),
+                !planned.blocks,
+            );
             list.download_settings
                 .send_replace(Some(planned.settings.clone()));
         }

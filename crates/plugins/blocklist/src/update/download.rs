@@ -203,9 +203,6 @@ impl ListDownload<'_> {
                 copy: CopyWriter::new(store.as_deref(), &validators),
             };
             let list = parse_list(&mut body, allowance)?;
-            if list.rules.len() == 0 {
-                return Err(ListLoadError::NoRules);
-            }
             if !has_length && !list.has_whole_lines {
                 return Err(failure("the download was cut off within a line"));
             }

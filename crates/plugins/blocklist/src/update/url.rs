@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use portolan_household::ListUrl;
@@ -13,9 +13,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
 use super::download::{DownloadedList, ListDownload};
+use super::impact::{self, ExcessiveImpact};
 use super::{DEFAULT_STORE, ListUpdater};
 use crate::list::DownloadSettings;
-use crate::load::{ListLoadError, parse_list};
+use crate::load::{ListLoadError, find_line, parse_list};
 use crate::problems::{self, LIST_NOT_STORED};
 use crate::store::{HttpValidators, ListText, StoredCopy, check_time};
 
@@ -151,7 +152,10 @@ impl UrlFollower {
             received: AtomicUsize::new(0),
         };
         match download.run(&context.download_turn, &mut turn).await? {
-            Some(downloaded) => self.replace(downloaded, path).await?,
+            Some(downloaded) => {
+                let downloaded = self.check_impact(downloaded, settings).await?;
+                self.replace(downloaded, path).await?;
+            }
             None => {
                 self.updater.problems.replace(LIST_NOT_STORED, None);
                 if let Some(path) = path {
@@ -164,6 +168,47 @@ impl UrlFollower {
         }
         self.updater.succeed(check_time());
         Ok(())
+    }
+
+    /// Returns a new version, unless it blocks nothing or most of what clients use.
+    async fn check_impact(
+        &self,
+        downloaded: DownloadedList,
+        settings: &DownloadSettings,
+    ) -> Result<DownloadedList, ListLoadError> {
+        let list = &self.updater.list;
+        let (old, resolver) = (
+            list.rules.load_full(),
+            settings.hosts.upstreams.resolver.clone(),
+        );
+        let is_allowlist = list.is_allowlist.load(Ordering::Relaxed);
+        // People start their own allow list with nothing but a comment.
+        if downloaded.list.rules.len() == 0 && !(is_allowlist && old.len() == 0) {
+            return Err(ListLoadError::NoRules);
+        } else if is_allowlist {
+            return Ok(downloaded);
+        }
+        let check = spawn_blocking(move || {
+            let names = resolver.cached_names(impact::MAX_NAMES);
+            let Some(ExcessiveImpact {
+                blocked,
+                asked,
+                rule,
+            }) = impact::excessive(&names, &old, &downloaded.list.rules)
+            else {
+                return Ok(downloaded);
+            };
+            let line = downloaded
+                .copy
+                .preview()
+                .and_then(|text| find_line(text.open().ok()?, rule).ok()?);
+            Err(ListLoadError::BlocksMost {
+                blocked,
+                asked,
+                line,
+            })
+        });
+        check.await.map_err(io::Error::from)?
     }
 
     /// Stores a new version at `path` and starts to use it.
