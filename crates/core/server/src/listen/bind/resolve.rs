@@ -79,6 +79,14 @@ pub fn listeners_among(
             found.remove(&address);
         }
     }
+    // A wildcard address already receives for the others of its family, and leaves them no port.
+    let all = Vec::from_iter(found.keys().filter_map(|address| address.ip));
+    let is_covered = |ip: IpAddr| {
+        let is_its_wildcard =
+            |other: &IpAddr| other.is_unspecified() && other.is_ipv4() == ip.is_ipv4();
+        !ip.is_unspecified() && all.iter().any(is_its_wildcard)
+    };
+    found.retain(|address, _| !address.ip.is_some_and(is_covered));
     match bind.first() {
         Some(first) if found.is_empty() && is_complete => {
             Err(BindResolutionError::NoAddressLeft(bind_location(first)))
