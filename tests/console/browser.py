@@ -10,6 +10,7 @@ browser.py edit_records URL TOKEN
                               adds, edits and deletes a record without JavaScript, and checks the layout of those pages
 browser.py plain URL NAME     the rows of `records` and the explanation of a name, without JavaScript
 browser.py live URL TEXT      says "open", then "seen" as soon as the page has the text by itself
+browser.py gone URL           says "open", then "gone" and "back" as the page's notice about its server comes and goes
 browser.py walk URL           follows every link and form in the frame of a page
 browser.py queries URL TOKEN  searches the query log and presses its buttons without JavaScript, and checks its layout
 
@@ -245,6 +246,17 @@ def live(browser, base, text):
     return "seen"
 
 
+def gone(browser, url):
+    page = new_context(browser).new_page()
+    page.goto(url, wait_until="load")
+    notice = page.get_by_text("does not respond")
+    for message, state in [("open", "hidden"), ("gone", "visible")]:
+        notice.wait_for(state=state)
+        print(json.dumps(message), flush=True)
+    notice.wait_for(state="hidden")
+    return "back"
+
+
 def walk(browser, url):
     page = new_context(browser).new_page()
     noted, seen, bad = [], set(), []
@@ -338,4 +350,4 @@ def run(*commands):
 
 
 if __name__ == "__main__":
-    run(look, look_logged_in, allow, edit_records, plain, live, walk, queries)
+    run(look, look_logged_in, allow, edit_records, plain, live, gone, walk, queries)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::process::Signal;
 use portolan_testkit::wait::{clock, time_limit};
 use serde_json::Value;
 
@@ -65,6 +66,18 @@ fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
         seen["text"] == "The answer comes from container photos on this host.",
         "{seen}"
     );
+    Ok(())
+}
+
+#[test]
+fn an_open_page_says_when_its_server_is_silent() -> anyhow::Result<()> {
+    let fixture = ConsoleFixture::healthy()?;
+    let mut browser = BrowserSession::start(&["gone", &format!("{}records", fixture.url())])?;
+    for (message, signal) in [("open", Signal::SIGSTOP), ("gone", Signal::SIGCONT)] {
+        ensure!(browser.next_message()? == message);
+        fixture.server.process.signal(signal)?;
+    }
+    ensure!(browser.finish()? == "back");
     Ok(())
 }
 

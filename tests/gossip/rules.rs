@@ -4,6 +4,7 @@ mod conflicts;
 mod firewall;
 mod fixture;
 mod household;
+mod reports;
 mod restore;
 
 use std::time::Duration;

@@ -26,6 +26,7 @@ pub(super) fn run_members(arguments: &[&str]) -> anyhow::Result<(bool, String)> 
 fn shows_all(cluster: &TestCluster, asked: usize, table: &str) -> bool {
     let rows: Vec<Vec<&str>> = table
         .lines()
+        .take_while(|line| !line.is_empty())
         .map(|line| line.split_whitespace().collect())
         .collect();
     let head = ["NAME", "ADDRESS", "STATE", "RECORDS", "SERVED", "VERSION"];

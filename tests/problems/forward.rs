@@ -20,7 +20,7 @@ use portolan_testkit::wait::{eventually, pause};
 use tokio::runtime::Runtime;
 
 use super::{await_cleared, await_raised};
-use crate::cli::fixture::ensure_rcode;
+use crate::cli::fixture::{ensure_rcode, run};
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
@@ -48,6 +48,77 @@ fn an_upstream_that_answers_only_errors_is_a_problem_until_it_recovers() -> anyh
         ensure_down(&site, 0)?;
     }
     Ok(())
+}
+
+#[test]
+fn an_upstream_that_denies_every_name_is_a_problem_but_many_denials_are_not() -> anyhow::Result<()>
+{
+    let (upstream, is_broken) = breakable(Rcode::NXDOMAIN)?;
+    let site = start(&format!("forward . {}", upstream.addr()))?;
+    is_broken.store(true, Ordering::Relaxed);
+    let ask_many = |site: &TestServer| {
+        (0..12).try_for_each(|number| {
+            site.ports
+                .address(&format!("h{number}.example.org"))
+                .map(drop)
+        })
+    };
+    ask_many(&site)?;
+    await_raised(&site, "upstream_denies_all", "NXDOMAIN")?;
+    is_broken.store(false, Ordering::Relaxed);
+    await_cleared(&site, "upstream_denies_all")?;
+
+    let upstream = ScriptedUpstream::start(|query| match query.qtype {
+        Rtype::A => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
+        _ => answer(query),
+    })?;
+    let site = start(&format!("forward . {}", upstream.addr()))?;
+    let tests = || {
+        upstream
+            .queries()
+            .iter()
+            .filter(|query| query.qname.to_string() == "com.")
+            .count()
+    };
+    // The second test shows that the result of the first has been processed.
+    ensure!(eventually(|| ask_many(&site).is_ok() && tests() >= 2));
+    ensure!(site.count("upstream_denies_all") == 0, "{}", site.output());
+    Ok(())
+}
+
+#[test]
+fn one_dead_domain_is_an_info_that_names_it_and_the_device_only_to_the_owner() -> anyhow::Result<()>
+{
+    let upstream =
+        ScriptedUpstream::start(|query| match query.qname.to_string().contains("defunct") {
+            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
+            false => answer(query),
+        })?;
+    let site = start(&format!(
+        "clients {{\nname gadget 127.0.0.1\n}}\nforward . {}\ncache",
+        upstream.addr()
+    ))?;
+    site.ports.await_address("www.example.org", ANSWER)?;
+    for _ in 0..40 {
+        site.ports.address("cloud.defunct.example.net")?;
+    }
+    await_raised(&site, "dead_domain", "keeps asking")?;
+    let public = api_get(&site, "status")?.to_string() + &site.output();
+    ensure!(
+        !public.contains("defunct") && !public.contains("gadget"),
+        "{public}"
+    );
+    let status = run(
+        &["status", "--at", &format!("portolan/{}", site.ports.dns)],
+        &[],
+    )?;
+    ensure!(
+        status.stdout.contains("cloud.defunct.example.net")
+            && status.stdout.contains("gadget (127.0.0.1)"),
+        "{}",
+        status.stdout
+    );
+    status.ensure_code(0)
 }
 
 #[test]

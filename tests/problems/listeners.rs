@@ -20,6 +20,40 @@ use crate::server::TestServer;
 const NAME: &str = "dns.example.org";
 
 #[test]
+fn a_server_for_a_home_that_listens_only_on_loopback_is_a_problem() -> anyhow::Result<()> {
+    isolated(|_| {
+        let home = |bind: &str, console: &str| {
+            format!(
+                ".:53 {{\nbind {bind}\nblocklist\nforward . 127.0.0.1:9\nhealth {console}:@health\n}}\n"
+            )
+        };
+        for (bind, console, is_problem) in [
+            ("127.0.0.1", "", true),
+            ("127.0.0.1", "127.0.0.1", false),
+            ("0.0.0.0", "", false),
+        ] {
+            let mut site = TestServer::start(&home(bind, console))?;
+            let status = api_get(&site, "status")?.to_string();
+            ensure!(
+                status.contains("\"loopback_only\"") == is_problem,
+                "{status}"
+            );
+            site.end()?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_floating_address_may_be_listed_beside_a_wildcard() -> anyhow::Result<()> {
+    isolated(|ip| {
+        let site = TestServer::start(&corefile("bind 0.0.0.0 :: 127.0.0.53\nwhoami"))?;
+        ip("address add 127.0.0.53/32 dev lo")?;
+        ensure_served(&site, "127.0.0.53")
+    })
+}
+
+#[test]
 fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
     isolated(|ip| {
         let site = TestServer::start(&corefile(

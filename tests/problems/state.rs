@@ -80,6 +80,23 @@ fn a_confirmed_change_survives_sigkill() -> anyhow::Result<()> {
 }
 
 #[test]
+fn repeated_crashes_are_a_problem_until_a_clean_stop() -> anyhow::Result<()> {
+    let fixture = StateFixture::new()?;
+    let mut server = fixture.start()?;
+    for _ in 0..3 {
+        ensure!(server.count("repeated_crashes") == 0, "{}", server.output());
+        server.process.signal(Signal::SIGKILL)?;
+        server.process.wait()?;
+        server = fixture.start()?;
+    }
+    await_raised(&server, "repeated_crashes", "3 times")?;
+    server.end()?;
+    let server = fixture.start()?;
+    ensure!(server.count("repeated_crashes") == 0, "{}", server.output());
+    Ok(())
+}
+
+#[test]
 fn a_full_disk_refuses_the_change_and_queries_are_still_answered() -> anyhow::Result<()> {
     require_root()?;
     require(&["unshare"])?;

@@ -127,13 +127,26 @@ impl BlockingCluster {
         eventually_within(limit, has_rules).with_context(|| self.cluster.node(number).output())
     }
 
-    /// Waits until a node reports a problem with this code, and returns it.
+    /// Waits until a node itself has found a problem with this code, and returns it.
     pub(super) fn await_problem(&self, number: usize, code: &str) -> anyhow::Result<Value> {
+        self.find_problem(number, code, false)
+    }
+
+    /// Waits until a node shows a problem with this code that only other members have, and returns it.
+    pub(super) fn await_reported(&self, number: usize, code: &str) -> anyhow::Result<Value> {
+        self.find_problem(number, code, true)
+    }
+
+    fn find_problem(&self, number: usize, code: &str, is_reported: bool) -> anyhow::Result<Value> {
+        let is_it = |problem: &&Value| {
+            problem["code"] == code
+                && is_reported == (problem["remote"] == true && problem["members"][0].is_string())
+        };
         let node = self.cluster.node(number);
         let find = || {
             let status: Value = serde_json::from_str(&node.get("/api/v1/status").ok()?.1).ok()?;
             let mut problems = status["problems"].as_array()?.iter();
-            problems.find(|problem| problem["code"] == code).cloned()
+            problems.find(is_it).cloned()
         };
         eventually(find).with_context(|| format!("no problem {code}\n{}", node.output()))
     }

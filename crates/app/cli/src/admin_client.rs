@@ -194,10 +194,14 @@ fn named_address(at: Option<&str>) -> Option<String> {
     at.map(str::to_owned).or(variable)
 }
 
-/// Requests `/health` from `address`, or by default from the server that runs on this host.
-pub(crate) fn check_health(options: &ServerOptions, address: Option<&str>) -> anyhow::Result<()> {
+/// Requests the `path` of a check from `address`, or by default from the server that runs on this host.
+pub(crate) fn check_health(
+    options: &ServerOptions,
+    address: Option<&str>,
+    path: &str,
+) -> anyhow::Result<()> {
     let check = |server: AdminApiAddress| {
-        let response = server.exchange(RouteMethod::Get, "/health", b"", IO_TIMEOUT);
+        let response = server.exchange(RouteMethod::Get, path, b"", IO_TIMEOUT);
         response.map(drop)
     };
     if let Some(address) = address {
@@ -444,7 +448,7 @@ fn send<S: ByteStream + 'static>(
         404 | 412 | 413 | 500 if is_about_records && !body.is_empty() => {
             anyhow::bail!("{}", error_detail(body.trim_end()))
         }
-        503 if path.starts_with("/api/") && !body.is_empty() => {
+        503 if (path.starts_with("/api/") || path == "/serving") && !body.is_empty() => {
             anyhow::bail!("{}", error_detail(body.trim_end()))
         }
         404 if path.starts_with("/api/") => anyhow::bail!(

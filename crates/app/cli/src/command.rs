@@ -63,9 +63,9 @@ enum Command {
     Convert(convert::ConvertConfigArgs),
     /// Check that the server is alive (exit code 1 if it is not)
     Health(health::HealthArgs),
-    /// List the members of the cluster
+    /// List the members of the cluster and their problems
     Members(members::ClusterMembersArgs),
-    /// Remove a name from the server's cache
+    /// Remove a name from the caches of all members
     Flush(flush::FlushCacheArgs),
     /// Explain how a name is answered (exit code 5 if the client gets no records)
     Explain(explain::ExplainQueryArgs),

@@ -113,6 +113,16 @@ function tell(status) {
   if (isNew || (hasLiveChart && (status.queries_per_s !== null) !== figures.length > 0)) soon();
 }
 
+// A host that has lost its power closes no connection, so only a request finds out that it is gone.
+async function checkServer() {
+  if (document.hidden) return;
+  const icon = document.querySelector("link[rel=icon]").href;
+  const answer = await fetch(icon, { cache: "no-store", signal: AbortSignal.timeout(4000) }).catch(() => null);
+  // A reverse proxy answers in the place of a server that is gone.
+  document.getElementById("gone").hidden = answer !== null && answer.status < 500;
+}
+setInterval(checkServer, 5000);
+
 // A hidden tab is silent.
 function listen() {
   if (document.hidden) {

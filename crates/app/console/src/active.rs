@@ -11,7 +11,9 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::{ArcSwap, Guard};
 use portolan_custom_records::CustomRecordSource;
+use portolan_forward::ForwardStanza;
 use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
 use portolan_runtime::clock::wall_time;
 use portolan_server::RuntimeServerBlock;
 use portolan_table::TableLayerId;
@@ -138,6 +140,27 @@ impl ActiveConfigSnapshot {
     pub fn has_block_lists(&self) -> bool {
         let mut blocks = self.blocks.iter();
         blocks.any(|block| block.directive_location("blocklist").is_some())
+    }
+
+    /// Iterates over the first `forward` directive for all names in each block.
+    pub(crate) fn default_forwards(&self) -> impl Iterator<Item = &Arc<ForwardStanza>> {
+        let resolvers = self
+            .blocks
+            .iter()
+            .filter_map(|block| block.resolver.as_ref());
+        resolvers.filter_map(|resolver| {
+            resolver
+                .stanzas()
+                .iter()
+                .find(|stanza| stanza.forwarded_zones().iter().any(Name::is_root))
+        })
+    }
+
+    /// Returns whether any Docker engine is unreachable.
+    pub(crate) fn is_docker_unreachable(&self) -> bool {
+        self.blocks
+            .iter()
+            .any(|block| self.docker_unreachable_since(block).is_some())
     }
 
     /// Returns whether any names come from a Docker engine.

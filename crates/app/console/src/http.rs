@@ -19,16 +19,17 @@ use portolan_telemetry::admin::{
 use serde::Serialize;
 
 use self::error::RequestError;
+use crate::Console;
 use crate::clients::ClientListParams;
 use crate::page::{HEALTHY_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 use crate::status::wan;
-use crate::{Console, ServerStatus};
 
 impl Console {
     /// Returns the routes of the pages and of the API under `/api/v1/`.
     pub fn routes(&self) -> Vec<AdminRoute> {
         let mut routes = self.page_routes();
         routes.extend(self.api_routes());
+        routes.extend([self.flush_route(), self.serving_route()]);
         routes.extend(self.login_routes());
         routes.extend(self.backup_routes());
         routes.extend(self.household_routes());
@@ -82,10 +83,7 @@ impl Console {
             }),
             get("/api/v1/status", self, async |console, request| {
                 respond(match parameters::expect_none(&request.query) {
-                    Ok(()) => Ok(ServerStatus {
-                        lost_changes: console.lost_changes(&request).await,
-                        ..console.status().await
-                    }),
+                    Ok(()) => Ok(console.status_with_details(Some(&request)).await.0),
                     Err(error) => Err(error),
                 })
             }),
@@ -131,9 +129,14 @@ impl Console {
             AdminRoute {
                 method: RouteMethod::Post,
                 access: RouteAccessLevel::Local,
-                ..get("/api/v1/flush", self, async |console, request| {
-                    console.flush(&request.query)
-                })
+                ..get(
+                    "/api/v1/flush",
+                    self,
+                    async |console, request| match console.flush(&request.query).await {
+                        Ok(report) => AdminResponse::Json(json(&report)),
+                        Err(detail) => AdminResponse::BadParameter { name: None, detail },
+                    },
+                )
             },
         ]
     }
@@ -168,14 +171,6 @@ impl Console {
         AdminRoute {
             method,
             ..route(path, guarded)
-        }
-    }
-
-    /// Removes the names given in the query string from the caches.
-    fn flush(&self, query: &str) -> AdminResponse {
-        match self.0.caches.flush(query) {
-            Ok(report) => AdminResponse::Json(report),
-            Err(detail) => AdminResponse::BadParameter { name: None, detail },
         }
     }
 }

@@ -17,6 +17,7 @@
 //! | `records` | The list of records, their owners, why some are not served, and their editor |
 //! | `sources` | The state of Docker engines, files, Kubernetes clusters and zones |
 //! | `status` | The summary, problems, traffic, upstreams, pools and members |
+//! | `reports` | What members tell each other about their state, and whether a change has reached them |
 //! | `plugin` | The trait with which plugins add their routes, pages, records and explanations |
 //! | `page` | The HTML pages |
 //! | `password` | The password, and the logins that were made with it |
@@ -36,6 +37,7 @@ pub mod page;
 pub mod password;
 mod plugin;
 pub mod records;
+mod reports;
 pub mod scan;
 pub mod sources;
 pub mod status;
@@ -48,7 +50,7 @@ use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
-use portolan_server::Server;
+use portolan_server::{FailedNameLog, Server};
 use portolan_state::{MemberRequests, SharedSettings, StoredNotice};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -67,7 +69,7 @@ pub use self::api::{
 pub use self::clients::{ClientItem, show_clients};
 pub use self::household::{DismissalReport, this_moment};
 pub use self::http::access::ConsoleAccess;
-pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path, flush_route};
+pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
 pub use self::http::list::ListPage;
 pub use self::http::url::escaped;
 pub use self::openapi::Operation;
@@ -76,6 +78,9 @@ pub use self::plugin::{
     BoxFuture, ClientSections, ConsolePlugin, ExplainContext, OverviewSection, PageLink,
     PluginEvents, PluginStates,
 };
+pub use self::reports::confirm::ChangedSetting;
+pub use self::reports::report::{BlockingReport, ListReport};
+pub use self::reports::{MAX_NAMED_MEMBERS, MemberReports, unreached_members};
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};
 pub use self::status::problems::item::ServerProblemItem;
@@ -83,7 +88,7 @@ pub use self::status::summary::ServerStatus;
 pub use self::status::traffic::TrafficHistory;
 pub use self::status::wan::{wan_page_route, wan_raw_route};
 pub use self::text::columns::table;
-pub use self::text::terminal::{show_explanation, show_records, show_status};
+pub use self::text::terminal::{show_explanation, show_member_problems, show_records, show_status};
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]
@@ -109,6 +114,10 @@ pub struct ConsoleHandles {
     pub clusters: ActiveClusters,
     /// The requests to the other members.
     pub member_requests: MemberRequests,
+    /// The reports of the other members.
+    pub reports: MemberReports,
+    /// The forwarded queries that have failed.
+    pub failed_names: Arc<FailedNameLog>,
     /// The results of submitted forms, until the next page shows them.
     pub notices: PendingNotices,
     /// The parts that plugins add, in the order of their list.
@@ -136,11 +145,11 @@ pub struct ConsoleHandles {
 }
 
 impl Console {
-    /// Creates the console, and spawns the tasks that sample traffic and report unreachable names.
+    /// Creates the console, and spawns its tasks.
     pub fn new(handles: ConsoleHandles) -> Self {
         let handles = Arc::new(handles);
         let tasks = &handles.tasks;
-        tasks.spawn_to_end(handles.traffic.clone().run(tasks.token().clone()));
+        tasks.spawn(status::traffic::run(Arc::clone(&handles)));
         let check = records::unreachable::run(Arc::clone(&handles));
         tasks.spawn(check);
         tasks.spawn(password::follow(
@@ -149,7 +158,10 @@ impl Console {
         ));
         tasks.spawn(household::report_lost_changes(handles.settings.clone()));
         page::members::announce_version(&handles);
-        Self(handles)
+        let console = Self(handles);
+        console.start_reports();
+        console.answer_flush_requests();
+        console
     }
 
     /// Returns the server components that the console reports on.

@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 
 use crate::http::error::RequestError;
 use crate::http::parameters::UrlParameterError;
-use crate::{Console, ConsoleAccess};
+use crate::{ChangedSetting, Console, ConsoleAccess};
 
 /// The body of the request that sets the password.
 #[derive(Deserialize, JsonSchema)]
@@ -102,6 +102,7 @@ impl Console {
         })?;
         let (settings, author) = (&self.0.settings, author.to_string());
         settings.open().await;
+        let version = self.settings_version();
         let update = settings.update(&author, move |current, edits| {
             edits.set(PASSWORD_KEY.to_owned(), hash, None);
             for (_, login) in current.below(LOGIN_PREFIX, now()) {
@@ -117,8 +118,11 @@ impl Console {
             true => "The password is set, and all logins have ended.",
             false => "The password is set until the server stops. Set STATE_DIRECTORY to keep it.",
         };
+        let elsewhere = self
+            .confirm_on_members(version, &ChangedSetting::Other)
+            .await;
         Ok(PasswordChange {
-            text: text.to_owned(),
+            text: [vec![text.to_owned()], elsewhere].concat().join(" "),
         })
     }
 

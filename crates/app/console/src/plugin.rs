@@ -20,7 +20,7 @@ use crate::http::error::RequestError;
 use crate::page::view::PageLayout;
 use crate::records::PluginRecords;
 use crate::status::summary::ServerStatus;
-use crate::{Console, Operation};
+use crate::{BlockingReport, Console, Operation};
 
 /// A boxed future that can be sent to another thread.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -99,6 +99,17 @@ pub trait ConsolePlugin: Send + Sync {
 
     /// Fills in the plugin's fields of the status.
     fn fill_status(&self, _status: &mut ServerStatus, _config: &ActiveConfigSnapshot) {}
+
+    /// Returns the state of blocking for the other members, if the plugin blocks names. This runs often,
+    /// and on the cluster's thread.
+    fn blocking_report(&self) -> Option<BlockingReport> {
+        None
+    }
+
+    /// Waits until queries use the current settings, and with `awaits_lists` also for new lists.
+    fn apply_settings(&self, _awaits_lists: bool) -> BoxFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
 
     /// Returns the HTML of a section of the home page.
     fn home_section(&self, _status: &ServerStatus) -> Option<String> {

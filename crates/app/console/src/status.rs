@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use portolan_cluster::MemberStatus;
 use portolan_forward::UpstreamStatus;
 use portolan_table::{NameCounts, RecordSourceGroup};
+use portolan_telemetry::admin::AdminRequest;
 use portolan_telemetry::readiness::ReadinessStatus as Readiness;
 
 use self::series::series;
@@ -28,16 +29,22 @@ use crate::Console;
 use crate::text::{elapsed_since, format_timestamp};
 
 impl Console {
-    /// Returns the server's current status.
+    /// Returns the server's current status, as anyone may see it.
     pub(crate) async fn status(&self) -> ServerStatus {
-        self.status_with_details().await.0
+        self.status_with_details(None).await.0
     }
 
-    /// Returns the server's status, with the name counts and upstream states that it was computed
-    /// from.
+    /// Returns the status as the sender of `request` may see it, with the name counts and upstream states
+    /// that it was computed from.
     pub(crate) async fn status_with_details(
         &self,
+        request: Option<&AdminRequest>,
     ) -> (ServerStatus, NameCounts, Vec<UpstreamStatus>) {
+        let is_authorized = request.is_some_and(|request| request.identity.author().is_some());
+        let lost_changes = match request {
+            Some(request) => self.lost_changes(request).await,
+            None => Vec::new(),
+        };
         let handles = &self.0;
         let layout = handles.active_config.load().clone();
         let (name_counts, stats) = handles.builder.counts().await;
@@ -47,10 +54,7 @@ impl Console {
         let upstreams = upstreams(&layout).into_iter();
         let upstreams: Vec<UpstreamStatus> = upstreams.map(|(upstream, _)| upstream).collect();
         let has_docker = layout.has_docker();
-        let unreachable_since = layout
-            .blocks
-            .iter()
-            .find_map(|block| layout.docker_unreachable_since(block));
+        let is_docker_unreachable = layout.is_docker_unreachable();
         let readiness = handles.readiness.status();
         let [entries, bytes, memory] = &self.series(&[
             "coredns_cache_entries",
@@ -63,10 +67,13 @@ impl Console {
         for plugin in &handles.plugins {
             plugin.fill_status(&mut status, &layout);
         }
+        status.offline.retain(|_| is_authorized);
+        let (problems, omitted_problems) = self.all_problems(is_authorized);
         let overview = ServerStatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
-            is_starting: matches!(readiness, Readiness::Unready(_)) && unreachable_since.is_none(),
-            problems: problems::all(handles.redact),
+            is_starting: matches!(readiness, Readiness::Unready(_)) && !is_docker_unreachable,
+            problems,
+            omitted_problems,
             names: name_counts.names,
             files: origins()
                 .filter(|it| {
@@ -100,12 +107,13 @@ impl Console {
             upstreams: upstreams.len(),
             unconfirmed_upstreams: unanswered().count(),
             has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),
+            has_forwarded: minute.upstream > 0,
             label: layout.label(),
         };
         let is_unreachable =
             |member: &&MemberStatus| member.held || matches!(&*member.state, "failed" | "silent");
         let members_away = members.iter().filter(is_unreachable).count();
-        let docker = if unreachable_since.is_some() {
+        let docker = if is_docker_unreachable {
             "away"
         } else {
             "connected"
@@ -121,6 +129,8 @@ impl Console {
             docker: has_docker.then(|| docker.to_owned()),
             members: (!members.is_empty()).then_some(members.len()),
             members_away: (!members.is_empty()).then_some(members_away),
+            not_reporting: handles.reports.gaps(),
+            lost_changes,
             upstreams: upstreams.len(),
             upstreams_down: upstreams.iter().filter(|it| it.fails()).count(),
             cache_entries: sum(entries),

@@ -3,7 +3,7 @@
 mod members;
 mod version;
 
-use portolan_console::{flush_route, wan_page_route, wan_raw_route};
+use portolan_console::{wan_page_route, wan_raw_route};
 use portolan_telemetry::admin::AdminRoute;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
@@ -19,7 +19,6 @@ pub(crate) fn routes(
 ) -> Vec<AdminRoute> {
     let mut routes = vec![
         members::route(services.clusters.clone()),
-        flush_route(services.caches.clone()),
         version::route(),
         wan_raw_route(services.sources.wan.clone()),
         wan_page_route(services.sources.wan.clone()),

@@ -11,7 +11,7 @@ use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_config::{Located, ValidatedConfig};
+use portolan_config::{Located, ServerBlock, SourcePosition, ValidatedConfig};
 use portolan_forward::HostInterfaceAddress;
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_server::bind::{BindDirective, BindTarget};
@@ -99,7 +99,44 @@ impl BindAddressWatcher {
             of_kind.dedup_by(|a, b| a.subject == b.subject);
             self.reporter.replace(kind, of_kind);
         }
+        let position = loopback_only(config, interfaces);
+        self.reporter.replace(
+            problems::LOOPBACK_ONLY,
+            position.map(problems::loopback_only),
+        );
     }
+}
+
+/// Returns the `bind` directive that keeps all other machines from a server that is set up for them:
+/// it blocks names at the standard port, and offers its console to the network. A server for its own
+/// host, or one behind another DNS server, differs in one of these.
+fn loopback_only<'c>(
+    config: &'c ValidatedConfig,
+    interfaces: &[HostInterfaceAddress],
+) -> Option<&'c SourcePosition> {
+    let is_loopback = |block: &Located<ServerBlock>| {
+        block.keys.iter().all(|key| {
+            let listeners = bind::listeners_among(&block.bind, key.scheme, key.port, interfaces)
+                .unwrap_or_default();
+            listeners.keys().all(|listener| {
+                listener.port == 53 && listener.ip.is_some_and(|ip| ip.is_loopback())
+            })
+        })
+    };
+    let mut consoles = config
+        .blocks
+        .iter()
+        .filter_map(|block| block.health.as_ref());
+    let is_for_network = config.any_plugin(|effects| effects.uses_shared_settings)
+        && consoles.any(|health| health.address.host.is_empty());
+    // A missing address or interface has its own problem.
+    let is_complete = config
+        .blocks
+        .iter()
+        .all(|block| inspect(&block.bind, interfaces).is_empty());
+    let first = config.blocks.first()?.bind.first()?;
+    (is_for_network && is_complete && config.blocks.iter().all(is_loopback))
+        .then_some(&first.position)
 }
 
 /// Returns the `portolan check` warnings about `bind` addresses that this host does not have.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_console::page::notice::PendingNotices;
-use portolan_console::{Console, ConsoleHandles, TrafficHistory};
+use portolan_console::{Console, ConsoleHandles, MemberReports, TrafficHistory};
 use portolan_runtime::clock::wall_time;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
@@ -26,6 +26,8 @@ pub(crate) fn start(
         access: services.access.clone(),
         clusters: services.clusters.clone(),
         member_requests: services.member_requests.clone(),
+        reports: MemberReports::default(),
+        failed_names: Arc::clone(&services.failed_names),
         notices: PendingNotices::default(),
         plugins: services.plugins.consoles(),
         caches: services.caches.clone(),

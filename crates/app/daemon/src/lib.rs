@@ -20,6 +20,7 @@ mod clock_watch;
 mod clusters;
 mod comparison;
 mod console;
+mod crashes;
 mod generation;
 mod hooks;
 mod load;

@@ -34,7 +34,6 @@ use crate::load::ConfigOrigin;
 use crate::location::{ListenerConfigLocations, block_key};
 use crate::options::ServerOptions;
 use crate::plugin::{LoadDeadlines, PluginFactory};
-use crate::port_conflict;
 use crate::priority::LowPriorityThreads;
 use crate::privileges::{PrivilegeDrop, PrivilegeDropResult};
 use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, start_log, warn};
@@ -42,6 +41,7 @@ use crate::services::{SharedServices, cores};
 use crate::signals::{SignalListener, SignalRequest};
 use crate::socket_activation::inherited_sockets;
 use crate::start_announcement::StartAnnouncement;
+use crate::{crashes, port_conflict};
 
 /// The maximum time that startup waits for container engines and API servers before answering
 /// queries. Names that load later are served once they arrive.
@@ -250,6 +250,7 @@ impl Supervisor {
         };
         services.plugins.ready(deadlines).await?;
         services.server.release_queries();
+        supervisor.report_crashes(&loaded.config).await;
         // Commands take the socket as the sign that they can read and change the stored state.
         supervisor.open_command_socket();
         drop(starting);
@@ -498,6 +499,9 @@ impl Supervisor {
             }
             due.set(self.reload_timer());
         };
+        if code != ExitCode::FAILURE {
+            crashes::note_stop(&self.services.state_directory);
+        }
         self.services.plugins.shut_down().await;
         if let Some(path) = pidfile {
             drop(fs::remove_file(path));

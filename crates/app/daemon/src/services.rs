@@ -14,7 +14,7 @@ use portolan_health::HealthProber;
 use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
-use portolan_server::{ClientLimits, InheritedSockets, RefusedClientLog, Server};
+use portolan_server::{ClientLimits, FailedNameLog, InheritedSockets, RefusedClientLog, Server};
 use portolan_state::{
     MemberRequests, RECOVERY_DIRECTORY, SettingsPolicy, SharedSettings, StateDirectory,
 };
@@ -53,6 +53,7 @@ pub(crate) struct SharedServices {
     pub(crate) clients: ClientDirectory,
     /// The clients whose queries were refused.
     pub(crate) refused_clients: Arc<RefusedClientLog>,
+    pub(crate) failed_names: Arc<FailedNameLog>,
     /// The metrics of upstreams and caches.
     pub(crate) forward_families: forward::ForwardMetrics,
     /// The metrics of clusters.
@@ -184,6 +185,7 @@ impl SharedServices {
             unexported_families: portolan_server::ServerMetrics::register(&Registry::new())?,
             clients,
             refused_clients: Arc::default(),
+            failed_names: Arc::default(),
             forward_families: portolan_forward::ForwardMetrics::register(registry)?,
             cluster_families: portolan_cluster::ClusterMetrics::new(registry)?,
             clusters: ActiveClusters::default(),

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub mod cancel;
+pub(crate) mod failed_names;
 pub(crate) mod id;
 pub(crate) mod refused_clients;
 pub(crate) mod rejections;
@@ -25,8 +26,8 @@ use self::routes::ZoneRoutes;
 use crate::metrics::ServerBlockMetrics;
 use crate::pipeline::writer::UDP_PAYLOAD;
 use crate::{
-    ClientNetworks, DnsRequest, ErrorLog, ForwardPolicy, LocalRecordLayer, LookupLog,
-    NotifyHandler, QueryFilter, QueryLog, QueryStage, RefusedClientLog, ResponseFilter,
+    ClientNetworks, DnsRequest, ErrorLog, FailedNameLog, ForwardPolicy, LocalRecordLayer,
+    LookupLog, NotifyHandler, QueryFilter, QueryLog, QueryStage, RefusedClientLog, ResponseFilter,
     SourceStartupProgress, TransferHandler, TsigPolicy, UpdateHandler, ViewConditions,
 };
 
@@ -101,6 +102,8 @@ pub struct ServerBlockTelemetry {
     pub lookups: Option<Arc<dyn LookupLog>>,
     /// The tracker of clients that `forward` refused.
     pub refused_clients: Arc<RefusedClientLog>,
+    /// The counts of forwarded queries that have failed.
+    pub failed_names: Arc<FailedNameLog>,
 }
 
 impl RuntimeServerBlock {
@@ -137,6 +140,7 @@ impl RuntimeServerBlock {
             metrics: _,
             lookups: _,
             refused_clients: _,
+            failed_names: _,
         } = hooks;
         let needs_request = !view.matches_all()
             || !query_filters.is_empty()

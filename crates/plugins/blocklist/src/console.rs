@@ -10,6 +10,7 @@ mod operations;
 mod page;
 mod report;
 pub(crate) mod requests;
+mod status;
 pub(crate) mod text;
 
 use std::sync::Arc;
@@ -24,8 +25,8 @@ use portolan_console::http::{get, handler, respond};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
 use portolan_console::{
-    ActiveConfigSnapshot, BoxFuture, ClientSections, Console, ConsolePlugin, ExplainContext,
-    Operation, PageLink, QueryExplanation, ServerStatus,
+    ActiveConfigSnapshot, BlockingReport, BoxFuture, ClientSections, Console, ConsolePlugin,
+    ExplainContext, Operation, PageLink, QueryExplanation, ServerStatus,
 };
 use portolan_household::catalog::CATALOG;
 use portolan_runtime::clock::now;
@@ -182,17 +183,20 @@ impl ConsolePlugin for BlocklistService {
     }
 
     fn fill_status(&self, status: &mut ServerStatus, _: &ActiveConfigSnapshot) {
-        let mut lists = self.lists();
-        lists.retain(|list| !list.is_disabled);
-        let failing = || lists.iter().filter(|it| it.error.is_some());
-        status.lists = lists.len();
-        status.lists_failing = failing().count();
-        status.lists_missing = failing().filter(|it| it.last_success.is_none()).count();
-        status.list_rules = lists.iter().map(|it| it.rules).sum();
-        let pauses = self.pause_items();
-        let general = pauses.iter().find(|it| it.is_for_all());
-        status.blocking_paused_s = general.map(|pause| pause.remaining_s);
-        status.client_pauses = pauses.iter().filter(|it| !it.is_for_all()).count();
+        self.add_to_status(status);
+    }
+
+    fn blocking_report(&self) -> Option<BlockingReport> {
+        self.is_configured().then(|| self.report())
+    }
+
+    fn apply_settings(&self, awaits_lists: bool) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.refresh_index().await;
+            for list in self.running_lists().into_iter().filter(|_| awaits_lists) {
+                list.first_attempt_done.cancelled().await;
+            }
+        })
     }
 
     fn home_section(&self, status: &ServerStatus) -> Option<String> {

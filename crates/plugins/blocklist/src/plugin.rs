@@ -1,5 +1,6 @@
 //! The life cycle of `blocklist`.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use portolan_config::Located;
@@ -10,6 +11,7 @@ use portolan_runtime::Tasks;
 use tokio::runtime::Handle;
 
 use crate::directive::BlocklistSettings;
+use crate::service::REFRESH_TOPIC;
 use crate::update::DEFAULT_STORE;
 use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
 
@@ -35,8 +37,13 @@ impl Plugin for BlocklistPlugin {
             memory_limit: services.memory_limit,
             tasks: services.tasks.clone(),
         };
+        let service = BlocklistService::new(dependencies, &services.registry)?;
+        let refreshed = service.clone();
+        services.member_requests.register(REFRESH_TOPIC, move |_| {
+            ready(Ok(refreshed.refresh().to_string().into_bytes()))
+        });
         Ok(Self {
-            service: BlocklistService::new(dependencies, &services.registry)?,
+            service,
             queries: services.queries.clone(),
         })
     }

@@ -51,6 +51,9 @@ struct BlocklistServiceState {
     store: Arc<IndexStore>,
 }
 
+/// The topic of a request that makes another member refresh its lists. The reply is their number.
+pub(crate) const REFRESH_TOPIC: &str = "refresh/1";
+
 impl BlocklistService {
     /// Creates the service without any lists.
     ///
@@ -157,7 +160,7 @@ impl BlocklistService {
     }
 
     /// Returns each list that is in use once.
-    fn running_lists(&self) -> Vec<Arc<SharedList>> {
+    pub(crate) fn running_lists(&self) -> Vec<Arc<SharedList>> {
         let (active, index) = (self.0.active.load(), self.index());
         let mut lists: Vec<_> = active
             .lists

@@ -1,4 +1,4 @@
-//! `portolan flush`: removes entries from a running server's cache.
+//! `portolan flush`: removes entries from the caches of all members.
 
 use anyhow::Context as _;
 use portolan_console::{CacheFlushReport, flush_path};
@@ -6,7 +6,7 @@ use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 
 use crate::admin_client::{HealthAddressArgs, send_request_with_fallback};
-use crate::terminal::print;
+use crate::terminal::{print, print_error};
 
 /// The arguments of `portolan flush`.
 #[derive(Debug, clap::Args)]
@@ -32,19 +32,30 @@ pub(super) fn run(options: &ServerOptions, args: &FlushCacheArgs) -> anyhow::Res
         flush_path(&args.name, args.qtype.as_deref(), args.below).map_err(anyhow::Error::msg)?;
     let body =
         send_request_with_fallback(options, args.address.explicit(), RouteMethod::Post, &path)?;
-    print(&format_report(body, args.json)?);
+    let report = serde_json::from_str(&body)
+        .context("cannot parse the server's response to the flush request")?;
+    if args.json {
+        print(&body);
+        return Ok(());
+    }
+    print(&format_report(&report));
+    if let Some(warning) = report.warning {
+        print_error(&format!("warning: {warning}"));
+    }
     Ok(())
 }
 
-/// Formats the server's response for the user: the JSON itself, or a sentence.
-fn format_report(document: String, json: bool) -> anyhow::Result<String> {
-    let CacheFlushReport { flushed, .. } = serde_json::from_str(&document)
-        .context("cannot parse the server's response to the flush request")?;
-    Ok(match flushed {
-        _ if json => document,
+/// Returns a line for this server, and one for each other member.
+fn format_report(report: &CacheFlushReport) -> String {
+    let removed = |entries| match entries {
         1 => "1 cache entry removed".to_owned(),
-        _ => format!("{flushed} cache entries removed"),
-    })
+        _ => format!("{entries} cache entries removed"),
+    };
+    let others = report
+        .members
+        .iter()
+        .map(|(member, entries)| format!("\n{} on {member}", removed(*entries)));
+    removed(report.flushed) + &String::from_iter(others)
 }
 
 #[cfg(test)]
@@ -53,17 +64,10 @@ mod tests {
 
     #[test]
     fn the_report_shows_the_number_of_removed_entries() {
-        let document =
-            |flushed| format!(r#"{{"name":"a.","type":null,"below":false,"flushed":{flushed}}}"#);
+        let document = r#"{"name":"a.","type":null,"below":false,"flushed":1,"members":{"b":3}}"#;
         assert_eq!(
-            format_report(document(1), false).unwrap(),
-            "1 cache entry removed"
+            format_report(&serde_json::from_str(document).unwrap()),
+            "1 cache entry removed\n3 cache entries removed on b"
         );
-        assert_eq!(
-            format_report(document(3), false).unwrap(),
-            "3 cache entries removed"
-        );
-        assert_eq!(format_report(document(3), true).unwrap(), document(3));
-        assert!(format_report("OK".to_owned(), false).is_err());
     }
 }

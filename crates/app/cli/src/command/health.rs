@@ -9,9 +9,13 @@ use crate::admin_client::{HealthAddressArgs, check_health};
 pub(super) struct HealthArgs {
     #[command(flatten)]
     address: HealthAddressArgs,
+    /// Check instead that this host should get the queries, for failover
+    #[arg(long)]
+    serving: bool,
 }
 
 /// Runs `portolan health`.
 pub(super) fn run(options: &ServerOptions, args: &HealthArgs) -> anyhow::Result<()> {
-    check_health(options, args.address.explicit())
+    let path = if args.serving { "/serving" } else { "/health" };
+    check_health(options, args.address.explicit(), path)
 }

@@ -2,11 +2,13 @@
 
 use anyhow::Context as _;
 use portolan_cluster::MemberStatus;
-use portolan_console::table;
+use portolan_console::{show_member_problems, table};
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
+use portolan_telemetry::log;
 
 use crate::admin_client::{HealthAddressArgs, send_request_with_fallback};
+use crate::api::parse_response;
 use crate::terminal::print;
 
 /// The arguments of `portolan members`.
@@ -21,13 +23,28 @@ pub(super) struct ClusterMembersArgs {
 
 /// Runs `portolan members`.
 pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow::Result<()> {
-    let body = send_request_with_fallback(
-        options,
-        args.address.explicit(),
-        RouteMethod::Get,
-        "/members",
-    )?;
+    let get =
+        |path| send_request_with_fallback(options, args.address.explicit(), RouteMethod::Get, path);
+    let body = get("/members")?;
+    let shows_problems = !args.json && body.trim() != "[]";
     print(&format_members(body, args.json)?);
+    if shows_problems {
+        let lines = match get("/api/v1/status").and_then(|body| parse_response(&body)) {
+            Ok(status) => show_member_problems(&status),
+            // The health endpoint need not have a console.
+            Err(_) => {
+                vec!["The problems of the members cannot be read at this address.".to_owned()]
+            }
+        };
+        let mut text = String::new();
+        for line in lines {
+            text.push('\n');
+            log::escape(&line, &mut text);
+        }
+        if !text.is_empty() {
+            print(&text);
+        }
+    }
     Ok(())
 }
 

@@ -19,6 +19,9 @@ pub(super) struct StatusArgs {
     /// Wait up to this long for the server to run without problems, such as `30s` or `2m`
     #[arg(long, value_name = "DURATION")]
     wait: Option<humantime::Duration>,
+    /// Let the problems of other members count for the exit code and for `--wait` too
+    #[arg(long)]
+    all: bool,
     #[command(flatten)]
     server: ServerConnectionArgs,
 }
@@ -43,9 +46,9 @@ pub(super) fn run(options: &ServerOptions, args: &StatusArgs) -> anyhow::Result<
         let response = server
             .and_then(|server| server.get(&api_path("status", &[])))
             .and_then(|body| Ok((parse_response::<ServerStatus>(&body)?, body)));
-        let is_healthy = response
-            .as_ref()
-            .is_ok_and(|(status, _)| status.state == "healthy");
+        let is_healthy = response.as_ref().is_ok_and(|(status, _)| {
+            status.state == "healthy" && !(args.all && status.has_malfunctions())
+        });
         if !is_healthy && Instant::now() < until {
             thread::sleep(POLL_INTERVAL);
             continue;

@@ -18,7 +18,8 @@ use super::{
     settings,
 };
 use crate::http::error::RequestError;
-use crate::{Console, scan};
+use crate::reports::confirm::unreachable_member;
+use crate::{ChangedSetting, Console, scan};
 
 /// A restore that has passed all checks.
 struct RestorePlan {
@@ -101,7 +102,15 @@ impl Console {
             let _turn = turn;
             let mut plan = console.plan_restore(&file, &request).await?;
             if !is_dry_run {
+                let version = console.settings_version();
                 plan = console.apply_restore(&file, plan, &request).await?;
+                if plan.changes_settings {
+                    let mut notes = console
+                        .confirm_on_members(version, &ChangedSetting::Other)
+                        .await;
+                    notes.retain(|note| !plan.report.notes.contains(note));
+                    plan.report.notes.extend(notes);
+                }
             }
             plan.report
                 .notes
@@ -147,11 +156,7 @@ impl Console {
         }
         for member in self.0.clusters.members() {
             if changes_settings && !matches!(&*member.state, "self" | "alive") {
-                let note = format!(
-                    "The member {} cannot be reached. It gets the settings when it returns.",
-                    member.name
-                );
-                report.notes.push(note);
+                report.notes.push(unreachable_member(&member.name));
             }
         }
         report.notes.extend(file.notes.iter().cloned());

@@ -1,13 +1,14 @@
-//! `/cache/flush`: removes cache entries before their TTL expires.
+//! `/cache/flush`: removes cache entries before their TTL expires, on all members.
 
-use std::future::ready;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portolan_forward::{CacheFlushSelector, ResponseCache};
 use portolan_proto::Name;
+use portolan_state::MEMBER_REPLY_TIMEOUT;
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,9 +16,15 @@ use serde::{Deserialize, Serialize};
 use super::fields::{Fields, Parsed};
 use super::parameters::RecordType;
 use super::url::escaped;
+use super::{get, json};
+use crate::{Console, unreached_members};
 
 /// The path of the flush endpoint.
 const PATH: &str = "/cache/flush";
+
+/// The topic of a request to other members. Its body is the query string, and its reply is the number
+/// of removed entries.
+const TOPIC: &str = "flush/1";
 
 /// The maximum number of names that are invalidated individually. Above it, the whole zone is
 /// flushed.
@@ -39,6 +46,12 @@ pub struct CacheFlushReport {
     below: bool,
     /// The number of entries removed.
     pub flushed: usize,
+    /// The number of entries that each other member has removed, by its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub members: BTreeMap<String, usize>,
+    /// Sentences about the members that the request has not reached.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -73,12 +86,8 @@ impl ActiveCaches {
         }
     }
 
-    /// Removes the entries that a query string selects, and returns a JSON report.
-    ///
-    /// # Errors
-    ///
-    /// Returns a message if the query string is invalid.
-    pub(crate) fn flush(&self, query: &str) -> Result<String, String> {
+    /// Removes the entries that a query string selects. Fails if that is invalid.
+    fn flush(&self, query: &str) -> Result<CacheFlushReport, String> {
         let names = read(query)?;
         let caches = self.0.load();
         let flushed = caches.iter().map(|cache| cache.flush(&names)).sum();
@@ -87,29 +96,68 @@ impl ActiveCaches {
             entries = flushed,
             "names are flushed from the cache"
         );
-        let report = CacheFlushReport {
+        Ok(CacheFlushReport {
             name: names.name.to_string(),
             qtype: names.qtype.map(|qtype| qtype.to_string()),
             below: names.below,
             flushed,
-        };
-        serde_json::to_string(&report).map_err(|error| error.to_string())
+            members: BTreeMap::new(),
+            warning: None,
+        })
     }
 }
 
-/// Returns the admin route that flushes names from `caches`.
-pub fn flush_route(caches: ActiveCaches) -> AdminRoute {
-    let flush = move |query: String| match caches.flush(&query) {
-        Ok(report) => AdminResponse::Json(report),
-        Err(error) => AdminResponse::BadRequest(error),
-    };
-    AdminRoute {
-        serves: EndpointKind::Health,
-        path: PATH,
-        method: RouteMethod::Post,
-        access: RouteAccessLevel::Local,
-        method_hint: None,
-        handler: RouteHandler::new(move |query| ready(flush(query))),
+impl Console {
+    pub(crate) fn answer_flush_requests(&self) {
+        self.answer_members(TOPIC, async |console, request| {
+            let flush = move || {
+                console
+                    .0
+                    .caches
+                    .flush(&String::from_utf8_lossy(&request.body))
+            };
+            let report = tokio::task::spawn_blocking(flush)
+                .await
+                .map_err(|error| error.to_string())??;
+            Ok(json(&report.flushed).into_bytes())
+        });
+    }
+
+    pub(super) fn flush_route(&self) -> AdminRoute {
+        AdminRoute {
+            serves: EndpointKind::Health,
+            method: RouteMethod::Post,
+            access: RouteAccessLevel::Local,
+            ..get(PATH, self, async |console, request| {
+                match console.flush(&request.query).await {
+                    Ok(report) => AdminResponse::Json(json(&report)),
+                    Err(error) => AdminResponse::BadRequest(error),
+                }
+            })
+        }
+    }
+
+    /// Removes the entries that a query string selects, here and on the other members.
+    pub(super) async fn flush(&self, query: &str) -> Result<CacheFlushReport, String> {
+        let report = self.0.caches.flush(query)?;
+        let outcome = self
+            .0
+            .member_requests
+            .send(TOPIC, query.as_bytes(), MEMBER_REPLY_TIMEOUT)
+            .await;
+        let replies = outcome.replies.into_iter();
+        Ok(CacheFlushReport {
+            members: replies
+                .map(|reply| {
+                    (
+                        reply.member.name,
+                        serde_json::from_slice(&reply.body).unwrap_or(0),
+                    )
+                })
+                .collect(),
+            warning: unreached_members(&outcome.failures),
+            ..report
+        })
     }
 }
 
@@ -212,7 +260,7 @@ mod tests {
     #[test]
     fn the_report_serializes_with_these_fields() {
         assert_eq!(
-            ActiveCaches::default().flush("name=a").unwrap(),
+            json(&ActiveCaches::default().flush("name=a").unwrap()),
             r#"{"name":"a.","type":null,"below":false,"flushed":0}"#
         );
     }

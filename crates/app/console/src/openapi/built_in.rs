@@ -61,7 +61,7 @@ pub(super) fn operations() -> Vec<Operation> {
         Operation::new::<CacheFlushReport>(
             "post",
             "/flush",
-            "Removes a name from the cache; from the host itself, or with the token",
+            "Removes a name from the caches of all members; from the host itself, or with the token",
         )
         .query("name", "The name")
         .required()

@@ -35,11 +35,7 @@ const MAX_SOURCE_LINES: usize = 12;
 
 impl Console {
     pub(crate) async fn home_page(&self, request: &AdminRequest) -> AdminResponse {
-        let (status, name_counts, upstreams) = self.status_with_details().await;
-        let status = ServerStatus {
-            lost_changes: self.lost_changes(request).await,
-            ..status
-        };
+        let (status, name_counts, upstreams) = self.status_with_details(Some(request)).await;
         let frame = self.page_layout(request);
         let changes = self
             .0

@@ -10,7 +10,6 @@ use tokio::sync::Mutex;
 
 use super::render;
 use super::view::PageLayout;
-use crate::status::problems;
 use crate::text::count;
 use crate::{Console, ConsoleHandles, ServerProblemItem};
 
@@ -21,6 +20,7 @@ struct MembersPage {
     version: &'static str,
     rows: Vec<MemberLine>,
     problems: Vec<ServerProblemItem>,
+    not_reporting: Vec<String>,
 }
 
 struct MemberLine {
@@ -29,21 +29,14 @@ struct MemberLine {
     member: Option<MemberStatus>,
     /// The way in which the member is not in sync with this one.
     fault: Option<&'static str>,
+    is_reporting: bool,
+    /// The number of its problems, without infos.
+    problems: usize,
     version: String,
 }
 
 /// The topic of a request whose reply is the version of the program as text.
 const VERSION_TOPIC: &str = "version/1";
-
-/// The starts of the codes of the problems that concern the cluster.
-const CLUSTER_PROBLEMS: [&str; 6] = [
-    "alone",
-    "member_",
-    "seed_",
-    "discovery_",
-    "settings_differ",
-    "settings_not_shared",
-];
 
 /// Held during a request for the versions, so that visitors cannot keep the members busy.
 static TURN: Mutex<()> = Mutex::const_new(());
@@ -63,12 +56,7 @@ impl Console {
             .member_requests
             .send(VERSION_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
             .await;
-        let mut problems = problems::all(self.0.redact);
-        problems.retain(|problem| {
-            CLUSTER_PROBLEMS
-                .iter()
-                .any(|start| problem.code.starts_with(start))
-        });
+        let (problems, _) = self.all_problems(request.identity.author().is_some());
         let mut rows =
             Vec::from_iter(
                 self.0
@@ -77,6 +65,9 @@ impl Console {
                     .into_iter()
                     .map(|member| MemberLine {
                         fault: fault(&member, &problems),
+                        is_reporting: member.state == "self"
+                            || self.0.reports.is_reporting(&member.id),
+                        problems: count_problems(&member, &problems),
                         version: match &*member.state {
                             "self" => self.0.version.to_owned(),
                             _ => version_of(&member, &versions),
@@ -91,23 +82,38 @@ impl Console {
                     name: member.name,
                     member: None,
                     fault: Some("stopped or unreachable"),
+                    is_reporting: false,
+                    problems: 0,
                     version: "unknown".to_owned(),
                 });
             }
         }
+        let troubled = rows.iter().filter(|row| row.problems > 0).count();
+        let host = self.host();
         let title = match (
             rows.len(),
             rows.iter().filter(|row| row.fault.is_some()).count(),
         ) {
             (0 | 1, _) => "This host is on its own".to_owned(),
+            (_, 0) if troubled == 1 => "1 member has problems".to_owned(),
+            (_, 0) if troubled > 1 => format!("{troubled} members have problems"),
             (members, 0) => format!("{members} members are in sync"),
             (_, faulty) => format!("{} out of sync", count(faulty, "member")),
         };
         AdminResponse::Page(render(&MembersPage {
             frame: self.page_layout(request).with_title(&title),
             version: self.0.version,
+            problems: match rows.is_empty() {
+                true => Vec::new(),
+                false => ServerProblemItem::abridged(
+                    problems
+                        .iter()
+                        .map(|problem| problem.with_host(&host))
+                        .collect(),
+                ),
+            },
             rows,
-            problems: ServerProblemItem::abridged(problems),
+            not_reporting: self.0.reports.gaps(),
         }))
     }
 }
@@ -115,7 +121,9 @@ impl Console {
 fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'static str> {
     let has = |code: &str| {
         problems.iter().any(|problem| {
-            problem.code == code && ["", &member.name, &member.id].contains(&&*problem.subject)
+            !problem.remote
+                && problem.code == code
+                && ["", &member.name, &member.id].contains(&&*problem.subject)
         })
     };
     match &*member.state {
@@ -128,6 +136,21 @@ fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'stat
         _ if has("settings_not_shared") || has("member_lacks_settings") => Some("lacks settings"),
         _ => None,
     }
+}
+
+fn count_problems(member: &MemberStatus, problems: &[ServerProblemItem]) -> usize {
+    let concerns_it =
+        |problem: &&ServerProblemItem| match (problem.remote, problem.members.is_empty()) {
+            // A difference has the member that lacks something as its subject.
+            (true, true) => problem.subject == member.name,
+            (false, _) if member.state == "self" => true,
+            _ => problem.members.contains(&member.name),
+        };
+    problems
+        .iter()
+        .filter(concerns_it)
+        .filter(|problem| problem.is_malfunction())
+        .count()
 }
 
 fn version_of(member: &MemberStatus, versions: &MemberReplies) -> String {

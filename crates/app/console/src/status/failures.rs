@@ -1,9 +1,15 @@
 //! Raises problems when clients get many failed answers, whatever the cause.
 
+use std::cmp::Reverse;
+
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use portolan_server::QueryTotals;
+use portolan_server::{FailedName, QueryTotals};
+
+use crate::ConsoleHandles;
+use crate::text::display_name;
 
 const FAILURES: ProblemKind = ProblemKind::critical("failures");
+const DEAD_DOMAIN: ProblemKind = ProblemKind::info("dead_domain");
 const OVERLOADED: ProblemKind = ProblemKind::critical("overloaded");
 const QUERIES_REFUSED: ProblemKind = ProblemKind::warning("queries_refused");
 
@@ -11,16 +17,87 @@ const QUERIES_REFUSED: ProblemKind = ProblemKind::warning("queries_refused");
 /// the same threshold.
 const ONE_IN: u64 = 20;
 
-/// The minimum number of failures per minute to report. One broken name on a quiet network causes
-/// nearly this many.
+/// The minimum number of failures per minute to report.
 const MIN_FAILURES: u64 = 10;
 
-/// Raises or clears the problem reports about a high rate of failed queries, given the query totals
-/// of the last minute.
-pub(crate) fn report(reporter: &ProblemReporter, minute: &QueryTotals) {
-    reporter.replace(FAILURES, failures(minute.all(), minute.failed));
+/// The number of names whose failures are blamed on their domains, and not on this server.
+const MAX_DEAD_NAMES: usize = 4;
+
+/// Raises or clears the problems about failed queries, given the totals and the failed names of the
+/// last minute.
+pub(crate) fn report<'a>(
+    reporter: &ProblemReporter,
+    minute: &QueryTotals,
+    failed_names: impl Iterator<Item = &'a FailedName>,
+    handles: &ConsoleHandles,
+) {
+    let config = handles.active_config.load();
+    let has_working_upstream = |failed: &&FailedName| {
+        let stanzas = config
+            .blocks
+            .iter()
+            .flat_map(|block| &block.resolver)
+            .flat_map(|resolver| resolver.stanzas());
+        let mut broken = stanzas.filter(|stanza| !stanza.works());
+        !broken.any(|stanza| {
+            stanza
+                .forwarded_zones()
+                .iter()
+                .any(|zone| failed.name.is_within(zone))
+        })
+    };
+    let dead = most_failed(failed_names.filter(has_working_upstream));
+    let excused: u64 = dead.iter().map(|failed| failed.count).sum();
+    let failures = failures(minute.all(), minute.failed.saturating_sub(excused));
+    let is_harmless = failures.is_none() && excused >= MIN_FAILURES;
+    reporter.replace(
+        DEAD_DOMAIN,
+        is_harmless.then(|| dead_domain(&dead, handles)),
+    );
+    reporter.replace(FAILURES, failures);
     reporter.replace(OVERLOADED, overloaded(minute.rejected));
     reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));
+}
+
+/// Sums up the counts by name, and returns the names that have failed most often.
+fn most_failed<'a>(counts: impl Iterator<Item = &'a FailedName>) -> Vec<FailedName> {
+    let mut sums: Vec<FailedName> = Vec::new();
+    for failed in counts {
+        match sums.iter_mut().find(|sum| sum.name == failed.name) {
+            Some(sum) => sum.count += failed.count,
+            None => sums.push(failed.clone()),
+        }
+    }
+    sums.retain(|sum| sum.count > 1);
+    sums.sort_by_key(|sum| Reverse(sum.count));
+    sums.truncate(MAX_DEAD_NAMES);
+    sums
+}
+
+fn dead_domain(dead: &[FailedName], handles: &ConsoleHandles) -> Problem {
+    let sentences = dead.iter().map(
+        |FailedName {
+             name,
+             client,
+             count,
+         }| {
+            let device = match handles.clients.by_address(*client).name {
+                Some(device) => format!("{device} ({client})"),
+                None => client.to_string(),
+            };
+            format!(
+                "{} has failed {count} times in the last minute, last for {device}.",
+                display_name(name)
+            )
+        },
+    );
+    Problem::new(DEAD_DOMAIN, "", "A device keeps asking for a name that fails.")
+        .with_detail("The upstreams work, so the fault is probably in that name's domain.")
+        .with_private_detail(Vec::from_iter(sentences).join(" "))
+        .with_remedy(
+            "If the device works, do nothing, or block the name. Only root and users who have logged in see the \
+             name and the device here.",
+        )
 }
 
 fn failures(answers: u64, failed: u64) -> Option<Problem> {

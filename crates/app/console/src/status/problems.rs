@@ -1,22 +1,46 @@
 //! Reads the problem registry for `status` and `explain`.
 
+mod cluster;
 pub(crate) mod item;
 
 use portolan_problems::{ActiveProblem, Severity};
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
+use serde::{Deserialize, Serialize};
 
 use self::item::ServerProblemItem;
 use crate::active::ActiveConfigSnapshot;
 use crate::api::ExplanationStep;
 use crate::text::format_timestamp;
 
-/// Returns all current problems, worst first.
-pub(crate) fn all(redact: fn(&str) -> String) -> Vec<ServerProblemItem> {
+/// A problem with the sentences that only authorized users see.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DetailedProblem {
+    #[serde(flatten)]
+    pub(crate) item: ServerProblemItem,
+    #[serde(default)]
+    private_text: String,
+}
+
+/// Returns the current problems of this server, worst first.
+pub(crate) fn own(redact: fn(&str) -> String) -> Vec<DetailedProblem> {
+    let detailed = |active: ActiveProblem| DetailedProblem {
+        private_text: redact(&active.problem.private_detail),
+        item: to_api_problem(active, redact),
+    };
     portolan_problems::active()
         .into_iter()
-        .map(|it| to_api_problem(it, redact))
+        .map(detailed)
         .collect()
+}
+
+impl DetailedProblem {
+    fn into_item(mut self, is_authorized: bool) -> ServerProblemItem {
+        if is_authorized && !self.private_text.is_empty() {
+            self.item.text = format!("{} {}", self.item.text, self.private_text);
+        }
+        self.item
+    }
 }
 
 /// Returns the current problems that can affect a query for `qname`, given the directives that it
@@ -74,6 +98,7 @@ fn to_api_problem(
         text: redact(&problem.detail),
         remedy: redact(&problem.remedy),
         since: Some(format_timestamp(since)),
+        ..ServerProblemItem::default()
     }
 }
 

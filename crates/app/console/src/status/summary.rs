@@ -15,14 +15,15 @@ use crate::text::{count, join_list};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Status")]
 pub struct ServerStatus {
-    /// The server's overall state: `healthy`, `degraded`, `starting` or `stopping`.
+    /// This server's state, whatever the other members report: `healthy`, `degraded`, `starting` or
+    /// `stopping`.
     #[schemars(extend("enum" = ["healthy", "degraded", "starting", "stopping"]))]
     pub state: String,
     /// The title of the worst problem, or a statement that there is none.
     pub title: String,
     /// The explanatory text that is shown after the headline in `title`.
     pub text: String,
-    /// The current problems, worst first. Only the oldest of each code are listed.
+    /// The current problems of all members, worst first. Only the oldest of each code are listed.
     pub problems: Vec<ServerProblemItem>,
     /// The number of current problems, including those that are not listed.
     pub problem_count: usize,
@@ -47,6 +48,9 @@ pub struct ServerStatus {
     pub members: Option<usize>,
     /// The number of unreachable cluster members.
     pub members_away: Option<usize>,
+    /// Sentences about the running members whose problems are unknown.
+    #[serde(default)]
+    pub not_reporting: Vec<String>,
     /// The number of upstreams.
     pub upstreams: usize,
     /// The number of upstreams that do not answer.
@@ -69,6 +73,12 @@ pub struct ServerStatus {
     /// The number of pauses that apply only to some clients.
     #[serde(default)]
     pub client_pauses: usize,
+    /// The number of groups that are offline.
+    #[serde(default)]
+    pub groups_offline: usize,
+    /// A sentence for each of those groups, with its devices. Only authorized requests receive them.
+    #[serde(default)]
+    pub offline: Vec<String>,
     /// The first 100 changes of the settings that have lost to others and are not dismissed. Only
     /// authorized requests receive them.
     #[serde(default)]
@@ -116,8 +126,10 @@ pub(crate) struct ServerStatusOverview {
     pub(crate) is_stopping: bool,
     /// Whether the server is still waiting for its record sources to load.
     pub(crate) is_starting: bool,
-    /// The problems in the registry, worst first.
+    /// The problems of all members, worst first.
     pub(crate) problems: Vec<ServerProblemItem>,
+    /// The number of further problems that other members have.
+    pub(crate) omitted_problems: usize,
     /// The number of local names.
     pub(crate) names: usize,
     /// The number of files that supply names.
@@ -142,6 +154,8 @@ pub(crate) struct ServerStatusOverview {
     pub(crate) unconfirmed_upstreams: usize,
     /// Whether queries have been sent to an upstream that has not answered any so far.
     pub(crate) has_unanswered_queries: bool,
+    /// Whether queries were forwarded in the last minute, which may have been before a reload.
+    pub(crate) has_forwarded: bool,
     /// The key of the Docker label that gives a container a DNS name, or `None` without a Docker
     /// engine.
     pub(crate) label: Option<String>,
@@ -183,7 +197,7 @@ impl ServerStatus {
         }))
     }
 
-    /// Returns sentences about the lists and the pauses, if there are any.
+    /// Returns sentences about the lists, the pauses and the offline groups, if there are any.
     pub fn blocking_summary(&self) -> Option<String> {
         let mut sentences = Vec::new();
         if self.lists > 0 {
@@ -206,11 +220,17 @@ impl ServerStatus {
             let pauses = count(self.client_pauses, "pause");
             sentences.push(format!("{pauses} for individual clients."));
         }
+        match self.groups_offline {
+            0 => {}
+            _ if !self.offline.is_empty() => sentences.extend(self.offline.iter().cloned()),
+            1 => sentences.push("1 group is offline.".to_owned()),
+            groups => sentences.push(format!("{groups} groups are offline.")),
+        }
         (!sentences.is_empty()).then(|| sentences.join(" "))
     }
 
     /// Returns whether any current problem means that a configured feature does not work.
-    pub(crate) fn has_malfunctions(&self) -> bool {
+    pub fn has_malfunctions(&self) -> bool {
         self.problems.iter().any(ServerProblemItem::is_malfunction)
     }
 }
@@ -223,18 +243,22 @@ impl ServerStatusOverview {
             .iter()
             .filter(|it| it.is_malfunction())
             .count();
-        let state = match malfunctions {
+        let has_own = self
+            .problems
+            .iter()
+            .any(|problem| problem.is_malfunction() && !problem.remote);
+        let state = match has_own {
             _ if self.is_stopping => "stopping",
             _ if self.is_starting => "starting",
-            0 => "healthy",
-            _ => "degraded",
+            false => "healthy",
+            true => "degraded",
         };
         let (title, text) = self.headline(malfunctions);
         ServerStatus {
             state: state.to_owned(),
             title,
             text,
-            problem_count: self.problems.len(),
+            problem_count: self.problems.len().saturating_add(self.omitted_problems),
             problems: ServerProblemItem::abridged(self.problems),
             ..status
         }
@@ -315,6 +339,12 @@ impl ServerStatusOverview {
     fn upstream_summary(&self) -> String {
         let (all, unconfirmed) = (self.upstreams, self.unconfirmed_upstreams);
         let lack = match (self.has_unanswered_queries, unconfirmed) {
+            (false, 1) if self.has_forwarded && all == 1 => {
+                "has not been queried since the last reload"
+            }
+            (false, _) if self.has_forwarded && all == unconfirmed => {
+                "have not been queried since the last reload"
+            }
             (false, 1) => "has not been queried yet",
             (false, _) => "have not been queried yet",
             (true, 1) => "has not answered yet",

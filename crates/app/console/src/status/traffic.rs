@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_server::{QueryTotals, ServerMetrics};
 use tokio::time::{Instant, MissedTickBehavior};
-use tokio_util::sync::CancellationToken;
 
 use super::failures;
 use super::summary::ServerStatus;
+use crate::ConsoleHandles;
 use crate::page::chart::{CHART_POINTS, ChartSample};
 
 /// The sampling interval, chosen so that the ten-minute chart has one sample per point.
@@ -34,6 +34,31 @@ pub struct TrafficHistory {
     snapshots: Arc<Mutex<VecDeque<(Instant, QueryTotals)>>>,
 }
 
+/// Takes a snapshot every `SAMPLE_INTERVAL`, and reports the failures of the last minute. Never returns.
+pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
+    let (history, reporter) = (&handles.traffic, ProblemReporter::new());
+    let mut failed_names = VecDeque::new();
+    let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        failed_names.push_front(handles.failed_names.take());
+        failed_names.truncate(SAMPLES_PER_MINUTE);
+        failures::report(
+            &reporter,
+            &history.last_minute().0,
+            failed_names.iter().flatten(),
+            &handles,
+        );
+        let snapshot = (Instant::now(), history.totals());
+        let mut snapshots = history.snapshots.lock();
+        snapshots.push_back(snapshot);
+        if snapshots.len() > CHART_POINTS {
+            snapshots.pop_front();
+        }
+    }
+}
+
 impl TrafficHistory {
     /// Creates an empty history of the queries in blocks with and without `prometheus`.
     pub fn new(exported: &ServerMetrics, unexported: &ServerMetrics) -> Self {
@@ -41,28 +66,6 @@ impl TrafficHistory {
             exported: exported.clone(),
             unexported: unexported.clone(),
             snapshots: Arc::default(),
-        }
-    }
-
-    /// Takes a snapshot every `SAMPLE_INTERVAL` and reports failure rates, until `stop` is
-    /// cancelled.
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        let reporter = ProblemReporter::new();
-        let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                _ = ticks.tick() => {}
-            }
-            let (minute, _) = self.last_minute();
-            failures::report(&reporter, &minute);
-            let snapshot = (Instant::now(), self.totals());
-            let mut snapshots = self.snapshots.lock();
-            snapshots.push_back(snapshot);
-            if snapshots.len() > CHART_POINTS {
-                snapshots.pop_front();
-            }
         }
     }
 

@@ -75,6 +75,21 @@ pub fn show_records(list: &ListPage<RecordItem>) -> Vec<String> {
     table(&rows)
 }
 
+/// Formats the problems of all members as one line each, ordered by host.
+pub fn show_member_problems(status: &ServerStatus) -> Vec<String> {
+    let mut problems = Vec::from_iter(&status.problems);
+    problems.sort_by_key(|problem| {
+        (
+            problem.remote,
+            problem.members.first().filter(|_| problem.remote),
+        )
+    });
+    let lines = problems
+        .into_iter()
+        .map(|problem| problem.with_host(&status.host).heading());
+    lines.chain(status.not_reporting.iter().cloned()).collect()
+}
+
 /// Formats the server's status as lines of text.
 pub fn show_status(status: &ServerStatus) -> Vec<String> {
     let (worst, others) = status.split_headline();
@@ -87,6 +102,9 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
     }
     if let Some(unlisted) = status.unlisted() {
         lines.extend([String::new(), unlisted]);
+    }
+    if !status.not_reporting.is_empty() {
+        lines.extend([String::new(), status.not_reporting.join(" ")]);
     }
     if !status.lost_changes.is_empty() {
         lines.extend([String::new(), "Lost changes:".to_owned()]);

@@ -6,6 +6,7 @@ use portolan_problems::{Problem, ProblemKind};
 pub(super) const ADDRESS_MISSING: ProblemKind = ProblemKind::info("address_missing");
 pub(super) const INTERFACE_MISSING: ProblemKind = ProblemKind::warning("interface_missing");
 pub(super) const NO_LISTENER: ProblemKind = ProblemKind::warning("no_listener");
+pub(super) const LOOPBACK_ONLY: ProblemKind = ProblemKind::warning("loopback_only");
 pub(super) const BIND_FAILED: ProblemKind = ProblemKind::warning("bind_failed");
 
 /// Returns the problem report for a `bind` address that the host lacks, which is normal on a
@@ -44,6 +45,17 @@ pub(super) fn no_listener(missing: &[String], bind: &SourcePosition) -> Problem 
         .with_remedy(
             "Compare the bind directive with `ip -brief address`. On a keepalived standby, add an \
              address that the host always has, such as 127.0.0.1.",
+        )
+        .with_plugin("bind")
+}
+
+/// Returns the problem for a home's server that only its own host can reach.
+pub(super) fn loopback_only(bind: &SourcePosition) -> Problem {
+    Problem::new(LOOPBACK_ONLY, "", "No other machine can reach this DNS server.")
+        .with_detail(format!("The bind directive at {bind} has only loopback addresses."))
+        .with_remedy(
+            "Add the network interface, as in BIND=eth0 127.0.0.1 for deploy/home. If the server is only for this \
+             host, give the health directive a loopback address too.",
         )
         .with_plugin("bind")
 }

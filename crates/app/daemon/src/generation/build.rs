@@ -268,6 +268,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
             metrics: None,
             lookups: local.lookups.clone(),
             refused_clients: Arc::clone(&self.services.refused_clients),
+            failed_names: Arc::clone(&self.services.failed_names),
         }
     }
 

@@ -4,8 +4,22 @@ use portolan_config::ValidatedConfig;
 use portolan_console::password;
 
 use super::Supervisor;
+use crate::crashes;
 
 impl Supervisor {
+    /// Raises a problem if the last runs have crashed. Only a server that stores anything can tell.
+    pub(super) async fn report_crashes(&self, config: &ValidatedConfig) {
+        if !uses_directory(config) {
+            return;
+        }
+        let directory = self.services.state_directory.clone();
+        if let Ok(Some(problem)) =
+            tokio::task::spawn_blocking(move || crashes::note_start(&directory)).await
+        {
+            self.problems.raise(problem);
+        }
+    }
+
     /// Opens the settings if the active `config` needs them or they contain the console's password,
     /// and closes them otherwise. Clears the problems of a state directory that is not needed.
     pub(super) async fn update_state(&self, config: &ValidatedConfig) {

@@ -143,6 +143,9 @@ pub(crate) fn observe(
         (Some(metrics), None) => metrics.observe(event),
         (None, _) => {}
     }
+    if event.rcode == Some(Rcode::SERVFAIL) {
+        hooks.failed_names.count(event);
+    }
     if let (Some(errors), Some(error)) = (&hooks.errors, error) {
         errors.report(event.query, event.rcode.unwrap_or(Rcode::SERVFAIL), error);
     }

@@ -82,7 +82,7 @@ pub(super) const ROUTES: &[ActionRoute] = &[
     ActionRoute {
         action: BlockAction::Refresh,
         path: "/api/v1/block/refresh",
-        summary: "Starts to download or read all lists again",
+        summary: "Starts to download or read all lists again, on all members",
         parameters: Operation::parameters::<NoParameters>,
     },
     ActionRoute {

@@ -8,9 +8,9 @@ mod rules;
 
 use std::sync::Arc;
 
-use portolan_console::Console;
 use portolan_console::http::error::RequestError;
 use portolan_console::http::fields::Fields;
+use portolan_console::{ChangedSetting, Console};
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;
 use portolan_household::rule::RuleAction;
@@ -19,8 +19,7 @@ use tracing::info;
 
 use super::BlockingConsole;
 use super::actions::{ActionRoute, BlockAction};
-use super::report::{ChangeFailure, ChangeReport};
-use super::requests::NoParameters;
+use super::report::{ChangeFailure, ChangeReport, Warning};
 use crate::BlocklistService;
 use crate::index::HouseholdIndex;
 
@@ -60,13 +59,23 @@ impl BlockingConsole {
         let client = identity.client();
         // In a task of its own, the change is completed and logged even if the sender disconnects.
         let task = self.console.handles().tasks.spawn_to_end(async move {
-            let report = Box::pin(request.apply(route.action, fields)).await?;
+            let version = request.console.settings_version();
+            let mut report = Box::pin(request.apply(route.action, fields)).await?;
             if report.changed {
                 let (action, change, author) = (route.name(), &report.text, &request.author);
                 info!(
                     plugin = "blocklist",
                     action, change, author, client, "blocking changed"
                 );
+            }
+            if report.changed && route.action != BlockAction::Refresh {
+                let changed = report
+                    .list
+                    .take()
+                    .map_or(ChangedSetting::Blocking, ChangedSetting::List);
+                let elsewhere = request.console.confirm_on_members(version, &changed).await;
+                let elsewhere = (!elsewhere.is_empty()).then(|| Warning::new(elsewhere.join(" ")));
+                report.warning = Warning::join(elsewhere, report.warning);
             }
             // Freeing the previous index would hold up all other requests.
             tokio::task::spawn_blocking(move || drop(request));
@@ -84,7 +93,7 @@ impl ChangeRequest {
             BlockAction::Forget => self.forget_rule(fields.take()?, fields.finish()?).await,
             BlockAction::Pause => self.pause(fields.take()?, fields.finish()?).await,
             BlockAction::Resume => self.resume(fields.finish()?).await,
-            BlockAction::Refresh => Ok(fields.finish().map(|NoParameters {}| self.refresh())?),
+            BlockAction::Refresh => self.refresh(fields.finish()?).await,
             BlockAction::AddList => self.add_list(fields.finish()?).await,
             BlockAction::RemoveList => self.remove_list(fields.finish()?).await,
             BlockAction::EnableList => self.switch_list(fields.finish()?, false).await,

@@ -15,6 +15,8 @@ pub(super) struct ChangeReport {
     pub(super) changed: bool,
     pub(super) text: String,
     pub(super) warning: Option<Warning>,
+    /// The name of the list that must be loaded for the change to have its effect.
+    pub(super) list: Option<String>,
     /// The fields of the form that takes the change back; empty if there is none.
     pub(super) undo: Vec<(&'static str, String)>,
 }
@@ -48,7 +50,7 @@ impl ChangeReport {
             changed: true,
             text,
             warning,
-            undo: Vec::new(),
+            ..Self::default()
         }
     }
 

@@ -15,11 +15,11 @@ use portolan_zone::type_name;
 use super::input::DEFAULT_TTL;
 use super::items::{DynamicRrsetItem, RecordChangeReport, value_texts};
 use super::{ChangeOrigin, DynamicRrset, EditAction, RecordEdit};
-use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::http::error::RequestError;
 use crate::records::hidden::EARLIER_STAGE;
 use crate::text::format_timestamp;
+use crate::{ChangedSetting, Console};
 
 /// The custom records of a configuration that has `custom-records`.
 pub(super) struct CustomRecords<'l> {
@@ -89,7 +89,7 @@ impl<'l> CustomRecords<'l> {
         edit: RecordEdit,
     ) -> Result<RecordChangeReport, RequestError> {
         let (name, rtype) = (&edit.name, edit.rtype);
-        let request = edit.clone();
+        let (request, version) = (edit.clone(), self.console.settings_version());
         let update = self.console.change_household(&edit.author, move |draft| {
             let before = draft.household().rrset(&request.name, request.rtype);
             if !request
@@ -131,9 +131,15 @@ impl<'l> CustomRecords<'l> {
                 "records changed"
             );
         }
-        if let Some(obstacle) = obstacle.flatten() {
-            report.text = format!("{} {obstacle}", report.text);
+        let mut obstacles = Vec::from_iter(obstacle.flatten());
+        if has_changed {
+            obstacles.extend(
+                self.console
+                    .confirm_on_members(version, &ChangedSetting::Records)
+                    .await,
+            );
         }
+        report.text = [vec![report.text], obstacles].concat().join(" ");
         Ok(report)
     }
 

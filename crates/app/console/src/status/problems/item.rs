@@ -6,6 +6,9 @@ use portolan_problems::Severity;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::reports::MAX_NAMED_MEMBERS;
+use crate::text::join_abridged;
+
 /// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;
 
@@ -29,6 +32,13 @@ pub struct ServerProblemItem {
     pub remedy: String,
     /// The time at which the problem was raised, in UTC. Older servers may omit it.
     pub since: Option<String>,
+    /// Whether only other members have the problem, or it is a difference between members. It then
+    /// does not affect this server's `state`.
+    #[serde(default)]
+    pub remote: bool,
+    /// The other members that report the problem.
+    #[serde(default)]
+    pub members: Vec<String>,
 }
 
 impl ServerProblemItem {
@@ -43,8 +53,31 @@ impl ServerProblemItem {
         problems
     }
 
+    /// Returns the problem with a title that names its members, of which this one is `host`.
+    pub(crate) fn with_host(&self, host: &str) -> Self {
+        let mut problem = self.clone();
+        if !self.remote {
+            let members = [&[host.to_owned()], &*self.members].concat();
+            problem.title = format!(
+                "On {}: {}",
+                join_abridged(&members, MAX_NAMED_MEMBERS),
+                self.title
+            );
+        }
+        problem
+    }
+
+    /// Returns a key that sorts the worst problems first.
+    pub(crate) fn rank(&self) -> (bool, bool, bool) {
+        (
+            !self.is_malfunction(),
+            !self.can_be_headline(),
+            self.severity != Severity::Critical.as_str(),
+        )
+    }
+
     /// Returns whether this problem means that a configured feature does not work.
-    pub(crate) fn is_malfunction(&self) -> bool {
+    pub fn is_malfunction(&self) -> bool {
         self.severity != Severity::Info.as_str()
     }
 

@@ -5,17 +5,20 @@ use std::time::Duration;
 use portolan_clients::ClientName;
 use portolan_console::active::block::format_location;
 use portolan_console::http::fields::Parsed;
-use portolan_console::text::count;
+use portolan_console::text::{count, join_abridged};
+use portolan_console::{MAX_NAMED_MEMBERS, unreached_members};
 use portolan_household::change::NewList;
 use portolan_household::list::GroupSelection;
 use portolan_household::{Audience, ChangeError, ListLocation, Remedy};
+use portolan_state::MEMBER_REPLY_TIMEOUT;
 
 use super::confirm::join_audiences;
 use super::{ChangeRequest, ChangeResult};
 use crate::console::report::{ChangeReport, Warning};
 use crate::console::requests::{
-    AssignmentParameters, ListParameters, NewListParameters, ShortName, is_on,
+    AssignmentParameters, ListParameters, NewListParameters, NoParameters, ShortName, is_on,
 };
+use crate::service::REFRESH_TOPIC;
 
 /// The time for which a reply waits for the first download of a list.
 const DOWNLOAD_WAIT: Duration = Duration::from_secs(5);
@@ -103,12 +106,34 @@ impl ChangeRequest {
             .await
     }
 
-    pub(super) fn refresh(&self) -> ChangeReport {
-        let lists = self.service.refresh();
-        ChangeReport {
-            changed: lists > 0,
-            ..ChangeReport::unchanged(format!("Refreshing {}.", count(lists, "list")))
-        }
+    pub(super) async fn refresh(
+        &self,
+        NoParameters {}: NoParameters,
+    ) -> ChangeResult<ChangeReport> {
+        let (lists, requests) = (
+            self.service.refresh(),
+            &self.console.handles().member_requests,
+        );
+        let outcome = requests
+            .send(REFRESH_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
+            .await;
+        let others = outcome
+            .replies
+            .into_iter()
+            .filter(|reply| reply.body != b"0");
+        let others = Vec::from_iter(others.map(|reply| reply.member.name));
+        let elsewhere = match others.is_empty() {
+            true => String::new(),
+            false => format!(
+                ", and those of {}",
+                join_abridged(&others, MAX_NAMED_MEMBERS)
+            ),
+        };
+        Ok(ChangeReport {
+            changed: lists > 0 || !others.is_empty(),
+            warning: unreached_members(&outcome.failures).map(Warning::new),
+            ..ChangeReport::unchanged(format!("Refreshing {}{elsewhere}.", count(lists, "list")))
+        })
     }
 
     fn refuse_configured(&self, name: &str) -> Result<(), ChangeError> {
@@ -184,6 +209,9 @@ impl ChangeRequest {
             rules => format!("with {}", count(rules, "rule")),
         };
         let text = format!("The list {name} is {change}, {size}. It {verb} names for {groups}.");
-        Ok(ChangeReport::changed(text, warning))
+        Ok(ChangeReport {
+            list: Some(name.to_owned()),
+            ..ChangeReport::changed(text, warning)
+        })
     }
 }

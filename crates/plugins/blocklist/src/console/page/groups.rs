@@ -79,7 +79,7 @@ impl GroupItem {
         link("group", &[("name", &self.name)])
     }
 
-    pub(super) fn outlook(&self) -> String {
+    pub(in crate::console) fn outlook(&self) -> String {
         match (
             self.offline,
             self.changes_in_s
@@ -91,7 +91,7 @@ impl GroupItem {
         }
     }
 
-    fn is_default(&self) -> bool {
+    pub(in crate::console) fn is_default(&self) -> bool {
         self.name == DEFAULT_GROUP
     }
 

@@ -1,0 +1,198 @@
+//! Asks the other members whether a change has arrived, and whether it has its effect there.
+
+use std::time::Duration;
+
+use portolan_state::{MemberFailureReason, MemberRequest};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, timeout_at};
+
+use super::report::{MemberFacts, MemberReport};
+use super::{MAX_NAMED_MEMBERS, sentences};
+use crate::Console;
+use crate::http::json;
+use crate::text::count;
+
+/// The kind of a change, which decides what a member needs to apply it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ChangedSetting {
+    /// A rule, a pause, a client or a group.
+    Blocking,
+    /// The list with this name, which must also be loaded.
+    List(String),
+    /// Custom records.
+    Records,
+    /// Anything else, such as the password or a whole backup.
+    Other,
+}
+
+pub(super) const TOPIC: &str = "confirm/1";
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct ConfirmationRequest {
+    /// Some of the changed keys, with their versions.
+    changes: Vec<(String, u64)>,
+    /// Whether to wait for lists that are loading.
+    awaits_lists: bool,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Confirmation {
+    /// Whether the member shares the settings, but does not have the change.
+    lacks_change: bool,
+    report: MemberReport,
+}
+
+/// The number of changed keys that stand for a larger change.
+const MAX_KEYS: usize = 16;
+
+/// The time for which a member waits for the change, and for a list's first download.
+const CHANGE_WAIT: Duration = Duration::from_secs(1);
+const LIST_WAIT: Duration = Duration::from_secs(2);
+
+/// The time that the request and its reply may travel.
+const TRAVEL_TIME: Duration = Duration::from_millis(1_500);
+
+impl Console {
+    /// Returns the version of the settings, which [`Self::confirm_on_members`] needs from before a change.
+    pub fn settings_version(&self) -> u64 {
+        self.0.settings.snapshot().version()
+    }
+
+    /// Returns sentences about the other members on which the changes after the version `before` have no
+    /// effect, or none so far.
+    pub async fn confirm_on_members(&self, before: u64, changed: &ChangedSetting) -> Vec<String> {
+        if self.0.member_requests.local_member().is_none() {
+            return Vec::new();
+        }
+        let request = ConfirmationRequest {
+            changes: self
+                .0
+                .settings
+                .snapshot()
+                .local_versions_after(before, MAX_KEYS),
+            awaits_lists: matches!(changed, ChangedSetting::List(_)),
+        };
+        let timeout = request.wait() + TRAVEL_TIME;
+        let outcome = self
+            .0
+            .member_requests
+            .send(TOPIC, json(&request).as_bytes(), timeout)
+            .await;
+        let mut found = Vec::new();
+        for reply in outcome.replies {
+            let Confirmation {
+                lacks_change,
+                report,
+            } = serde_json::from_slice(&reply.body).unwrap_or_default();
+            found.extend(obstacle(
+                &reply.member.name,
+                &report.facts,
+                lacks_change,
+                changed,
+            ));
+            self.0.reports.store(&reply.member, report);
+        }
+        let (away, others): (Vec<_>, Vec<_>) = outcome
+            .failures
+            .iter()
+            .partition(|failure| failure.reason == MemberFailureReason::Unreachable);
+        found.extend(
+            away.iter()
+                .map(|failure| unreachable_member(&failure.member.name)),
+        );
+        if found.len() > MAX_NAMED_MEMBERS {
+            let more = found.split_off(MAX_NAMED_MEMBERS).len();
+            found.push(format!(
+                "The change also has no effect yet on {}.",
+                count(more, "other member")
+            ));
+        }
+        let others = others
+            .iter()
+            .map(|failure| (&*failure.member.name, &failure.reason));
+        found.extend(sentences(others, |names| {
+            format!("The change is not confirmed for {names}")
+        }));
+        found
+    }
+
+    pub(super) async fn answer_confirmation(
+        &self,
+        request: &MemberRequest,
+    ) -> Result<Vec<u8>, String> {
+        let request: ConfirmationRequest =
+            serde_json::from_slice(&request.body).map_err(|error| error.to_string())?;
+        let (deadline, mut snapshots) =
+            (Instant::now() + request.wait(), self.0.settings.subscribe());
+        let mut lacks_change = *self.0.settings.opened().borrow();
+        if lacks_change {
+            let arrival = snapshots.wait_for(|settings| {
+                request
+                    .changes
+                    .iter()
+                    .all(|(key, version)| settings.has_version(key, *version))
+            });
+            lacks_change = timeout_at(deadline, arrival).await.is_err();
+        }
+        for plugin in &self.0.plugins {
+            // The report says what is still missing.
+            drop(timeout_at(deadline, plugin.apply_settings(request.awaits_lists)).await);
+        }
+        Ok(json(&Confirmation {
+            lacks_change,
+            report: self.own_report(),
+        })
+        .into_bytes())
+    }
+}
+
+impl ConfirmationRequest {
+    fn wait(&self) -> Duration {
+        if self.awaits_lists {
+            LIST_WAIT
+        } else {
+            CHANGE_WAIT
+        }
+    }
+}
+
+/// Returns the sentence about a member that is away during a change.
+pub(crate) fn unreachable_member(name: &str) -> String {
+    format!("The member {name} cannot be reached. It gets the settings when it returns.")
+}
+
+/// Returns why a change has no effect on the member `name`.
+fn obstacle(
+    name: &str,
+    facts: &MemberFacts,
+    lacks_change: bool,
+    changed: &ChangedSetting,
+) -> Option<String> {
+    let lacks_directive = |directive: &str| {
+        let sentence =
+            format!("The change has no effect on {name}, which has no {directive} directive.");
+        facts.is_resolver.then_some(sentence)
+    };
+    match (changed, &facts.blocking) {
+        (ChangedSetting::Blocking | ChangedSetting::List(_), None) => lacks_directive("blocklist"),
+        (ChangedSetting::Records, _) if !facts.serves_custom_records => {
+            lacks_directive("custom-records")
+        }
+        _ if lacks_change => Some(format!("The change has not arrived on {name} yet.")),
+        (ChangedSetting::List(list), Some(blocking)) => {
+            let copy = blocking
+                .lists
+                .iter()
+                .find(|copy| copy.name == *list && copy.rules.is_none())?;
+            Some(match copy.has_failed {
+                true => format!(
+                    "The list has no effect on {name}, which cannot download it. The download is retried."
+                ),
+                false => format!("The list is still being downloaded on {name}."),
+            })
+        }
+        _ => None,
+    }
+}

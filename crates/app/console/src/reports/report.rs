@@ -1,0 +1,231 @@
+//! The state of one member, as it tells it to the others.
+//!
+//! A report is JSON. Unknown fields are ignored and missing ones have defaults, so releases may differ.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::Ordering;
+
+use portolan_household::SettingKind;
+use portolan_runtime::clock::{now, unix_time};
+use portolan_state::MAX_REQUEST_BYTES;
+use serde::{Deserialize, Serialize};
+
+use super::serving::ServiceLevel;
+use crate::Console;
+use crate::active::ActiveConfigSnapshot;
+use crate::http::json;
+use crate::status::problems::{self, DetailedProblem};
+
+/// The results that a member's configuration and settings have for its clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct MemberReport {
+    /// A number that is higher in each later report of the process.
+    pub(super) number: u64,
+    /// The member's clock, in seconds since 1970.
+    pub(super) clock: u64,
+    /// The worst problems.
+    pub(crate) problems: Vec<DetailedProblem>,
+    /// The number of its other problems.
+    pub(crate) omitted_problems: usize,
+    pub(super) facts: MemberFacts,
+}
+
+/// The part of a report that is compared between members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct MemberFacts {
+    /// Whether it forwards all names, as the server of a client must.
+    pub(super) is_resolver: bool,
+    pub(super) service: ServiceLevel,
+    /// The state of its blocking, or `None` if it has no `blocklist`.
+    pub(super) blocking: Option<BlockingReport>,
+    /// Whether it has `custom-records`.
+    pub(super) serves_custom_records: bool,
+    /// Whether there are any custom records in its settings.
+    pub(super) has_custom_records: bool,
+    /// Its zones, or `None` if they are too many to compare.
+    pub(super) zones: Option<Vec<ZoneReport>>,
+    /// Its address in the cluster.
+    pub(super) address: Option<IpAddr>,
+}
+
+/// The state of a member's blocking.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BlockingReport {
+    /// Whether any list, rule or group is set up.
+    pub is_in_use: bool,
+    /// The lists that are switched on.
+    pub lists: Vec<ListReport>,
+}
+
+/// The state of one list on one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ListReport {
+    /// The name.
+    pub name: String,
+    /// A checksum of its URL or path.
+    pub source: u32,
+    /// The number of rules, or `None` if no copy is loaded.
+    pub rules: Option<usize>,
+    /// Whether the last attempt to load it has failed.
+    pub has_failed: bool,
+}
+
+/// A zone that a member forwards or serves.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct ZoneReport {
+    pub(super) zone: String,
+    /// The addresses of its first upstreams, or `None` if the member serves it itself.
+    pub(super) upstreams: Option<BTreeSet<IpAddr>>,
+}
+
+/// The limits that keep a report within [`MAX_REQUEST_BYTES`].
+const MAX_PROBLEM_BYTES: usize = 32 << 10;
+const MAX_LISTS: usize = 64;
+const MAX_ZONES: usize = 32;
+const MAX_UPSTREAMS: usize = 4;
+
+/// The maximum number of reported problems with the same code.
+const MAX_PER_CODE: usize = 3;
+
+impl Console {
+    /// Returns this member's current report.
+    pub(super) fn own_report(&self) -> MemberReport {
+        let number = self.0.reports.next_number.fetch_add(1, Ordering::Relaxed);
+        MemberReport {
+            number,
+            clock: unix_time().as_secs(),
+            facts: self.own_facts(),
+            ..MemberReport::of_problems(problems::own(self.0.redact))
+        }
+    }
+
+    pub(super) fn own_facts(&self) -> MemberFacts {
+        let (config, settings) = (self.0.active_config.load(), self.0.settings.snapshot());
+        let mut blocking = self
+            .0
+            .plugins
+            .iter()
+            .find_map(|plugin| plugin.blocking_report());
+        for list in blocking.iter_mut().flat_map(|blocking| &mut blocking.lists) {
+            list.name = (self.0.redact)(&list.name);
+        }
+        let service = self.service_level(&config, blocking.as_ref());
+        blocking
+            .iter_mut()
+            .for_each(|blocking| blocking.lists.truncate(MAX_LISTS));
+        let own = self
+            .0
+            .clusters
+            .members()
+            .into_iter()
+            .find(|member| member.state == "self");
+        MemberFacts {
+            is_resolver: config.default_forwards().next().is_some(),
+            service,
+            blocking,
+            serves_custom_records: config.custom_records().next().is_some(),
+            has_custom_records: settings
+                .below(SettingKind::Records.prefix(), now())
+                .next()
+                .is_some(),
+            zones: zones(&config),
+            address: own.and_then(|member| ip_of(&member.address?)),
+        }
+    }
+}
+
+impl MemberReport {
+    /// Returns a report with as many of `problems` as fit. They must be ordered by severity.
+    pub(crate) fn of_problems(problems: Vec<DetailedProblem>) -> Self {
+        let (mut report, mut bytes) = (Self::default(), 0);
+        for problem in problems {
+            let alike = report
+                .problems
+                .iter()
+                .filter(|other| other.item.code == problem.item.code);
+            let is_needed = alike.count() < MAX_PER_CODE;
+            bytes += if is_needed { json(&problem).len() } else { 0 };
+            match is_needed && bytes <= MAX_PROBLEM_BYTES {
+                true => report.problems.push(problem),
+                false => report.omitted_problems += 1,
+            }
+        }
+        report
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        json(self).into_bytes()
+    }
+
+    pub(crate) fn decode(body: &[u8]) -> Result<Self, String> {
+        match body.len() {
+            ..=MAX_REQUEST_BYTES => {
+                serde_json::from_slice(body).map_err(|_| "an invalid report".to_owned())
+            }
+            _ => Err("an oversized report".to_owned()),
+        }
+    }
+
+    /// Returns whether two reports differ only in the clock and in the details of problems, which can
+    /// change all the time.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        let titles = |report: &Self| {
+            Vec::from_iter(
+                report
+                    .problems
+                    .iter()
+                    .map(|problem| problem.item.title.clone()),
+            )
+        };
+        self.facts == other.facts && titles(self) == titles(other)
+    }
+}
+
+impl ListReport {
+    /// Returns whether the list cannot be loaded, so that none of its rules apply.
+    pub(super) fn is_missing(&self) -> bool {
+        self.has_failed && self.rules.is_none()
+    }
+}
+
+fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
+    let mut zones = BTreeSet::new();
+    for block in &config.blocks {
+        let served = block.zones.all().into_iter().map(|zone| (zone.apex, None));
+        let forwarded = block
+            .resolver
+            .iter()
+            .flat_map(|resolver| resolver.stanzas())
+            .flat_map(|stanza| {
+                let addresses = stanza
+                    .states()
+                    .into_iter()
+                    .filter_map(|upstream| ip_of(&upstream.address));
+                let upstreams = BTreeSet::from_iter(addresses.take(MAX_UPSTREAMS));
+                stanza
+                    .forwarded_zones()
+                    .iter()
+                    .map(move |zone| (zone.clone(), Some(upstreams.clone())))
+            });
+        for (zone, upstreams) in served.chain(forwarded) {
+            zones.insert(ZoneReport {
+                zone: zone.to_string(),
+                upstreams,
+            });
+            if zones.len() > MAX_ZONES {
+                return None;
+            }
+        }
+    }
+    Some(zones.into_iter().collect())
+}
+
+fn ip_of(address: &str) -> Option<IpAddr> {
+    address.parse().ok().as_ref().map(SocketAddr::ip)
+}

@@ -1,0 +1,70 @@
+//! The state of blocking, for `status` and for the other members.
+
+use portolan_console::text::join_abridged;
+use portolan_console::{BlockingReport, ListReport, ServerStatus};
+use portolan_runtime::clock::now;
+
+use super::items::GroupItem;
+use crate::BlocklistService;
+use crate::status::ListStatus;
+
+const MAX_NAMED_DEVICES: usize = 6;
+
+impl BlocklistService {
+    pub(super) fn add_to_status(&self, status: &mut ServerStatus) {
+        let lists = self.enabled_lists();
+        let failing = || lists.iter().filter(|list| list.error.is_some());
+        status.lists = lists.len();
+        status.lists_failing = failing().count();
+        status.lists_missing = failing().filter(|list| list.last_success.is_none()).count();
+        status.list_rules = lists.iter().map(|list| list.rules).sum();
+        let pauses = self.pause_items();
+        let general = pauses.iter().find(|pause| pause.is_for_all());
+        status.blocking_paused_s = general.map(|pause| pause.remaining_s);
+        status.client_pauses = pauses.iter().filter(|pause| !pause.is_for_all()).count();
+        let index = self.index();
+        let offline = index
+            .groups()
+            .filter(|group| group.offline.state(now()).is_offline);
+        status.offline = offline
+            .map(|group| describe_offline(&GroupItem::new(&index, group)))
+            .collect();
+        status.groups_offline = status.offline.len();
+    }
+
+    pub(super) fn report(&self) -> BlockingReport {
+        let (index, lists) = (self.index(), self.enabled_lists());
+        let has_groups = index
+            .groups()
+            .any(|group| !group.offline.is_empty() || group.settings.safe_search);
+        let report = |list: ListStatus| ListReport {
+            source: crc32fast::hash(list.source.as_bytes()),
+            rules: list.last_success.map(|_| list.rules),
+            has_failed: list.error.is_some(),
+            name: list.name,
+        };
+        BlockingReport {
+            is_in_use: !lists.is_empty() || !index.household.rules().is_empty() || has_groups,
+            lists: lists.into_iter().map(report).collect(),
+        }
+    }
+
+    fn enabled_lists(&self) -> Vec<ListStatus> {
+        let mut lists = self.lists();
+        lists.retain(|list| !list.is_disabled);
+        lists
+    }
+}
+
+fn describe_offline(group: &GroupItem) -> String {
+    let devices = match &*group.clients {
+        _ if group.is_default() => "all devices without a group".to_owned(),
+        [] => "no devices".to_owned(),
+        names => join_abridged(names, MAX_NAMED_DEVICES),
+    };
+    format!(
+        "The group {} ({devices}) is {}.",
+        group.name,
+        group.outlook()
+    )
+}

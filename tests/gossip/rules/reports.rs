@@ -1,0 +1,251 @@
+//! Tests that each member speaks for the whole cluster.
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::program::faketime_library;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+use serde_json::json;
+
+use super::fixture::BlockingCluster;
+use super::{ADS, GAMES, SHOP};
+use crate::blocklist::fixture::respond;
+use crate::blocklist::nginx::ListServer;
+use crate::dns::upstream::ScriptedUpstream;
+use crate::gossip::fixture::on_loopback;
+use crate::gossip::mixed_versions::with_old;
+use crate::releases::with_each_release;
+
+/// Waits until the output of a command contains `text`.
+fn await_output(
+    site: &BlockingCluster,
+    number: usize,
+    line: &str,
+    text: &str,
+) -> anyhow::Result<()> {
+    eventually(|| {
+        let output = site.run(number, line)?.stdout;
+        ensure!(output.contains(text), "{line} lacks {text:?}:\n{output}");
+        Ok(())
+    })
+}
+
+#[test]
+fn the_problem_of_one_member_is_shown_on_the_other_which_stays_healthy() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    site.node(1)
+        .settings
+        .directives
+        .push("blocklist missing.txt".to_owned());
+    site.cluster.start()?;
+    let problem = site.await_reported(0, "list_missing")?;
+    ensure!(
+        problem["remote"] == true && problem["members"] == json!(["node2"]),
+        "{problem}"
+    );
+    let title = "On node2: The list missing.txt cannot be loaded";
+    for line in ["status", "members"] {
+        await_output(&site, 0, line, title)?;
+    }
+    for page in ["/", "/cluster"] {
+        ensure!(site.node(0).get(page)?.1.contains("node2:"), "{page}");
+    }
+    site.run(0, "status --wait 1m")?.ensure_code(0)?;
+    site.run(0, "status --all")?.ensure_code(4)?;
+    for path in ["/health", "/ready", "/serving"] {
+        ensure!(site.node(0).get(path)?.0 == 200, "{path}");
+    }
+    ensure!(!site.node(0).metrics()?.contains("list_missing"));
+    eventually(|| {
+        let check = site.run(1, "health --serving")?;
+        ensure!(
+            check.stderr.contains("a list cannot be loaded"),
+            "{}",
+            check.stderr
+        );
+        check.ensure_code(1)
+    })?;
+
+    site.node(1).settings.directives.pop();
+    ensure!(site.node(1).reload()?);
+    site.run(0, "status --all --wait 1m")?.ensure_code(0)
+}
+
+#[test]
+fn a_member_that_lacks_directives_is_named_by_changes_and_by_both_members() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    site.node(1).settings.directives.remove(0);
+    let extra = ["custom-records", "forward lan.example.org 127.0.0.9:9"];
+    site.node(0)
+        .settings
+        .directives
+        .splice(0..0, extra.map(str::to_owned));
+    site.cluster.start()?;
+    let warning = site.run(0, &format!("block deny {ADS}"))?.stderr;
+    ensure!(
+        warning.contains("no effect on node2, which has no blocklist"),
+        "{warning}"
+    );
+    let text = site.command(0, "record set nas.example.org A 192.0.2.7")?;
+    ensure!(
+        text.contains("no effect on node2, which has no custom-records"),
+        "{text}"
+    );
+    for number in [0, 1] {
+        for code in [
+            "member_lacks_blocking",
+            "member_lacks_records",
+            "member_lacks_zone",
+        ] {
+            let problem = site.await_problem(number, code)?;
+            ensure!(problem["subject"] == "node2", "{problem}");
+        }
+        site.run(number, "status --wait 1m")?.ensure_code(0)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn clocks_that_differ_are_a_problem_on_both_members() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    let settings = &mut site.node(1).settings;
+    settings.set("LD_PRELOAD", &faketime_library()?.to_string_lossy());
+    settings.set("FAKETIME", "+3h");
+    settings.set("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    site.cluster.start()?;
+    for (number, direction) in [(0, "ahead of"), (1, "behind")] {
+        let problem = site.await_problem(number, "member_clock_differs")?;
+        ensure!(problem["text"].to_string().contains(direction), "{problem}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_change_names_the_member_that_lacks_its_list_or_is_away() -> anyhow::Result<()> {
+    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    site.cluster.start()?;
+    let warning = site
+        .run(0, &format!("block list add {}", lists.url("missing.txt")))?
+        .stderr;
+    ensure!(warning.contains("node2"), "{warning}");
+    await_output(&site, 0, "status", "The same applies to node2.")?;
+
+    site.node(1).stop()?;
+    eventually(|| {
+        let warning = site.run(0, &format!("block deny {GAMES}"))?.stderr;
+        ensure!(
+            warning.contains("The member node2 cannot be reached"),
+            "{warning}"
+        );
+        Ok(())
+    })?;
+    for line in ["block refresh", "flush example.org"] {
+        let warning = site.run(0, line)?.stderr;
+        ensure!(warning.contains("has not reached node2"), "{warning}");
+    }
+    Ok(())
+}
+
+#[test]
+fn refresh_and_flush_reach_all_members() -> anyhow::Result<()> {
+    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    lists.put("ads.txt", format!("{ADS}\n{SHOP}\n"))?;
+    // The usual upstream's answers have a TTL of 0.
+    let upstream = ScriptedUpstream::start(respond)?;
+    let cached = [
+        "cache".to_owned(),
+        format!("forward cached.example.org {}", upstream.addr()),
+    ];
+    site.node(1).settings.directives.splice(0..0, cached);
+    site.cluster.start()?;
+    site.block(0, &format!("list add {}", lists.url("ads.txt")))?;
+    site.await_rules(1, &[ADS, SHOP], &[], TEST_TIMEOUT)?;
+    lists.put("ads.txt", format!("{ADS}\n"))?;
+    await_output(
+        &site,
+        0,
+        "block refresh",
+        "Refreshing 1 list, and those of node2.",
+    )?;
+    site.await_rules(1, &[ADS], &[SHOP], TEST_TIMEOUT)?;
+    eventually(|| {
+        site.cluster.node(1).query("cached.example.org")?;
+        let output = site.command(0, "flush cached.example.org")?;
+        ensure!(
+            output.contains("1 cache entry removed on node2"),
+            "{output}"
+        );
+        Ok(())
+    })
+}
+
+#[test]
+fn copies_of_a_list_that_differ_are_an_info() -> anyhow::Result<()> {
+    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    for (number, text) in [(0, format!("{ADS}\n{SHOP}\n")), (1, format!("{ADS}\n"))] {
+        lists.put("ads.txt", text)?;
+        site.node(number).settings.directives.push(format!(
+            "blocklist {} {{\nblock_response null\n}}",
+            lists.url("ads.txt")
+        ));
+        site.start(number)?;
+        site.await_rules(number, &[ADS], &[], TEST_TIMEOUT)?;
+    }
+    let problem = site.await_problem(0, "member_list_differs")?;
+    ensure!(
+        problem["text"] == "It has 2 rules on node1, and 1 on node2.",
+        "{problem}"
+    );
+    Ok(())
+}
+
+#[test]
+fn status_names_offline_groups_and_their_devices_only_to_the_owner() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    site.cluster.start()?;
+    for line in [
+        "group set kids",
+        "client set tablet 192.0.2.8 --group kids",
+        "group offline kids",
+    ] {
+        site.command(0, line)?;
+    }
+    await_output(&site, 1, "status", "The group kids (tablet) is offline")?;
+    let public = site.node(1).get("/api/v1/status")?.1;
+    ensure!(
+        public.contains("\"groups_offline\":1") && !public.contains("kids"),
+        "{public}"
+    );
+    Ok(())
+}
+
+#[test]
+fn without_a_secret_the_other_members_are_shown_as_not_reporting() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    for node in site.cluster.nodes_mut() {
+        node.settings.set("CLUSTER_SECRET", "");
+    }
+    site.cluster.start()?;
+    await_output(
+        &site,
+        0,
+        "status",
+        "Not reporting: node2 (the cluster has no secret).",
+    )
+}
+
+#[test]
+#[ignore = "needs the released versions: just old-member"]
+fn a_member_of_a_release_is_shown_as_not_reporting() -> anyhow::Result<()> {
+    with_each_release(|release| {
+        let (cluster, _programs) = with_old(release, 2, &[1])?;
+        let mut site = BlockingCluster::with_blocking_on(cluster, &[0])?;
+        site.cluster.start()?;
+        for line in ["status", "members"] {
+            await_output(&site, 0, line, "Not reporting: node2 (an earlier release).")?;
+        }
+        let warning = site.run(0, &format!("block deny {ADS}"))?.stderr;
+        warning
+            .contains("not confirmed for node2")
+            .then_some(())
+            .context(warning)
+    })
+}
