@@ -6,6 +6,7 @@
 mod churn;
 mod containers;
 mod discovery;
+mod failover;
 mod failure;
 mod fixture;
 mod holds;

@@ -358,7 +358,10 @@ fn a_backup_with_the_most_settings_is_restored_again_and_again() -> anyhow::Resu
     // Each replaced rule leaves a tombstone, so other backups do not fit for ever.
     for zone in ["b.example", "c.example"] {
         let (has_succeeded, output) = site.restore_rules(zone)?;
-        ensure!(has_succeeded || output.contains(REFUSAL), "{zone}: {output}");
+        ensure!(
+            has_succeeded || output.contains(REFUSAL),
+            "{zone}: {output}"
+        );
     }
     Ok(())
 }
