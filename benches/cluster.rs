@@ -11,6 +11,7 @@ mod partition;
 mod report;
 mod rolling;
 mod spread;
+mod traffic;
 mod unauthorized;
 mod withdrawal;
 
@@ -32,12 +33,13 @@ type Experiment = fn(Trial<'_>, &mut ExperimentReport) -> anyhow::Result<()>;
 
 /// The experiments, by their names on the command line.
 #[rustfmt::skip]
-const EXPERIMENTS: [(&str, Experiment); 18] = [
+const EXPERIMENTS: [(&str, Experiment); 19] = [
     ("spread-3", |trial, report| spread::run(3, 150, trial, report)),
     ("spread-10", |trial, report| spread::run(10, 400, trial, report)),
     ("spread-30", |trial, report| spread::run(30, 1_000, trial, report)),
     ("crowd", |trial, report| crowd::run(0, trial, report)),
     ("crowd-busy", |trial, report| crowd::run(8, trial, report)),
+    ("traffic", traffic::run),
     ("burst", spread::burst),
     ("churn", |trial, report| churn::run(ChurnDisturbance::None, trial, report)),
     ("churn-loss", |trial, report| churn::run(ChurnDisturbance::Loss, trial, report)),

@@ -12,6 +12,8 @@ pub(crate) struct ExperimentReport {
     rows: Vec<TimingRow>,
     /// Error counters, each with its kind, its count and a first example.
     error_counts: Vec<(&'static str, usize, String)>,
+    /// Results that are not times.
+    pub(crate) notes: Vec<String>,
 }
 
 /// One measured quantity in the result table, with its target.
@@ -90,6 +92,9 @@ impl ExperimentReport {
             if *count > 0 && !example.is_empty() {
                 table.note(format!("An example of {kind}: {example}"));
             }
+        }
+        for note in &self.notes {
+            table.note(note.clone());
         }
         table
     }
