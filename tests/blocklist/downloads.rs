@@ -292,3 +292,23 @@ fn an_allow_list_may_have_only_a_comment_so_far() -> anyhow::Result<()> {
     )?;
     site.server.await_count("loaded a list", 1)
 }
+
+#[test]
+fn an_allow_list_may_have_a_rule_for_all_of_org() -> anyhow::Result<()> {
+    let lists = list_server()?;
+    lists.put("ads.txt", "||example.org^\n||example.net^\n")?;
+    lists.put("mine.txt", "||org^\n")?;
+    let directives = format!(
+        "blocklist {} {{; allowlist {}; }}",
+        lists.url("ads.txt"),
+        lists.url("mine.txt")
+    );
+    let site = FilteringServer::start(&directives, &[])?;
+    site.await_rules("example.net", "example.org")?;
+    ensure!(
+        site.server.count("list_blocks_suffix") == 0,
+        "{}",
+        site.server.output()
+    );
+    Ok(())
+}

@@ -13,6 +13,7 @@ use portolan_testkit::program::require;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually, pause, time_limit};
 
 use super::fixture::on_hosts;
+use crate::cli::fixture::run;
 use crate::support::portolan;
 
 const RECIPE: &str = include_str!("../../deploy/keepalived/keepalived.conf");
@@ -48,14 +49,18 @@ impl FailoverSite {
         upstream.wait_for_line("Portolan-")?;
         let (mut processes, upstream) = (vec![upstream], cluster.network()?.address(UPSTREAM));
         let seeds = vec![cluster.node(0).seed(), cluster.node(1).seed()];
-        for (number, priority) in [(0, "priority 200"), (1, "priority 190")] {
+        // An encrypted upstream fails as one over TCP does.
+        for (number, priority, transport) in [
+            (0, "priority 200", "force_tcp"),
+            (1, "priority 190", "prefer_udp"),
+        ] {
             let node = cluster.node_mut(number);
             node.settings.seeds.clone_from(&seeds);
             node.settings.set("CLUSTER_SECRET", "0123456789abcdef");
             node.settings.property("fallthrough example.org");
             node.settings
                 .directives
-                .push(format!("forward . {upstream}"));
+                .push(format!("forward . {upstream} {{\n{transport}\n}}\ncache"));
             node.start()?;
             let recipe = RECIPE
                 .replace("priority 200", priority)
@@ -193,12 +198,16 @@ fn the_last_host_that_runs_keeps_the_address_without_an_upstream() -> anyhow::Re
     site.cause(Fault::LostUpstream, 1)?;
     // A standby finds that out without any client.
     eventually(|| {
-        let (status, reason) = site.cluster.node(1).get("/serving")?;
+        let check = site
+            .cluster
+            .node(1)
+            .host()
+            .enter(|| run(&["health", "--serving", "127.0.0.1:8080"], &[]))?;
         ensure!(
-            status == 503 && reason.contains("no upstream"),
-            "{status} {reason}"
+            check.stderr.contains("its upstreams do not work"),
+            "{check:?}"
         );
-        Ok(())
+        check.ensure_code(1)
     })?;
     site.cause(Fault::Upgrade, 0)?;
     site.ask_until_owned_by(1, &TestCluster::own_name(1))?;

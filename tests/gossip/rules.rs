@@ -137,7 +137,7 @@ fn different_lists_and_hosts_files_are_named_until_they_are_the_same() -> anyhow
     site.node(0).settings.directives.extend(extra.clone());
     site.cluster.start()?;
     let problem = site.await_problem(0, "member_differs")?;
-    let expected = "Only this member has the list ads.txt. Only this member has the hosts entry \
+    let expected = "Only node1 has the list ads.txt. Only node1 has the hosts entry \
         nas.example.org at 192.0.2.7. At least one client name differs.";
     ensure!(problem["text"] == expected, "{problem}");
     site.await_problem(1, "member_differs")?;

@@ -68,10 +68,16 @@ fn an_upstream_that_denies_every_name_is_a_problem_but_many_denials_are_not() ->
     is_broken.store(false, Ordering::Relaxed);
     await_cleared(&site, "upstream_denies_all")?;
 
-    let upstream = ScriptedUpstream::start(|query| match query.qtype {
-        Rtype::A => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
-        _ => answer(query),
-    })?;
+    let upstream = ScriptedUpstream::start(|query| answer_with(query, [0; 4]))?;
+    let site = start(&format!("forward . {}", upstream.addr()))?;
+    ask_many(&site)?;
+    await_raised(&site, "upstream_denies_all", "0.0.0.0")?;
+
+    let upstream =
+        ScriptedUpstream::start(|query| match query.qname.to_string().starts_with('h') {
+            true => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
+            false => answer(query),
+        })?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     let tests = || {
         upstream

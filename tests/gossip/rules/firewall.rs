@@ -9,7 +9,11 @@ use crate::backup::fixture::{file_with, rules};
 use crate::gossip::fixture::on_hosts;
 
 /// Replaces the rules for the incoming packets of a node.
-fn set_firewall(site: &mut BlockingCluster, number: usize, rules: &str) -> anyhow::Result<()> {
+pub(super) fn set_firewall(
+    site: &mut BlockingCluster,
+    number: usize,
+    rules: &str,
+) -> anyhow::Result<()> {
     let rules = format!("*filter\n-A INPUT -i lo -j ACCEPT\n{rules}COMMIT\n");
     site.cluster
         .network()?

@@ -137,6 +137,20 @@ impl BlockingCluster {
         self.find_problem(number, code, true)
     }
 
+    /// Waits until each node has the reports of all others.
+    pub(super) fn await_reports(&self) -> anyhow::Result<()> {
+        eventually(|| {
+            for node in self.cluster.nodes() {
+                let page = node.get("/cluster")?.1;
+                ensure!(
+                    page.contains("members are in sync") && !page.contains("not reporting"),
+                    "{page}"
+                );
+            }
+            Ok(())
+        })
+    }
+
     fn find_problem(&self, number: usize, code: &str, is_reported: bool) -> anyhow::Result<Value> {
         let is_it = |problem: &&Value| {
             problem["code"] == code

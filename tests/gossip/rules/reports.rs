@@ -5,12 +5,13 @@ use portolan_testkit::program::faketime_library;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use serde_json::json;
 
+use super::firewall::set_firewall;
 use super::fixture::BlockingCluster;
-use super::{ADS, GAMES, SHOP};
+use super::{ADS, SHOP};
 use crate::blocklist::fixture::respond;
 use crate::blocklist::nginx::ListServer;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::gossip::fixture::on_loopback;
+use crate::gossip::fixture::{on_hosts, on_loopback};
 use crate::gossip::mixed_versions::with_old;
 use crate::releases::with_each_release;
 
@@ -24,6 +25,21 @@ fn await_output(
     eventually(|| {
         let output = site.run(number, line)?.stdout;
         ensure!(output.contains(text), "{line} lacks {text:?}:\n{output}");
+        Ok(())
+    })
+}
+
+/// Makes changes on the first member until the reply contains `text`. A busy member may be too late for
+/// one. Each has another number in the place of `#`.
+fn await_reply(site: &BlockingCluster, line: &str, text: &str) -> anyhow::Result<()> {
+    let mut number = 0;
+    eventually(|| {
+        number += 1;
+        let reply = site.run(0, &line.replace('#', &number.to_string()))?;
+        ensure!(
+            reply.stdout.contains(text) || reply.stderr.contains(text),
+            "{reply:?}"
+        );
         Ok(())
     })
 }
@@ -54,15 +70,6 @@ fn the_problem_of_one_member_is_shown_on_the_other_which_stays_healthy() -> anyh
         ensure!(site.node(0).get(path)?.0 == 200, "{path}");
     }
     ensure!(!site.node(0).metrics()?.contains("list_missing"));
-    eventually(|| {
-        let check = site.run(1, "health --serving")?;
-        ensure!(
-            check.stderr.contains("a list cannot be loaded"),
-            "{}",
-            check.stderr
-        );
-        check.ensure_code(1)
-    })?;
 
     site.node(1).settings.directives.pop();
     ensure!(site.node(1).reload()?);
@@ -79,16 +86,16 @@ fn a_member_that_lacks_directives_is_named_by_changes_and_by_both_members() -> a
         .directives
         .splice(0..0, extra.map(str::to_owned));
     site.cluster.start()?;
-    let warning = site.run(0, &format!("block deny {ADS}"))?.stderr;
-    ensure!(
-        warning.contains("no effect on node2, which has no blocklist"),
-        "{warning}"
-    );
-    let text = site.command(0, "record set nas.example.org A 192.0.2.7")?;
-    ensure!(
-        text.contains("no effect on node2, which has no custom-records"),
-        "{text}"
-    );
+    await_reply(
+        &site,
+        "block deny h#.example.org",
+        "no effect on node2, which has no blocklist",
+    )?;
+    await_reply(
+        &site,
+        "record set h#.example.org A 192.0.2.7",
+        "no effect on node2, which has no custom-records",
+    )?;
     for number in [0, 1] {
         for code in [
             "member_lacks_blocking",
@@ -122,24 +129,22 @@ fn clocks_that_differ_are_a_problem_on_both_members() -> anyhow::Result<()> {
 fn a_change_names_the_member_that_lacks_its_list_or_is_away() -> anyhow::Result<()> {
     let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
     site.cluster.start()?;
-    let warning = site
-        .run(0, &format!("block list add {}", lists.url("missing.txt")))?
-        .stderr;
-    ensure!(warning.contains("node2"), "{warning}");
+    await_reply(
+        &site,
+        &format!("block list add {}", lists.url("missing#.txt")),
+        "no effect on node2, which cannot download it",
+    )?;
     await_output(&site, 0, "status", "The same applies to node2.")?;
 
     site.node(1).stop()?;
-    eventually(|| {
-        let warning = site.run(0, &format!("block deny {GAMES}"))?.stderr;
-        ensure!(
-            warning.contains("The member node2 cannot be reached"),
-            "{warning}"
-        );
-        Ok(())
-    })?;
+    await_reply(
+        &site,
+        "block deny h#.example.org",
+        "The member node2 cannot be reached",
+    )?;
     for line in ["block refresh", "flush example.org"] {
         let warning = site.run(0, line)?.stderr;
-        ensure!(warning.contains("has not reached node2"), "{warning}");
+        ensure!(warning.contains("not confirmed for node2"), "{warning}");
     }
     Ok(())
 }
@@ -163,7 +168,7 @@ fn refresh_and_flush_reach_all_members() -> anyhow::Result<()> {
         &site,
         0,
         "block refresh",
-        "Refreshing 1 list, and those of node2.",
+        "Refreshing 1 list here, and the lists of node2.",
     )?;
     site.await_rules(1, &[ADS], &[SHOP], TEST_TIMEOUT)?;
     eventually(|| {
@@ -175,6 +180,60 @@ fn refresh_and_flush_reach_all_members() -> anyhow::Result<()> {
         );
         Ok(())
     })
+}
+
+#[test]
+fn a_member_without_clients_also_refuses_a_list_that_blocks_most_of_what_they_use()
+-> anyhow::Result<()> {
+    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    let upstream = ScriptedUpstream::start(respond)?;
+    let cached = [
+        "cache".to_owned(),
+        format!("forward test {}", upstream.addr()),
+    ];
+    site.node(0).settings.directives.splice(0..0, cached);
+    site.node(0).settings.properties = vec!["fallthrough".to_owned()];
+    site.cluster.start()?;
+    let names = Vec::from_iter((0..40).map(|number| format!("site{number}.test")));
+    for name in &names {
+        site.node(0).query(name)?;
+    }
+    lists.put("sites.txt", names.join("\n"))?;
+    site.node(1)
+        .settings
+        .directives
+        .push(format!("blocklist {}", lists.url("sites.txt")));
+    site.await_reports()?;
+    ensure!(site.node(1).reload()?);
+    let problem = site.await_problem(1, "list_missing")?.to_string();
+    ensure!(
+        problem.contains("would block 40 of 40 domains") && !problem.contains(".test"),
+        "{problem}"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_member_whose_firewall_drops_queries_is_reported_by_the_other() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_hosts(2)?)?;
+    site.node(1).move_to(53)?;
+    site.cluster.start()?;
+    set_firewall(&mut site, 1, "-A INPUT -p udp --dport 53 -j DROP\n")?;
+    site.await_problem(0, "member_dns_unreachable")?;
+    set_firewall(&mut site, 1, "")?;
+    site.node(0)
+        .await_line(&["problem cleared", "member_dns_unreachable"])
+        .map(drop)
+}
+
+#[test]
+fn a_member_that_listens_at_the_address_of_the_other_is_reported() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_hosts(2)?)?;
+    let copied = format!("bind 127.0.0.1 {}", site.node(0).gossip().ip());
+    site.node(1).move_to(53)?;
+    site.node(1).settings.directives.push(copied);
+    site.cluster.start()?;
+    site.await_problem(0, "member_address_copied").map(drop)
 }
 
 #[test]

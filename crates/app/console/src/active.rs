@@ -11,9 +11,8 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::{ArcSwap, Guard};
 use portolan_custom_records::CustomRecordSource;
-use portolan_forward::ForwardStanza;
+use portolan_forward::Resolver;
 use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
 use portolan_runtime::clock::wall_time;
 use portolan_server::RuntimeServerBlock;
 use portolan_table::TableLayerId;
@@ -142,18 +141,11 @@ impl ActiveConfigSnapshot {
         blocks.any(|block| block.directive_location("blocklist").is_some())
     }
 
-    /// Iterates over the first `forward` directive for all names in each block.
-    pub(crate) fn default_forwards(&self) -> impl Iterator<Item = &Arc<ForwardStanza>> {
-        let resolvers = self
-            .blocks
+    /// Iterates over the upstreams and the cache of each block that forwards.
+    pub(crate) fn resolvers(&self) -> impl Iterator<Item = &Resolver> {
+        self.blocks
             .iter()
-            .filter_map(|block| block.resolver.as_ref());
-        resolvers.filter_map(|resolver| {
-            resolver
-                .stanzas()
-                .iter()
-                .find(|stanza| stanza.forwarded_zones().iter().any(Name::is_root))
-        })
+            .filter_map(|block| block.resolver.as_ref())
     }
 
     /// Returns whether any Docker engine is unreachable.

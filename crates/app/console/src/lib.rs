@@ -32,6 +32,7 @@ pub mod clients;
 pub mod explain;
 mod household;
 pub mod http;
+mod member_requests;
 mod openapi;
 pub mod page;
 pub mod password;
@@ -72,15 +73,16 @@ pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
 pub use self::http::list::ListPage;
 pub use self::http::url::escaped;
+pub use self::member_requests::{MAX_NAMED_MEMBERS, MEMBER_TRAVEL_TIME, unreached_members};
 pub use self::openapi::Operation;
 use self::page::notice::PendingNotices;
 pub use self::plugin::{
     BoxFuture, ClientSections, ConsolePlugin, ExplainContext, OverviewSection, PageLink,
     PluginEvents, PluginStates,
 };
+pub use self::reports::MemberReports;
 pub use self::reports::confirm::ChangedSetting;
 pub use self::reports::report::{BlockingReport, ListReport};
-pub use self::reports::{MAX_NAMED_MEMBERS, MemberReports, unreached_members};
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};
 pub use self::status::problems::item::ServerProblemItem;

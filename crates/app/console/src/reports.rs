@@ -1,12 +1,13 @@
 //! What the members of a cluster tell each other about their state, so that each can speak for all.
 //!
 //! `report` is the content, and `exchange` keeps the copies current. `differences` compares two
-//! reports, `confirm` asks for the effect of a change, and `serving` decides whether this host should
-//! get the queries.
+//! reports, `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change,
+//! and `serving` decides whether this host should get the queries.
 
 pub(crate) mod confirm;
 mod differences;
 mod exchange;
+mod reachability;
 pub(crate) mod report;
 mod serving;
 
@@ -17,11 +18,11 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
-use portolan_state::{MemberFailure, MemberFailureReason, MemberRequest};
+use portolan_state::MemberFailureReason;
 
 use self::report::MemberReport;
 use crate::Console;
-use crate::text::join_abridged;
+use crate::member_requests::describe_failures;
 
 /// The latest reports of the other members.
 pub struct MemberReports {
@@ -43,9 +44,6 @@ pub(crate) struct ReportingMember {
     /// The reason why the last exchange of reports has failed.
     failure: Option<MemberFailureReason>,
 }
-
-/// The number of members that a sentence names.
-pub const MAX_NAMED_MEMBERS: usize = 5;
 
 impl Default for MemberReports {
     fn default() -> Self {
@@ -77,12 +75,12 @@ impl MemberReports {
     }
 
     /// Returns a sentence for each reason why members do not report.
-    pub(crate) fn gaps(&self) -> Vec<String> {
+    pub(crate) fn not_reporting(&self) -> Vec<String> {
         let members = self.members();
         let failures = members
             .iter()
             .filter_map(|member| Some((&*member.name, member.failure.as_ref()?)));
-        sentences(failures, |names| format!("Not reporting: {names}"))
+        describe_failures(failures, |names| format!("Not reporting: {names}"))
     }
 }
 
@@ -96,46 +94,6 @@ impl ReportingMember {
     }
 }
 
-/// Names the members that a request for all of them has not reached, if there are any.
-pub fn unreached_members(failures: &[MemberFailure]) -> Option<String> {
-    let failures = failures
-        .iter()
-        .map(|failure| (&*failure.member.name, &failure.reason));
-    let sentences = sentences(failures, |names| {
-        format!("The request has not reached {names}")
-    });
-    (!sentences.is_empty()).then(|| sentences.join(" "))
-}
-
-/// Returns a sentence for each reason, which `start` begins with the names of its members.
-fn sentences<'a>(
-    failures: impl Iterator<Item = (&'a str, &'a MemberFailureReason)>,
-    start: impl Fn(&str) -> String,
-) -> Vec<String> {
-    let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (name, reason) in failures {
-        let reason = match reason {
-            // Every member of this release has the handlers of these requests.
-            MemberFailureReason::NoHandler | MemberFailureReason::Unsupported => {
-                "an earlier release".to_owned()
-            }
-            MemberFailureReason::Timeout | MemberFailureReason::Busy => {
-                "no reply in time".to_owned()
-            }
-            MemberFailureReason::Unreachable => "stopped or unreachable".to_owned(),
-            other => other.to_string(),
-        };
-        by_reason.entry(reason).or_default().push(name.to_owned());
-    }
-    let sentence = |(reason, names): (String, Vec<String>)| {
-        format!(
-            "{} ({reason}).",
-            start(&join_abridged(&names, MAX_NAMED_MEMBERS))
-        )
-    };
-    by_reason.into_iter().map(sentence).collect()
-}
-
 impl Console {
     /// Starts to exchange reports, and to answer the requests of other members.
     pub(crate) fn start_reports(&self) {
@@ -146,23 +104,6 @@ impl Console {
             console.answer_confirmation(&request).await
         });
         self.0.tasks.spawn(exchange::run(self.clone()));
-    }
-
-    /// Sets the handler of a request from other members. It runs on the cluster's thread.
-    pub(crate) fn answer_members<F>(
-        &self,
-        topic: &'static str,
-        answer: impl Fn(Self, MemberRequest) -> F + Send + Sync + 'static,
-    ) where
-        F: Future<Output = Result<Vec<u8>, String>> + Send + 'static,
-    {
-        // The console owns its handlers.
-        let handles = Arc::downgrade(&self.0);
-        self.0.member_requests.register(topic, move |request| {
-            let reply = handles
-                .upgrade()
-                .map(|handles| answer(Self(handles), request));
-            async { reply.ok_or("it is stopping")?.await }
-        });
+        self.0.tasks.spawn(reachability::run(self.clone()));
     }
 }

@@ -129,7 +129,7 @@ impl Console {
             docker: has_docker.then(|| docker.to_owned()),
             members: (!members.is_empty()).then_some(members.len()),
             members_away: (!members.is_empty()).then_some(members_away),
-            not_reporting: handles.reports.gaps(),
+            not_reporting: handles.reports.not_reporting(),
             lost_changes,
             upstreams: upstreams.len(),
             upstreams_down: upstreams.iter().filter(|it| it.fails()).count(),

@@ -128,7 +128,7 @@ fn loopback_only<'c>(
         .iter()
         .filter_map(|block| block.health.as_ref());
     let is_for_network = config.any_plugin(|effects| effects.uses_shared_settings)
-        && consoles.any(|health| health.address.host.is_empty());
+        && consoles.any(|health| !is_loopback_host(&health.address.host));
     // A missing address or interface has its own problem.
     let is_complete = config
         .blocks
@@ -137,6 +137,10 @@ fn loopback_only<'c>(
     let first = config.blocks.first()?.bind.first()?;
     (is_for_network && is_complete && config.blocks.iter().all(is_loopback))
         .then_some(&first.position)
+}
+
+fn is_loopback_host(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// Returns the `portolan check` warnings about `bind` addresses that this host does not have.

@@ -77,11 +77,15 @@ async fn run(configured: MemberSetup, table: TableBuilderHandle, requests: Membe
         let reply = serde_json::to_vec(&own).map_err(|error| error.to_string());
         requests.register(TOPIC, move |_| std::future::ready(reply.clone()));
         let outcome = requests.send(TOPIC, &[], MEMBER_REPLY_TIMEOUT).await;
+        let host = requests
+            .local_member()
+            .map(|member| member.name)
+            .unwrap_or_default();
         let differing = outcome.replies.iter().filter_map(|reply| {
             let other = serde_json::from_slice(&reply.body).ok()?;
             Some((
                 &*reply.member.name,
-                own.compare(&other, &reply.member.name)?,
+                own.compare(&other, [&host, &reply.member.name])?,
             ))
         });
         let differing: BTreeMap<&str, Problem> = differing.collect();
@@ -166,20 +170,21 @@ impl MemberSetup {
         });
     }
 
-    /// Returns the problem that describes the differences from the setup of `member`, if any.
-    fn compare(&self, other: &Self, member: &str) -> Option<Problem> {
+    /// Returns the problem that describes the differences from the setup of `member`, if any. `host` is
+    /// the name of this one.
+    fn compare(&self, other: &Self, names @ [host, member]: [&str; 2]) -> Option<Problem> {
         let kinds = [
             ("list", &self.lists, &other.lists),
             ("hosts entry", &self.hosts, &other.hosts),
         ];
         let differences = kinds.into_iter();
-        let differences = differences.flat_map(|(kind, own, its)| own.compare(its, kind, member));
+        let differences = differences.flat_map(|(kind, own, its)| own.compare(its, kind, names));
         let mut differences: Vec<String> = differences.collect();
         // Problems are shown without a login, so they must not name clients.
-        if !self.clients.compare(&other.clients, "", member).is_empty() {
+        if !self.clients.compare(&other.clients, "", names).is_empty() {
             differences.push("At least one client name differs.".to_owned());
         }
-        let title = format!("{member} may answer differently from this member.");
+        let title = format!("{member} may answer differently from {host}.");
         let problem = Problem::new(MEMBER_DIFFERS, member, title)
             .with_detail(differences.join(" "))
             .with_remedy(
@@ -208,7 +213,7 @@ impl EntrySet {
     }
 
     /// Describes the entries that only one of the sets has, in a sentence for each.
-    fn compare(&self, other: &Self, kind: &str, member: &str) -> Vec<String> {
+    fn compare(&self, other: &Self, kind: &str, [host, member]: [&str; 2]) -> Vec<String> {
         match (self.checksum, other.checksum) {
             (None, None) => {}
             (own, its) if own == its => return Vec::new(),
@@ -222,7 +227,7 @@ impl EntrySet {
                 more => format!("Only {owner} has the {kind} {first}, and {more} more."),
             })
         };
-        let both = [only("this member", self, other), only(member, other, self)];
+        let both = [only(host, self, other), only(member, other, self)];
         both.into_iter().flatten().collect()
     }
 }
@@ -251,9 +256,9 @@ mod tests {
     #[test]
     fn the_entries_of_each_side_are_named() {
         assert_eq!(
-            set(1..5).compare(&set(4..6), "list", "b"),
+            set(1..5).compare(&set(4..6), "list", ["a", "b"]),
             [
-                "Only this member has the list 1, and 2 more.",
+                "Only a has the list 1, and 2 more.",
                 "Only b has the list 5."
             ]
         );
@@ -265,9 +270,9 @@ mod tests {
         let large = set(all());
         assert_eq!(large.entries.len(), MAX_ENTRIES);
         let repeated = set(all().rev().chain(all()));
-        assert!(large.compare(&repeated, "list", "b").is_empty());
+        assert!(large.compare(&repeated, "list", ["a", "b"]).is_empty());
         for other in [set(all().skip(1)), set(0..2)] {
-            let differences = large.compare(&other, "list", "b");
+            let differences = large.compare(&other, "list", ["a", "b"]);
             assert_eq!(differences, ["At least one list differs."]);
         }
     }

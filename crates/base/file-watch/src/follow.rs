@@ -161,6 +161,11 @@ impl FileMonitor {
         }
     }
 
+    /// Waits only for a change notification.
+    pub async fn changed(&self) {
+        self.watcher.changed().await;
+    }
+
     /// Adds a path to monitor, or raises a problem if there are already too many.
     pub fn add(&mut self, path: &str) {
         if self.target.paths.iter().any(|known| known == path) {

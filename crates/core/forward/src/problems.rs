@@ -141,12 +141,12 @@ pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
         .with_remedy(&outage.remedy)
 }
 
-/// Builds the problem report for an upstream that answers NXDOMAIN for every name.
+/// Builds the problem report for an upstream that denies every name.
 pub(crate) fn upstream_denies_all(address: &str) -> Problem {
-    let title = format!("{} says that no name exists.", short(address));
+    let title = format!("{} denies every name.", short(address));
     new(UPSTREAM_DENIES_ALL, address, title)
         .with_detail(
-            "It answers NXDOMAIN even for the root or for com, and clients take that as final.",
+            "It answers NXDOMAIN or 0.0.0.0 even for the root or for com, and clients take that as final.",
         )
         .with_remedy(
             "Check the filter rules and the upstreams of that server, or use another one. Then run \

@@ -1,5 +1,6 @@
 //! A running `forward` stanza.
 
+mod availability;
 pub(crate) mod error;
 mod hedge;
 mod lookup;
@@ -432,27 +433,6 @@ impl ForwardStanza {
             .map(|it| it.state(now))
             .chain(unavailable)
             .collect()
-    }
-
-    /// Returns the zones that the directive forwards, or the first 64 of them.
-    pub fn forwarded_zones(&self) -> &[Name] {
-        &self.scope
-    }
-
-    /// Returns whether clients can expect answers, as far as queries and probes have shown.
-    pub fn works(&self) -> bool {
-        let (now, upstreams) = (Instant::now(), self.upstreams.load());
-        let all = upstreams.all();
-        all.iter().any(|it| !it.state(now).fails()) && !all.iter().any(|it| it.denies_everything())
-    }
-
-    /// Probes all upstreams, so that [`Self::works`] is right on a server without clients too.
-    pub fn request_probes(&self) {
-        self.upstreams
-            .load()
-            .all()
-            .iter()
-            .for_each(Upstream::request_probe);
     }
 
     /// Returns whether any answers can fall through to the next `forward` directive.

@@ -217,7 +217,7 @@ impl Upstream {
         }
         if is_usable_rcode(message.rcode()) {
             self.evidence.answered(message);
-            self.count_denial(message.rcode());
+            self.count_denial(message);
         } else {
             self.failed_queries.fetch_add(1, Ordering::Relaxed);
         }
@@ -318,9 +318,19 @@ impl Upstream {
         self.schedule_probe(is_unwatched);
     }
 
-    /// Sends a probe, unless probes are turned off. If it fails, so does the upstream.
+    /// Makes the upstream suspect until a probe has decided, unless probes are turned off.
     pub(crate) fn request_probe(self: &Arc<Self>) {
         if self.settings.max_fails > 0 {
+            self.failed();
+        }
+    }
+
+    /// Counts the upstream as failing until a probe succeeds, if it did before a reload.
+    pub(crate) fn inherit_outage(self: &Arc<Self>, previous: &[Arc<Self>]) {
+        let has_failed =
+            |old: &Arc<Self>| old.target() == self.target() && old.state(Instant::now()).fails();
+        if self.settings.max_fails > 0 && previous.iter().any(has_failed) {
+            self.health.change(|health| health.probed(false));
             self.failed();
         }
     }

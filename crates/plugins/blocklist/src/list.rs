@@ -146,6 +146,7 @@ impl SharedList {
         ListStatus {
             name: self.name().to_string(),
             source: self.location.to_string(),
+            is_file: matches!(self.location, ListLocation::File(_)),
             rules: self.rules.load().len(),
             skipped_lines: progress.skipped_lines,
             first_skipped: progress.first_skipped.clone(),

@@ -121,10 +121,8 @@ fn parse(
         }
         if let Err(reason) = add_line(line.text, &mut builder) {
             skipped_lines += 1;
-            skipped_regexes += usize::from(matches!(
-                reason,
-                SkipReason::Regex | SkipReason::TooBroad | SkipReason::CommonSuffix(_)
-            ));
+            skipped_regexes +=
+                usize::from(matches!(reason, SkipReason::Regex | SkipReason::TooBroad));
             address_regexes += usize::from(reason == SkipReason::AddressRegex);
             if let SkipReason::OtherFormat(format) = reason {
                 foreign_lines += 1;

@@ -1,6 +1,5 @@
 //! The life cycle of `blocklist`.
 
-use std::future::ready;
 use std::sync::Arc;
 
 use portolan_config::Located;
@@ -11,7 +10,6 @@ use portolan_runtime::Tasks;
 use tokio::runtime::Handle;
 
 use crate::directive::BlocklistSettings;
-use crate::service::REFRESH_TOPIC;
 use crate::update::DEFAULT_STORE;
 use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
 
@@ -33,17 +31,13 @@ impl Plugin for BlocklistPlugin {
         let dependencies = BlocklistDependencies {
             state_directory: services.state_directory.clone(),
             settings: services.settings.clone(),
+            member_requests: services.member_requests.clone(),
             clients: services.clients.clone(),
             memory_limit: services.memory_limit,
             tasks: services.tasks.clone(),
         };
-        let service = BlocklistService::new(dependencies, &services.registry)?;
-        let refreshed = service.clone();
-        services.member_requests.register(REFRESH_TOPIC, move |_| {
-            ready(Ok(refreshed.refresh().to_string().into_bytes()))
-        });
         Ok(Self {
-            service,
+            service: BlocklistService::new(dependencies, &services.registry)?,
             queries: services.queries.clone(),
         })
     }

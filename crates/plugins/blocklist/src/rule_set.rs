@@ -3,6 +3,7 @@
 mod entries;
 mod patterns;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::{Hash as _, Hasher as _};
 use std::net::IpAddr;
@@ -29,6 +30,8 @@ pub(crate) struct RuleSet {
     patterns: PatternSet,
     /// The rules that `$badfilter` cancels, sorted.
     cancelled: Vec<RuleId>,
+    /// The rules for a whole common suffix, which apply only in an allow list.
+    held_back: BTreeSet<RuleId>,
 }
 
 /// A rule set whose rules are still being added.
@@ -37,7 +40,7 @@ pub(crate) struct RuleSetBuilder {
     entries: Vec<SetEntry>,
     /// Whether a pattern may match nearly every name.
     may_be_broad: bool,
-    /// The common public suffix that the last such rule has matched, whether it was added or not.
+    /// The common public suffix that the last such rule has matched.
     pub(crate) matched_suffix: Option<&'static str>,
 }
 
@@ -122,6 +125,11 @@ impl RuleSet {
         !self.v4_prefix_lengths.is_empty() || !self.v6_prefix_lengths.is_empty()
     }
 
+    /// Returns whether a rule must not block, because it is almost certainly its publisher's mistake.
+    pub(crate) fn holds_back(&self, id: RuleId) -> bool {
+        self.held_back.contains(&id)
+    }
+
     pub(crate) fn has_badfilters(&self) -> bool {
         !self.cancelled.is_empty()
     }
@@ -153,14 +161,11 @@ impl RuleSetBuilder {
         let may_be_broad = self.may_be_broad || !rule.conditions.is_empty();
         let blocks_all = rule.conditions.is_empty() && !rule.rank.is_exception();
         let of_name_or_glob = common_suffix(&rule);
-        let mut check_suffix = |suffix: Option<&'static str>| match suffix.filter(|_| blocks_all) {
-            Some(suffix) => {
+        let mut check_suffix = |suffix: Option<&'static str>| {
+            if let Some(suffix) = suffix.filter(|_| blocks_all) {
                 self.matched_suffix = Some(suffix);
-                may_be_broad
-                    .then_some(())
-                    .ok_or(SkipReason::CommonSuffix(suffix))
+                set.held_back.extend((!may_be_broad).then_some(id));
             }
-            None => Ok(()),
         };
         let effect = PatternEffect {
             id,
@@ -170,7 +175,7 @@ impl RuleSetBuilder {
         match rule.target {
             _ if rule.is_badfilter => set.cancelled.push(id),
             RuleTarget::Name(name, _) => {
-                check_suffix(of_name_or_glob)?;
+                check_suffix(of_name_or_glob);
                 let length = name.as_wire().len();
                 if let Some(bits) = set.name_lengths.get_mut(length / 64) {
                     *bits |= 1 << (length % 64);
@@ -191,7 +196,7 @@ impl RuleSetBuilder {
                 return Err(SkipReason::TooBroad);
             }
             RuleTarget::Glob(glob) => {
-                check_suffix(of_name_or_glob.filter(|_| !glob.is_broad()))?;
+                check_suffix(of_name_or_glob.filter(|_| !glob.is_broad()));
                 set.patterns.add_glob(glob, effect);
             }
             RuleTarget::Regex(text) => {
@@ -201,7 +206,7 @@ impl RuleSetBuilder {
                 }
                 check_suffix(
                     matched_suffix(|name| regex.is_match(name)).filter(|_| !regex.is_match(b"")),
-                )?;
+                );
                 set.patterns.add_regex(text, effect);
             }
         }

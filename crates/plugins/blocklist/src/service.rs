@@ -1,6 +1,7 @@
 //! The process-wide handle to the lists and the household's settings.
 
 mod backup;
+pub(crate) mod members;
 mod plan;
 
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use portolan_clients::ClientDirectory;
 use portolan_corefile::position::SourcePosition;
 use portolan_household::ListLocation;
 use portolan_runtime::Tasks;
-use portolan_state::{SharedSettings, StateDirectory};
+use portolan_state::{MemberRequests, SharedSettings, StateDirectory};
 use prometheus::Registry;
 
 pub use self::plan::BlocklistPlan;
@@ -37,6 +38,8 @@ pub struct BlocklistDependencies {
     pub state_directory: StateDirectory,
     /// The settings that hold rules, pauses, lists, clients and groups.
     pub settings: SharedSettings,
+    /// The requests to and from other members.
+    pub member_requests: MemberRequests,
     /// The directory that identifies the clients of queries.
     pub clients: ClientDirectory,
     /// The memory that the process may use, in bytes.
@@ -50,9 +53,6 @@ struct BlocklistServiceState {
     active: ArcSwap<BlocklistPlan>,
     store: Arc<IndexStore>,
 }
-
-/// The topic of a request that makes another member refresh its lists. The reply is their number.
-pub(crate) const REFRESH_TOPIC: &str = "refresh/1";
 
 impl BlocklistService {
     /// Creates the service without any lists.
@@ -69,14 +69,17 @@ impl BlocklistService {
             reads: ListReadQueue::default(),
             download_turn: Arc::default(),
             state_directory: dependencies.state_directory,
+            member_requests: dependencies.member_requests.clone(),
             tasks: dependencies.tasks,
         };
         let lists = ListPool::new(BlocklistMetrics::register(registry)?, context);
         let index = IndexStore::new(dependencies.settings, dependencies.clients, lists);
-        Ok(Self(Arc::new(BlocklistServiceState {
+        let service = Self(Arc::new(BlocklistServiceState {
             active: ArcSwap::default(),
             store: Arc::new(index),
-        })))
+        }));
+        service.answer_members(&dependencies.member_requests);
+        Ok(service)
     }
 
     /// Returns whether the active configuration filters any queries.

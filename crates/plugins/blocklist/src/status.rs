@@ -13,6 +13,8 @@ pub(crate) struct ListStatus {
     pub(crate) name: String,
     /// The path, or the URL without its query, which may contain a token.
     pub(crate) source: String,
+    /// Whether it is a local file.
+    pub(crate) is_file: bool,
     /// The place at which the configuration names the list, or `None` if it is a setting.
     pub(crate) position: Option<SourcePosition>,
     /// The groups to which the list applies; empty for all that filter.

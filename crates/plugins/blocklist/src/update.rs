@@ -2,19 +2,20 @@
 
 mod download;
 mod file;
-mod impact;
+pub(crate) mod impact;
 mod url;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use portolan_household::ListLocation;
 use portolan_metrics::gauge_value;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_runtime::{Backoff, Tasks};
 use portolan_server::BlockedResponse;
-use portolan_state::StateDirectory;
+use portolan_state::{MemberRequests, StateDirectory};
 use tokio::sync::Mutex;
 
 use crate::budget::{ListBudget, ListBudgetShare};
@@ -32,6 +33,7 @@ pub(crate) struct ListUpdateContext {
     /// Held during a download that makes progress, so that only one list grows in memory at a time.
     pub(crate) download_turn: Arc<Mutex<()>>,
     pub(crate) state_directory: StateDirectory,
+    pub(crate) member_requests: MemberRequests,
     pub(crate) tasks: Tasks,
 }
 
@@ -41,6 +43,8 @@ struct ListUpdater {
     context: ListUpdateContext,
     share: ListBudgetShare,
     problems: ProblemReporter,
+    /// The problem about a rule for a whole suffix in the copy in use, if that is a block list.
+    suffix_problem: Option<Problem>,
     backoff: Backoff,
 }
 
@@ -64,6 +68,7 @@ pub(crate) async fn keep_updated(
         share: context.budget.share(),
         context,
         problems: ProblemReporter::new(),
+        suffix_problem: None,
         backoff: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
     };
     match location {
@@ -81,7 +86,7 @@ impl ListUpdateContext {
 
 impl ListUpdater {
     /// Makes queries use a new version, whose size must already be in the list's share.
-    fn install(&self, parsed: ParsedList, text: Option<ListText>) {
+    fn install(&mut self, parsed: ParsedList, text: Option<ListText>) {
         let (plugin, list) = (BlockedResponse::PLUGIN, self.list.location.to_string());
         let (rules, skipped) = (parsed.rules.len(), parsed.skipped_lines);
         {
@@ -94,8 +99,7 @@ impl ListUpdater {
         let problem = problems::addresses_skipped(&self.list.location, &parsed);
         self.problems
             .replace(problems::LIST_ADDRESSES_SKIPPED, problem);
-        let problem = problems::blocks_suffix(&self.list.location, &parsed);
-        self.problems.replace(problems::LIST_BLOCKS_SUFFIX, problem);
+        self.suffix_problem = problems::blocks_suffix(&self.list.location, &parsed);
         self.list.publish(parsed.rules);
         let metrics = &self.list.metrics;
         metrics.rules.set(gauge_value(rules));
@@ -106,6 +110,15 @@ impl ListUpdater {
             tracing::info!(plugin, list, line, text, reason, "skipped a line of a list");
         }
         tracing::info!(plugin, list, rules, skipped, "loaded a list");
+    }
+
+    /// Raises or clears the problem about a rule for a whole suffix. A stored copy is read before the use of its list is known.
+    fn report_suffix_rule(&self) {
+        let problem = self
+            .suffix_problem
+            .clone()
+            .filter(|_| !self.list.is_allowlist.load(Ordering::Relaxed));
+        self.problems.replace(problems::LIST_BLOCKS_SUFFIX, problem);
     }
 
     /// Records that the copy in use was current at `time`.

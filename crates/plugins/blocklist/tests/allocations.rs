@@ -97,6 +97,7 @@ async fn start(list: ListLocation) -> (BlocklistService, Arc<dyn ForwardPolicy>)
     });
     update.await.expect("the settings are small");
     let dependencies = BlocklistDependencies {
+        member_requests: portolan_state::MemberRequests::default(),
         settings,
         state_directory,
         clients: ClientDirectory::default(),

@@ -26,9 +26,14 @@ pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow:
     let get =
         |path| send_request_with_fallback(options, args.address.explicit(), RouteMethod::Get, path);
     let body = get("/members")?;
-    let shows_problems = !args.json && body.trim() != "[]";
-    print(&format_members(body, args.json)?);
-    if shows_problems {
+    let members: Vec<MemberStatus> =
+        serde_json::from_str(&body).context("the server did not return a valid list of members")?;
+    print(&if args.json {
+        body
+    } else {
+        format_members(&members)
+    });
+    if !args.json && !members.is_empty() {
         let lines = match get("/api/v1/status").and_then(|body| parse_response(&body)) {
             Ok(status) => show_member_problems(&status),
             // The health endpoint need not have a console.
@@ -48,20 +53,14 @@ pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow:
     Ok(())
 }
 
-/// Formats the server's response for the user: the JSON itself, or a table.
-fn format_members(document: String, json: bool) -> anyhow::Result<String> {
-    let members: Vec<MemberStatus> = serde_json::from_str(&document)
-        .context("the server did not return a valid list of members")?;
-    if json {
-        return Ok(document);
-    }
+fn format_members(members: &[MemberStatus]) -> String {
     if members.is_empty() {
-        return Ok("no cluster".to_owned());
+        return "no cluster".to_owned();
     }
     let head = ["NAME", "ADDRESS", "STATE", "RECORDS", "SERVED", "VERSION"].map(str::to_owned);
     let mut rows = vec![head];
     rows.extend(members.iter().map(row));
-    Ok(table(&rows).join("\n"))
+    table(&rows).join("\n")
 }
 
 fn row(member: &MemberStatus) -> [String; 6] {
@@ -118,18 +117,12 @@ mod tests {
 
     #[test]
     fn members_are_shown_in_columns() {
-        let document = serde_json::to_string(&[member("a", 3), member("longer", 1000)]).unwrap();
         assert_eq!(
-            format_members(document.clone(), false).unwrap(),
+            format_members(&[member("a", 3), member("longer", 1000)]),
             "NAME    ADDRESS         STATE  RECORDS  SERVED  VERSION\n\
              a       192.0.2.1:7946  alive  3        yes     1.12\n\
              longer  192.0.2.1:7946  alive  1000     yes     1.12"
         );
-        assert_eq!(format_members(document.clone(), true).unwrap(), document);
-        assert_eq!(
-            format_members("[]".to_owned(), false).unwrap(),
-            "no cluster"
-        );
-        assert!(format_members("404".to_owned(), false).is_err());
+        assert_eq!(format_members(&[]), "no cluster");
     }
 }

@@ -106,7 +106,7 @@ impl Console {
                 plan = console.apply_restore(&file, plan, &request).await?;
                 if plan.changes_settings {
                     let mut notes = console
-                        .confirm_on_members(version, &ChangedSetting::Other)
+                        .confirm_on_members(version, &ChangedSetting::All)
                         .await;
                     notes.retain(|note| !plan.report.notes.contains(note));
                     plan.report.notes.extend(notes);

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use portolan_forward::{CacheFlushSelector, ResponseCache};
 use portolan_proto::Name;
-use portolan_state::MEMBER_REPLY_TIMEOUT;
 use portolan_telemetry::admin::{
     AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod,
 };
@@ -17,7 +16,7 @@ use super::fields::{Fields, Parsed};
 use super::parameters::RecordType;
 use super::url::escaped;
 use super::{get, json};
-use crate::{Console, unreached_members};
+use crate::{Console, MEMBER_TRAVEL_TIME, unreached_members};
 
 /// The path of the flush endpoint.
 const PATH: &str = "/cache/flush";
@@ -143,16 +142,13 @@ impl Console {
         let outcome = self
             .0
             .member_requests
-            .send(TOPIC, query.as_bytes(), MEMBER_REPLY_TIMEOUT)
+            .send(TOPIC, query.as_bytes(), MEMBER_TRAVEL_TIME)
             .await;
         let replies = outcome.replies.into_iter();
         Ok(CacheFlushReport {
             members: replies
-                .map(|reply| {
-                    (
-                        reply.member.name,
-                        serde_json::from_slice(&reply.body).unwrap_or(0),
-                    )
+                .filter_map(|reply| {
+                    Some((reply.member.name, serde_json::from_slice(&reply.body).ok()?))
                 })
                 .collect(),
             warning: unreached_members(&outcome.failures),

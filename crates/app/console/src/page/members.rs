@@ -57,25 +57,31 @@ impl Console {
             .send(VERSION_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
             .await;
         let (problems, _) = self.all_problems(request.identity.author().is_some());
-        let mut rows =
-            Vec::from_iter(
-                self.0
-                    .clusters
-                    .members()
-                    .into_iter()
-                    .map(|member| MemberLine {
-                        fault: fault(&member, &problems),
-                        is_reporting: member.state == "self"
-                            || self.0.reports.is_reporting(&member.id),
-                        problems: count_problems(&member, &problems),
-                        version: match &*member.state {
-                            "self" => self.0.version.to_owned(),
-                            _ => version_of(&member, &versions),
-                        },
-                        name: member.name.clone(),
-                        member: Some(member),
-                    }),
-            );
+        let all = self.0.clusters.members();
+        // After a crash, the former process of a host stays in the list for a while.
+        let is_replaced = |member: &MemberStatus| {
+            !member.held
+                && member.state == "failed"
+                && all
+                    .iter()
+                    .any(|other| other.state == "alive" && other.address == member.address)
+        };
+        let mut rows = Vec::from_iter(
+            all.iter()
+                .filter(|member| !is_replaced(member))
+                .cloned()
+                .map(|member| MemberLine {
+                    fault: fault(&member, &problems),
+                    is_reporting: member.state == "self" || self.0.reports.is_reporting(&member.id),
+                    problems: count_problems(&member, &problems),
+                    version: match &*member.state {
+                        "self" => self.0.version.to_owned(),
+                        _ => version_of(&member, &versions),
+                    },
+                    name: member.name.clone(),
+                    member: Some(member),
+                }),
+        );
         for MemberFailure { member, .. } in versions.failures {
             if rows.iter().all(|row| row.name != member.name) {
                 rows.push(MemberLine {
@@ -107,13 +113,20 @@ impl Console {
                 true => Vec::new(),
                 false => ServerProblemItem::abridged(
                     problems
-                        .iter()
-                        .map(|problem| problem.with_host(&host))
+                        .into_iter()
+                        // The text already names the other members that have it too.
+                        .map(|problem| {
+                            ServerProblemItem {
+                                members: Vec::new(),
+                                ..problem
+                            }
+                            .with_host(&host)
+                        })
                         .collect(),
                 ),
             },
             rows,
-            not_reporting: self.0.reports.gaps(),
+            not_reporting: self.0.reports.not_reporting(),
         }))
     }
 }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use portolan_state::{MemberFailureReason, MemberRequest};
+use portolan_state::{MemberFailure, MemberFailureReason, MemberRequest};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
 use super::report::{MemberFacts, MemberReport};
-use super::{MAX_NAMED_MEMBERS, sentences};
 use crate::Console;
 use crate::http::json;
+use crate::member_requests::{MAX_NAMED_MEMBERS, MEMBER_TRAVEL_TIME, describe_failures};
 use crate::text::count;
 
 /// The kind of a change, which decides what a member needs to apply it.
@@ -21,7 +21,9 @@ pub enum ChangedSetting {
     List(String),
     /// Custom records.
     Records,
-    /// Anything else, such as the password or a whole backup.
+    /// Any settings, as in a restore.
+    All,
+    /// Anything else, such as the password.
     Other,
 }
 
@@ -51,9 +53,6 @@ const MAX_KEYS: usize = 16;
 const CHANGE_WAIT: Duration = Duration::from_secs(1);
 const LIST_WAIT: Duration = Duration::from_secs(2);
 
-/// The time that the request and its reply may travel.
-const TRAVEL_TIME: Duration = Duration::from_millis(1_500);
-
 impl Console {
     /// Returns the version of the settings, which [`Self::confirm_on_members`] needs from before a change.
     pub fn settings_version(&self) -> u64 {
@@ -74,24 +73,32 @@ impl Console {
                 .local_versions_after(before, MAX_KEYS),
             awaits_lists: matches!(changed, ChangedSetting::List(_)),
         };
-        let timeout = request.wait() + TRAVEL_TIME;
-        let outcome = self
+        let timeout = request.wait() + MEMBER_TRAVEL_TIME;
+        let mut outcome = self
             .0
             .member_requests
             .send(TOPIC, json(&request).as_bytes(), timeout)
             .await;
         let mut found = Vec::new();
+        let kinds = changed.kinds(&self.own_facts());
         for reply in outcome.replies {
-            let Confirmation {
+            let Ok(Confirmation {
                 lacks_change,
                 report,
-            } = serde_json::from_slice(&reply.body).unwrap_or_default();
-            found.extend(obstacle(
-                &reply.member.name,
-                &report.facts,
-                lacks_change,
-                changed,
-            ));
+            }) = serde_json::from_slice(&reply.body)
+            else {
+                let reason = MemberFailureReason::Failed("an invalid reply".to_owned());
+                outcome.failures.push(MemberFailure {
+                    member: reply.member,
+                    reason,
+                });
+                continue;
+            };
+            found.extend(
+                kinds.iter().find_map(|kind| {
+                    obstacle(&reply.member.name, &report.facts, lacks_change, kind)
+                }),
+            );
             self.0.reports.store(&reply.member, report);
         }
         let (away, others): (Vec<_>, Vec<_>) = outcome
@@ -112,7 +119,7 @@ impl Console {
         let others = others
             .iter()
             .map(|failure| (&*failure.member.name, &failure.reason));
-        found.extend(sentences(others, |names| {
+        found.extend(describe_failures(others, |names| {
             format!("The change is not confirmed for {names}")
         }));
         found
@@ -145,6 +152,25 @@ impl Console {
             report: self.own_report(),
         })
         .into_bytes())
+    }
+}
+
+impl ChangedSetting {
+    /// Returns the kinds that the change consists of, given this member's state after it.
+    fn kinds(&self, own: &MemberFacts) -> Vec<Self> {
+        if *self != Self::All {
+            return vec![self.clone()];
+        }
+        let blocks = own
+            .blocking
+            .as_ref()
+            .is_some_and(|blocking| blocking.is_in_use);
+        let kinds = [
+            blocks.then_some(Self::Blocking),
+            own.has_custom_records.then_some(Self::Records),
+            Some(Self::Other),
+        ];
+        kinds.into_iter().flatten().collect()
     }
 }
 
@@ -194,5 +220,71 @@ fn obstacle(
             })
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_reason_why_a_change_has_no_effect_is_named() {
+        let list = || ChangedSetting::List("ads".to_owned());
+        let with_list = |list| json!({"blocking": {"lists": [list]}});
+        for (facts, lacks_change, changed, expected) in [
+            (
+                json!({"is_resolver": true}),
+                false,
+                ChangedSetting::Blocking,
+                Some("has no blocklist"),
+            ),
+            (
+                json!({"is_resolver": true}),
+                false,
+                ChangedSetting::Records,
+                Some("has no custom-records"),
+            ),
+            (json!({}), false, ChangedSetting::Blocking, None),
+            (
+                json!({"blocking": {}}),
+                true,
+                ChangedSetting::Blocking,
+                Some("has not arrived on b"),
+            ),
+            (
+                with_list(json!({"name": "ads"})),
+                false,
+                list(),
+                Some("still being downloaded"),
+            ),
+            (
+                with_list(json!({"name": "ads", "has_failed": true})),
+                false,
+                list(),
+                Some("cannot download it"),
+            ),
+            (
+                with_list(json!({"name": "ads", "rules": 1})),
+                false,
+                list(),
+                None,
+            ),
+        ] {
+            let found = obstacle(
+                "b",
+                &serde_json::from_value(facts).unwrap(),
+                lacks_change,
+                &changed,
+            );
+            assert_eq!(found.is_some(), expected.is_some(), "{found:?}");
+            assert!(
+                found
+                    .zip(expected)
+                    .is_none_or(|(found, expected)| found.contains(expected)),
+                "{expected:?}"
+            );
+        }
     }
 }

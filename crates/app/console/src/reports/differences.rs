@@ -14,6 +14,7 @@ const CLOCKS_DIFFER: ProblemKind = ProblemKind::warning("member_clock_differs");
 const LACKS_BLOCKING: ProblemKind = ProblemKind::warning("member_lacks_blocking");
 const LACKS_RECORDS: ProblemKind = ProblemKind::warning("member_lacks_records");
 const LACKS_ZONE: ProblemKind = ProblemKind::warning("member_lacks_zone");
+const ADDRESS_COPIED: ProblemKind = ProblemKind::warning("member_address_copied");
 const LIST_DIFFERS: ProblemKind = ProblemKind::info("member_list_differs");
 
 const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_mins(1);
@@ -39,7 +40,7 @@ pub(super) fn between(own: ComparedMember<'_>, other: ComparedMember<'_>) -> Vec
     if own.facts.is_resolver && other.facts.is_resolver {
         for (has, lacks) in [(own, other), (other, own)] {
             found.extend(
-                [blocking, records, zones, lists]
+                [blocking, records, zones, lists, listeners]
                     .iter()
                     .filter_map(|compare| compare(has, lacks)),
             );
@@ -60,6 +61,7 @@ pub(super) fn report(reporter: &ProblemReporter, found: Vec<Problem>) {
         LACKS_BLOCKING,
         LACKS_RECORDS,
         LACKS_ZONE,
+        ADDRESS_COPIED,
         LIST_DIFFERS,
     ] {
         reporter.replace(
@@ -139,10 +141,9 @@ fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> 
                         apex == zone || is_equivalent && zone.is_within(&apex)
                     })
                 };
-                let is_its_upstream = lacks
-                    .facts
-                    .address
-                    .is_some_and(|address| upstreams.contains(&address));
+                let is_its_upstream = lacks.facts.address.is_some_and(|address| {
+                    upstreams.iter().any(|upstream| upstream.ip() == address)
+                });
                 (!is_its_upstream && !routes.iter().any(resolves_it)).then(|| display_name(&zone))
             });
     let missing = Vec::from_iter(missing);
@@ -151,6 +152,34 @@ fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> 
         Problem::new(LACKS_ZONE, lacks, format!("{lacks} has no forward directive for {zones}, unlike {has}."))
             .with_detail("A device gets different answers for those names, depending on the server that it asks.")
             .with_remedy(format!("Copy the forward directive from {has} to {lacks}."))
+    })
+}
+
+/// Finds a `bind` directive that was copied from another host.
+fn listeners(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> {
+    let address = has
+        .facts
+        .address
+        .filter(|address| !address.is_loopback() && lacks.facts.address != Some(*address))?;
+    let mut for_network = lacks
+        .facts
+        .listeners
+        .iter()
+        .filter(|ip| !ip.is_some_and(|ip| ip.is_loopback()))
+        .peekable();
+    (for_network.peek().is_some() && for_network.all(|ip| *ip == Some(address))).then(|| {
+        let (has, lacks) = (has.name, lacks.name);
+        Problem::new(
+            ADDRESS_COPIED,
+            lacks,
+            format!("No other machine can reach the DNS server on {lacks}."),
+        )
+        .with_detail(format!(
+            "Apart from loopback addresses, it waits for {address}, which belongs to {has}."
+        ))
+        .with_remedy(format!(
+            "Put the address of {lacks} into its bind directive, or into BIND for deploy/home."
+        ))
     })
 }
 
@@ -164,7 +193,12 @@ fn lists(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> 
                 .find(|copy| copy.source == list.source)?
                 .rules?,
         );
-        (more.saturating_sub(fewer) > more / LIST_TOLERANCE).then(|| {
+        let tolerance = if list.is_file {
+            0
+        } else {
+            more / LIST_TOLERANCE
+        };
+        (more.saturating_sub(fewer) > tolerance).then(|| {
             let (has, lacks, name) = (has.name, lacks.name, &list.name);
             Problem::new(
                 LIST_DIFFERS,
@@ -224,7 +258,7 @@ mod tests {
 
     #[test]
     fn a_forwarded_zone_is_missing_unless_the_other_member_resolves_it_somehow() {
-        let zone = |zone: &str, upstream: &str| json!({"zone": zone, "upstreams": [upstream]});
+        let zone = |zone: &str, upstream: &str| json!({"zone": zone, "upstreams": [format!("{upstream}:53")]});
         let public = zone(".", "9.9.9.9");
         for (other, is_missing) in [
             (json!({"zones": [public]}), true),
@@ -247,9 +281,29 @@ mod tests {
     }
 
     #[test]
-    fn copies_of_a_list_may_differ_by_a_tenth() {
+    fn downloads_of_a_list_may_differ_by_a_tenth() {
         let copy = |rules: usize| json!({"blocking": {"lists": [{"rules": rules}]}});
         assert!(compare(copy(1_000), copy(900)).is_empty());
         assert_eq!(compare(copy(1_000), copy(899)), ["member_list_differs b"]);
+        let file = json!({"blocking": {"lists": [{"rules": 1_000, "is_file": true}]}});
+        assert_eq!(compare(file, copy(999)), ["member_list_differs b"]);
+    }
+
+    #[test]
+    fn a_member_may_wait_for_a_floating_address_but_not_for_that_of_another() {
+        let a = json!({"address": "192.0.2.1"});
+        let b = |listeners: Value| json!({"address": "192.0.2.2", "listeners": listeners});
+        assert_eq!(
+            compare(a.clone(), b(json!(["127.0.0.1", "192.0.2.1"]))),
+            ["member_address_copied b"]
+        );
+        for listeners in [
+            json!(["127.0.0.1", "192.0.2.53"]),
+            json!(["192.0.2.1", "192.0.2.2"]),
+            json!([null]),
+            json!([]),
+        ] {
+            assert!(compare(a.clone(), b(listeners)).is_empty());
+        }
     }
 }

@@ -59,7 +59,7 @@ pub(super) async fn run(console: Console) {
             continue;
         }
         let own = console.own_report();
-        if !own.is_like(&revised.0)
+        if !own.has_same_facts_and_titles(&revised.0)
             || own.clock.abs_diff(clock_now(&revised.0, revised.1)) >= MIN_CLOCK_STEP
         {
             (revision, revised) = (revision + 1, (own.clone(), now()));

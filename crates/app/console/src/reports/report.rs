@@ -3,7 +3,7 @@
 //! A report is JSON. Unknown fields are ignored and missing ones have defaults, so releases may differ.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
 use portolan_household::SettingKind;
@@ -49,6 +49,10 @@ pub(super) struct MemberFacts {
     pub(super) zones: Option<Vec<ZoneReport>>,
     /// Its address in the cluster.
     pub(super) address: Option<IpAddr>,
+    /// Whether that address is on one of its interfaces, unlike that of a published port.
+    pub(super) is_address_local: bool,
+    /// The addresses at which it listens on port 53, where `None` stands for all.
+    pub(super) listeners: Vec<Option<IpAddr>>,
 }
 
 /// The state of a member's blocking.
@@ -69,6 +73,8 @@ pub struct ListReport {
     pub name: String,
     /// A checksum of its URL or path.
     pub source: u32,
+    /// Whether it is a local file.
+    pub is_file: bool,
     /// The number of rules, or `None` if no copy is loaded.
     pub rules: Option<usize>,
     /// Whether the last attempt to load it has failed.
@@ -81,7 +87,7 @@ pub struct ListReport {
 pub(super) struct ZoneReport {
     pub(super) zone: String,
     /// The addresses of its first upstreams, or `None` if the member serves it itself.
-    pub(super) upstreams: Option<BTreeSet<IpAddr>>,
+    pub(super) upstreams: Option<BTreeSet<SocketAddr>>,
 }
 
 /// The limits that keep a report within [`MAX_REQUEST_BYTES`].
@@ -89,6 +95,9 @@ const MAX_PROBLEM_BYTES: usize = 32 << 10;
 const MAX_LISTS: usize = 64;
 const MAX_ZONES: usize = 32;
 const MAX_UPSTREAMS: usize = 4;
+const MAX_LISTENERS: usize = 16;
+
+pub(super) const DNS_PORT: u16 = 53;
 
 /// The maximum number of reported problems with the same code.
 const MAX_PER_CODE: usize = 3;
@@ -115,19 +124,26 @@ impl Console {
         for list in blocking.iter_mut().flat_map(|blocking| &mut blocking.lists) {
             list.name = (self.0.redact)(&list.name);
         }
-        let service = self.service_level(&config, blocking.as_ref());
-        blocking
-            .iter_mut()
-            .for_each(|blocking| blocking.lists.truncate(MAX_LISTS));
+        if let Some(BlockingReport { lists, .. }) = &mut blocking {
+            lists.sort_by_key(|list| list.rules.is_some());
+            lists.truncate(MAX_LISTS);
+        }
         let own = self
             .0
             .clusters
             .members()
             .into_iter()
             .find(|member| member.state == "self");
+        let address = own
+            .and_then(|member| member.address?.parse().ok())
+            .as_ref()
+            .map(SocketAddr::ip);
+        let listeners = self.0.server.listeners().into_iter();
         MemberFacts {
-            is_resolver: config.default_forwards().next().is_some(),
-            service,
+            is_resolver: config
+                .resolvers()
+                .any(|resolver| resolver.resolves_all_names().is_some()),
+            service: self.service_level(&config),
             blocking,
             serves_custom_records: config.custom_records().next().is_some(),
             has_custom_records: settings
@@ -135,7 +151,13 @@ impl Console {
                 .next()
                 .is_some(),
             zones: zones(&config),
-            address: own.and_then(|member| ip_of(&member.address?)),
+            address,
+            is_address_local: address.is_some_and(|address| UdpSocket::bind((address, 0)).is_ok()),
+            listeners: listeners
+                .filter(|listener| listener.port == DNS_PORT)
+                .map(|listener| listener.ip)
+                .take(MAX_LISTENERS)
+                .collect(),
         }
     }
 }
@@ -174,7 +196,7 @@ impl MemberReport {
 
     /// Returns whether two reports differ only in the clock and in the details of problems, which can
     /// change all the time.
-    pub(super) fn is_like(&self, other: &Self) -> bool {
+    pub(super) fn has_same_facts_and_titles(&self, other: &Self) -> bool {
         let titles = |report: &Self| {
             Vec::from_iter(
                 report
@@ -184,13 +206,6 @@ impl MemberReport {
             )
         };
         self.facts == other.facts && titles(self) == titles(other)
-    }
-}
-
-impl ListReport {
-    /// Returns whether the list cannot be loaded, so that none of its rules apply.
-    pub(super) fn is_missing(&self) -> bool {
-        self.has_failed && self.rules.is_none()
     }
 }
 
@@ -206,7 +221,7 @@ fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
                 let addresses = stanza
                     .states()
                     .into_iter()
-                    .filter_map(|upstream| ip_of(&upstream.address));
+                    .filter_map(|upstream| upstream.address.parse().ok());
                 let upstreams = BTreeSet::from_iter(addresses.take(MAX_UPSTREAMS));
                 stanza
                     .forwarded_zones()
@@ -224,8 +239,4 @@ fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
         }
     }
     Some(zones.into_iter().collect())
-}
-
-fn ip_of(address: &str) -> Option<IpAddr> {
-    address.parse().ok().as_ref().map(SocketAddr::ip)
 }

@@ -4,12 +4,13 @@
 
 use std::time::Duration;
 
+use portolan_forward::Resolver;
 use portolan_runtime::clock::now;
 use portolan_telemetry::admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel};
 use portolan_telemetry::readiness::ReadinessStatus;
 use serde::{Deserialize, Serialize};
 
-use super::report::{BlockingReport, ListReport};
+use super::report::MemberFacts;
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::http::get;
@@ -21,13 +22,14 @@ pub(super) enum ServiceLevel {
     #[default]
     Stopping,
     NoUpstream,
+    /// The upstreams of some server blocks do not work.
+    SomeUpstreams,
     /// It has not loaded all names or settings yet.
     Starting,
-    ListMissing,
     Full,
 }
 
-/// The interval at which a server without forwarded queries probes its upstreams, while it is checked.
+/// The interval at which the upstreams are probed while the check is in use.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Console {
@@ -36,7 +38,12 @@ impl Console {
             serves: EndpointKind::Health,
             access: RouteAccessLevel::Anyone,
             ..get("/serving", self, async |console, _| {
-                match console.reason_to_yield() {
+                console.probe_upstreams();
+                let members = console.0.reports.members();
+                let reporting = members.iter().filter(|member| member.is_reporting());
+                let others =
+                    Vec::from_iter(reporting.filter_map(|member| Some(&member.report()?.facts)));
+                match reason_to_yield(&console.own_facts(), &others) {
                     Some(reason) => AdminResponse::Unavailable(reason.to_owned()),
                     None => AdminResponse::Text("OK".to_owned()),
                 }
@@ -44,65 +51,134 @@ impl Console {
         }
     }
 
-    pub(super) fn service_level(
-        &self,
-        config: &ActiveConfigSnapshot,
-        blocking: Option<&BlockingReport>,
-    ) -> ServiceLevel {
+    pub(super) fn service_level(&self, config: &ActiveConfigSnapshot) -> ServiceLevel {
         let readiness = self.0.readiness.status();
         // Without its engine a server is not ready either, but only its own containers are affected.
         let is_loading = readiness != ReadinessStatus::Ready && !config.is_docker_unreachable();
-        let works = config.default_forwards().map(|stanza| stanza.works()).max();
-        match blocking {
+        let results = Vec::from_iter(config.resolvers().filter_map(Resolver::resolves_all_names));
+        match (results.contains(&false), results.contains(&true)) {
             _ if readiness == ReadinessStatus::ShuttingDown => ServiceLevel::Stopping,
-            _ if works == Some(false) => ServiceLevel::NoUpstream,
+            (true, false) => ServiceLevel::NoUpstream,
+            (true, true) => ServiceLevel::SomeUpstreams,
             _ if is_loading || self.0.settings.is_incomplete() => ServiceLevel::Starting,
-            Some(blocking) if blocking.lists.iter().any(ListReport::is_missing) => {
-                ServiceLevel::ListMissing
-            }
             _ => ServiceLevel::Full,
         }
     }
 
-    /// Returns why the queries should go to another host, if they should.
-    fn reason_to_yield(&self) -> Option<&'static str> {
-        self.probe_if_idle();
-        let (own, members) = (self.own_facts(), self.0.reports.members());
-        let reports = members
-            .iter()
-            .filter(|member| member.is_reporting())
-            .filter_map(|member| member.report());
-        let has_better = reports.into_iter().any(|other| {
-            other.facts.is_resolver == own.is_resolver && other.facts.service > own.service
-        });
-        match own.service {
-            ServiceLevel::Stopping => Some("the server is stopping"),
-            ServiceLevel::NoUpstream if has_better => {
-                Some("no upstream answers, and another member can do better")
-            }
-            ServiceLevel::Starting if has_better => {
-                Some("the server is starting, and another member can do better")
-            }
-            ServiceLevel::ListMissing if has_better => {
-                Some("a list cannot be loaded, and another member can do better")
-            }
-            _ => None,
-        }
-    }
-
-    /// Probes the upstreams of a standby, whose clients would otherwise be the first to find them gone.
-    fn probe_if_idle(&self) {
+    /// Probes the upstreams now and then. On a standby, clients would otherwise be the first to find them gone.
+    fn probe_upstreams(&self) {
         let mut last_probe = self.0.reports.last_probe.lock();
-        if last_probe.is_some_and(|last| now() < last + PROBE_INTERVAL) {
-            return;
-        }
-        *last_probe = Some(now());
-        if self.0.traffic.last_minute().0.upstream == 0 {
+        if last_probe.is_none_or(|last| last + PROBE_INTERVAL <= now()) {
+            *last_probe = Some(now());
             self.0
                 .active_config
                 .load()
-                .default_forwards()
-                .for_each(|stanza| stanza.request_probes());
+                .resolvers()
+                .for_each(Resolver::request_probes);
+        }
+    }
+}
+
+/// Returns why the queries should go to one of the `others`, if they should.
+fn reason_to_yield(own: &MemberFacts, others: &[&MemberFacts]) -> Option<&'static str> {
+    let others = || {
+        others
+            .iter()
+            .filter(|other| other.is_resolver == own.is_resolver)
+    };
+    let has_better = others().any(|other| other.service > own.service);
+    match own.service {
+        ServiceLevel::Stopping => Some("the server is stopping"),
+        ServiceLevel::NoUpstream | ServiceLevel::SomeUpstreams if has_better => {
+            Some("its upstreams do not work, and another member can do better")
+        }
+        ServiceLevel::Starting if has_better => {
+            Some("the server is starting, and another member can do better")
+        }
+        _ if others().any(|other| other.service == own.service && has_more_lists(other, own)) => {
+            Some("a list is not loaded, and another member has it")
+        }
+        _ => None,
+    }
+}
+
+/// Returns whether `other` has loaded all the lists that `own` has loaded, and one that `own` waits for.
+fn has_more_lists(other: &MemberFacts, own: &MemberFacts) -> bool {
+    let Some((other, own)) = other.blocking.as_ref().zip(own.blocking.as_ref()) else {
+        return false;
+    };
+    let is_loaded_there = |source| {
+        other
+            .lists
+            .iter()
+            .any(|list| list.source == source && list.rules.is_some())
+    };
+    let (loaded, awaited): (Vec<_>, Vec<_>) =
+        own.lists.iter().partition(|list| list.rules.is_some());
+    loaded.iter().all(|list| is_loaded_there(list.source))
+        && awaited.iter().any(|list| is_loaded_there(list.source))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns a member whose lists have these numbers of rules.
+    fn member(service: &str, rules: &[Option<usize>]) -> MemberFacts {
+        let lists = Vec::from_iter(
+            rules
+                .iter()
+                .enumerate()
+                .map(|(source, rules)| json!({"source": source, "rules": rules})),
+        );
+        let blocking = (!lists.is_empty()).then(|| json!({"lists": lists}));
+        serde_json::from_value(
+            json!({"is_resolver": true, "service": service, "blocking": blocking}),
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn of_two_running_members_at_most_one_yields() {
+        let (loaded, lacking) = (Some(1), None);
+        for (first, second, does_first_yield) in [
+            (member("no_upstream", &[loaded]), member("full", &[]), true),
+            (
+                member("no_upstream", &[]),
+                member("some_upstreams", &[]),
+                true,
+            ),
+            (
+                member("no_upstream", &[]),
+                member("no_upstream", &[]),
+                false,
+            ),
+            (member("starting", &[]), member("full", &[]), true),
+            (
+                member("full", &[loaded, lacking]),
+                member("full", &[loaded, loaded]),
+                true,
+            ),
+            (
+                member("full", &[loaded, lacking]),
+                member("full", &[lacking, loaded]),
+                false,
+            ),
+            (
+                member("full", &[loaded, lacking]),
+                member("full", &[]),
+                false,
+            ),
+        ] {
+            assert_eq!(
+                reason_to_yield(&first, &[&second]).is_some(),
+                does_first_yield,
+                "{first:?} {second:?}"
+            );
+            assert_eq!(reason_to_yield(&second, &[&first]), None);
+            assert_eq!(reason_to_yield(&first, &[]), None);
         }
     }
 }

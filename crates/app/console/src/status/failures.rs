@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use portolan_forward::Resolver;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_server::{FailedName, QueryTotals};
 
@@ -33,11 +34,7 @@ pub(crate) fn report<'a>(
 ) {
     let config = handles.active_config.load();
     let has_working_upstream = |failed: &&FailedName| {
-        let stanzas = config
-            .blocks
-            .iter()
-            .flat_map(|block| &block.resolver)
-            .flat_map(|resolver| resolver.stanzas());
+        let stanzas = config.resolvers().flat_map(Resolver::stanzas);
         let mut broken = stanzas.filter(|stanza| !stanza.works());
         !broken.any(|stanza| {
             stanza
@@ -54,7 +51,10 @@ pub(crate) fn report<'a>(
         DEAD_DOMAIN,
         is_harmless.then(|| dead_domain(&dead, handles)),
     );
-    reporter.replace(FAILURES, failures);
+    reporter.replace(
+        FAILURES,
+        failures.filter(|_| !handles.traffic.has_recovered()),
+    );
     reporter.replace(OVERLOADED, overloaded(minute.rejected));
     reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));
 }

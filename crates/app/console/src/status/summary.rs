@@ -176,7 +176,11 @@ impl ServerStatus {
     /// Returns a sentence about the problems that are not listed, if there are any.
     pub(crate) fn unlisted(&self) -> Option<String> {
         let more = self.problem_count.saturating_sub(self.problems.len());
-        (more > 0).then(|| format!("The log lists {more} more of these problems."))
+        let logs = match self.problems.iter().any(|problem| problem.remote) {
+            true => "The logs of the members list",
+            false => "The log lists",
+        };
+        (more > 0).then(|| format!("{logs} {more} more of these problems."))
     }
 
     /// Returns the percentages of local, cached, forwarded, failed and blocked queries, rounded
@@ -345,6 +349,8 @@ impl ServerStatusOverview {
             (false, _) if self.has_forwarded && all == unconfirmed => {
                 "have not been queried since the last reload"
             }
+            (false, 1) if all > 1 => "has not been needed yet",
+            (false, _) if all > unconfirmed => "have not been needed yet",
             (false, 1) => "has not been queried yet",
             (false, _) => "have not been queried yet",
             (true, 1) => "has not answered yet",
@@ -439,7 +445,7 @@ mod tests {
             (
                 1,
                 false,
-                "files. 1 upstream answers, and 1 has not been queried yet.",
+                "files. 1 upstream answers, and 1 has not been needed yet.",
             ),
         ] {
             let overview = ServerStatusOverview {

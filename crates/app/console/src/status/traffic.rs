@@ -81,9 +81,19 @@ impl TrafficHistory {
     /// Returns the query totals of roughly the last minute, and the exact time span that they
     /// cover.
     pub(crate) fn last_minute(&self) -> (QueryTotals, Duration) {
+        self.last_samples(SAMPLES_PER_MINUTE)
+    }
+
+    /// Returns whether the upstreams have answered in the last ten seconds, and no query has failed.
+    pub(crate) fn has_recovered(&self) -> bool {
+        let (recent, _) = self.last_samples(2);
+        recent.upstream > 0 && recent.failed == 0
+    }
+
+    fn last_samples(&self, count: usize) -> (QueryTotals, Duration) {
         let totals = self.totals();
         let snapshots = self.snapshots.lock();
-        match snapshots.get(snapshots.len().saturating_sub(SAMPLES_PER_MINUTE)) {
+        match snapshots.get(snapshots.len().saturating_sub(count)) {
             Some((then, before)) => (totals.since(before), then.elapsed()),
             None => Default::default(),
         }

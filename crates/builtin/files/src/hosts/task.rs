@@ -81,7 +81,10 @@ impl HostsTask {
                 return error;
             }
             if is_first && self.sink.has_broken_files() {
-                tokio::time::sleep(SECOND_ATTEMPT_DELAY).await;
+                tokio::select! {
+                    () = tokio::time::sleep(SECOND_ATTEMPT_DELAY) => {}
+                    () = self.monitor.changed() => {}
+                }
                 self.monitor.forget();
             } else {
                 self.monitor.wait_for_change().await;

@@ -198,12 +198,14 @@ fn inherit(
         .collect();
     let create = |target| {
         let settings = Arc::clone(&forward.settings);
-        Arc::new(Upstream::new(
+        let upstream = Arc::new(Upstream::new(
             target,
             settings,
             &forward.context,
             &old_upstreams,
-        ))
+        ));
+        upstream.inherit_outage(&old_upstreams);
+        upstream
     };
     let upstreams = targets(origins).into_iter().take(MAX_UPSTREAMS).map(create);
     forward

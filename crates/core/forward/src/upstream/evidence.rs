@@ -58,6 +58,8 @@ pub(crate) struct UpstreamFailureHistory {
     last_control: Option<Instant>,
     has_probe_failed: bool,
     last_loop: Option<Instant>,
+    /// The number of loops since the last usable answer.
+    loops: usize,
     last_socket_error: Option<(Instant, ExchangeErrorKind)>,
     last_failed_probe: Option<Instant>,
     tcp_failures: Option<TcpFailures>,
@@ -147,7 +149,7 @@ impl UpstreamFailureHistory {
 
     /// Records a forwarding loop, which explains the failures so far.
     pub(crate) fn looped(&mut self, now: Instant) {
-        self.last_loop = Some(now);
+        (self.last_loop, self.loops) = (Some(now), self.loops.saturating_add(1));
         self.streak = None;
     }
 
@@ -235,6 +237,11 @@ impl UpstreamFailureHistory {
         self.last_loop.is_some_and(|at| now < at + LOOP_LIFETIME)
     }
 
+    /// Returns whether the recent queries have all looped, and not only those for some names.
+    pub(crate) fn only_loops(&self, now: Instant) -> bool {
+        self.loops >= MANY_DOMAINS && self.is_looping(now)
+    }
+
     /// Returns the error that keeps this host from opening a socket to the upstream, or `None` if
     /// there is none.
     pub(crate) fn socket_error(&self, now: Instant) -> Option<ExchangeErrorKind> {
@@ -253,6 +260,7 @@ impl UpstreamFailureHistory {
 
     fn answered(&mut self, question: Option<Question>, now: Instant) {
         self.recover(now);
+        self.loops = 0;
         self.known_good = question.or_else(|| self.known_good.take());
         self.last_loop.take_if(|at| now >= *at + FAILURE_LIFETIME);
         self.last_socket_error

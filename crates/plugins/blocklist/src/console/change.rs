@@ -74,8 +74,12 @@ impl BlockingConsole {
                     .take()
                     .map_or(ChangedSetting::Blocking, ChangedSetting::List);
                 let elsewhere = request.console.confirm_on_members(version, &changed).await;
-                let elsewhere = (!elsewhere.is_empty()).then(|| Warning::new(elsewhere.join(" ")));
-                report.warning = Warning::join(elsewhere, report.warning);
+                for sentence in elsewhere {
+                    match &mut report.warning {
+                        Some(warning) => warning.cause = format!("{} {sentence}", warning.cause),
+                        None => report.warning = Some(Warning::new(sentence)),
+                    }
+                }
             }
             // Freeing the previous index would hold up all other requests.
             tokio::task::spawn_blocking(move || drop(request));

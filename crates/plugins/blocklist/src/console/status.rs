@@ -40,6 +40,7 @@ impl BlocklistService {
         let report = |list: ListStatus| ListReport {
             source: crc32fast::hash(list.source.as_bytes()),
             rules: list.last_success.map(|_| list.rules),
+            is_file: list.is_file,
             has_failed: list.error.is_some(),
             name: list.name,
         };

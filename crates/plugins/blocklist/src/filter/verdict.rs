@@ -76,8 +76,13 @@ impl<'a> ClientFilter<'a> {
             }
         }
         self.for_each_list(|used| {
-            let mut add = |rule| self.add_listed(&mut found, used, rule);
-            (used.list.rules.load()).find_name(name, used.directive.match_subdomains, &mut add);
+            let rules = used.list.rules.load();
+            let mut add = |rule: RuleMatch| {
+                if used.is_allowlist || !rules.holds_back(rule.id) {
+                    self.add_listed(&mut found, used, rule);
+                }
+            };
+            rules.find_name(name, used.directive.match_subdomains, &mut add);
         });
         self.index.rules.find(name, &mut |rule| {
             let (allows, is_narrow) = (

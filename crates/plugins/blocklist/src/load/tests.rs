@@ -120,10 +120,6 @@ fn each_unusable_line_is_skipped_for_its_reason() {
         ("192.0.2.1 a.test", SkipReason::RealAddress),
         ("/(a/", SkipReason::Regex),
         ("/.*/", SkipReason::TooBroad),
-        ("||com^", SkipReason::CommonSuffix("com")),
-        ("0.0.0.0 co.uk", SkipReason::CommonSuffix("co.uk")),
-        ("||*.org^", SkipReason::CommonSuffix("org")),
-        (r"/\.de$/", SkipReason::CommonSuffix("de")),
         (r"/^10\.(?:\d{1,3}\.){2}[0-9]+$/", SkipReason::AddressRegex),
         ("/^f[cd][0-9a-f]{2}:/", SkipReason::AddressRegex),
         ("/^a$;querytype=AAAA/", SkipReason::PiHoleOption),
@@ -248,4 +244,21 @@ fn the_size_limit_applies_after_decompression() {
     let pieces = usize::try_from(MAX_LIST_BYTES >> 20).unwrap();
     let error = parse([piece.repeat(pieces), gzip(b"#")].concat()).unwrap_err();
     assert!(matches!(error, ListLoadError::TooLarge), "{error}");
+}
+
+#[test]
+fn rules_for_a_whole_common_suffix_are_recognized_in_every_spelling() {
+    for (line, suffix) in [
+        ("||com^", Some("com")),
+        ("0.0.0.0 co.uk", Some("co.uk")),
+        ("||*.org^", Some("org")),
+        (r"/\.de$/", Some("de")),
+        ("||zip^", None),
+        ("@@||com^", None),
+        ("||com^$dnstype=AAAA", None),
+        (r"/^[a-z]{12}\.com$/", None),
+    ] {
+        let list = parse_list(line.as_bytes(), ALLOWANCE).unwrap();
+        assert_eq!(list.suffix_rule.map(|(_, suffix)| suffix), suffix, "{line}");
+    }
 }

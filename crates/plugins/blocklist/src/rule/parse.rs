@@ -25,8 +25,6 @@ pub enum SkipReason {
     Modifier,
     #[error("the rule would match almost everything, which only a pattern in a local file may")]
     TooBroad,
-    #[error("the rule would match every name in {0}, which only a rule in a local file may")]
-    CommonSuffix(&'static str),
     #[error("the line gives a name an address; use the hosts directive for that")]
     RealAddress,
     #[error("the regular expression is invalid or too complex")]

@@ -67,6 +67,7 @@ fn install(
 ) -> Result<(), ListLoadError> {
     updater.share.resize(parsed.rules.size())?;
     updater.install(parsed, Some(ListText::File(path.to_owned())));
+    updater.report_suffix_rule();
     updater.succeed(wall_time());
     Ok(())
 }

@@ -15,15 +15,18 @@ pub(super) struct ExcessiveImpact {
     pub(super) blocked: usize,
     /// The number of domains that the previous version does not block.
     pub(super) asked: usize,
-    /// The rule that blocks most of them.
-    pub(super) rule: RuleId,
+    /// The rule that blocks most of them, unless it is so narrow that it would reveal a visited site.
+    pub(super) rule: Option<RuleId>,
 }
 
-/// The number of cached names that are tried.
-pub(super) const MAX_NAMES: usize = 2_000;
+/// The number of cached names that are tried, of this member and of the busiest other one.
+pub(crate) const MAX_NAMES: usize = 2_000;
 
 /// The number of domains below which the names say nothing about a household.
 const MIN_DOMAINS: usize = 30;
+
+/// The number of domains that a rule must block to be shown. Anyone may read the problem.
+const MIN_EXAMPLE_DOMAINS: usize = 5;
 
 /// The percentage of domains that an update may newly block.
 const MAX_UPDATE_PERCENT: usize = 50;
@@ -54,7 +57,8 @@ pub(super) fn excessive(names: &[Name], old: &RuleSet, new: &RuleSet) -> Option<
         *by_rule.entry(*rule).or_default() += 1;
     }
     let (asked, blocked) = (domains.len(), by_rule.values().sum::<usize>());
-    let (rule, _) = by_rule.into_iter().max_by_key(|(_, domains)| *domains)?;
+    let (rule, domains) = by_rule.into_iter().max_by_key(|(_, domains)| *domains)?;
+    let rule = (domains >= MIN_EXAMPLE_DOMAINS).then_some(rule);
     let max_percent = if old.len() == 0 {
         MAX_FIRST_PERCENT
     } else {
@@ -74,6 +78,7 @@ fn blocking_rule(rules: &RuleSet, name: &Name) -> Option<RuleId> {
         true,
         &mut |rule| {
             if rule.types != TypeMatch::Excluded
+                && !rules.holds_back(rule.id)
                 && strongest.is_none_or(|known| known.rank < rule.rank)
             {
                 strongest = Some(rule);

@@ -18,6 +18,7 @@ use super::{DEFAULT_STORE, ListUpdater};
 use crate::list::DownloadSettings;
 use crate::load::{ListLoadError, find_line, parse_list};
 use crate::problems::{self, LIST_NOT_STORED};
+use crate::service::members::names_of_members;
 use crate::store::{HttpValidators, ListText, StoredCopy, check_time};
 
 struct UrlFollower {
@@ -85,6 +86,7 @@ pub(super) async fn follow(updater: ListUpdater, url: ListUrl, store: Option<Pat
         }
         let result = Box::pin(follower.download(&current)).await;
         retry_delay = result.err().map(|error| follower.updater.fail(&error));
+        follower.updater.report_suffix_rule();
         attempted = Some(Instant::now());
     }
 }
@@ -188,8 +190,10 @@ impl UrlFollower {
         } else if is_allowlist {
             return Ok(downloaded);
         }
+        // A standby has no clients, but must come to the same result.
+        let mut names = names_of_members(&self.updater.context.member_requests).await;
         let check = spawn_blocking(move || {
-            let names = resolver.cached_names(impact::MAX_NAMES);
+            names.extend(resolver.cached_names(impact::MAX_NAMES));
             let Some(ExcessiveImpact {
                 blocked,
                 asked,
@@ -198,10 +202,8 @@ impl UrlFollower {
             else {
                 return Ok(downloaded);
             };
-            let line = downloaded
-                .copy
-                .preview()
-                .and_then(|text| find_line(text.open().ok()?, rule).ok()?);
+            let line = rule
+                .and_then(|rule| find_line(downloaded.copy.preview()?.open().ok()?, rule).ok()?);
             Err(ListLoadError::BlocksMost {
                 blocked,
                 asked,

@@ -2,10 +2,9 @@
 
 use super::item::ServerProblemItem;
 use super::{own, to_api_problem};
-use crate::Console;
-use crate::reports::MAX_NAMED_MEMBERS;
 use crate::reports::report::MemberReport;
 use crate::text::join_abridged;
+use crate::{Console, MAX_NAMED_MEMBERS};
 
 impl Console {
     /// Returns the problems of all members and the differences between them, worst first, and the
@@ -69,7 +68,15 @@ fn merge(
                 .find(|known| known.code == item.code && (is_same(known) || is_mirror(known)))
             {
                 Some(known) if is_mirror(known) => {}
-                Some(known) => known.members.push((*member).to_owned()),
+                Some(known) => {
+                    known.members.push((*member).to_owned());
+                    if is_authorized
+                        && !problem.private_text.is_empty()
+                        && known.members.len() < MAX_NAMED_MEMBERS
+                    {
+                        known.text = format!("{} {}", known.text, problem.private_text);
+                    }
+                }
                 None => all.push(ServerProblemItem {
                     remote: true,
                     members: vec![(*member).to_owned()],

@@ -6,7 +6,7 @@ use portolan_problems::Severity;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::reports::MAX_NAMED_MEMBERS;
+use crate::MAX_NAMED_MEMBERS;
 use crate::text::join_abridged;
 
 /// The maximum number of listed problems with the same code.

@@ -10,7 +10,6 @@ use portolan_console::{MAX_NAMED_MEMBERS, unreached_members};
 use portolan_household::change::NewList;
 use portolan_household::list::GroupSelection;
 use portolan_household::{Audience, ChangeError, ListLocation, Remedy};
-use portolan_state::MEMBER_REPLY_TIMEOUT;
 
 use super::confirm::join_audiences;
 use super::{ChangeRequest, ChangeResult};
@@ -18,7 +17,7 @@ use crate::console::report::{ChangeReport, Warning};
 use crate::console::requests::{
     AssignmentParameters, ListParameters, NewListParameters, NoParameters, ShortName, is_on,
 };
-use crate::service::REFRESH_TOPIC;
+use crate::service::members::refresh_members;
 
 /// The time for which a reply waits for the first download of a list.
 const DOWNLOAD_WAIT: Duration = Duration::from_secs(5);
@@ -110,28 +109,18 @@ impl ChangeRequest {
         &self,
         NoParameters {}: NoParameters,
     ) -> ChangeResult<ChangeReport> {
-        let (lists, requests) = (
-            self.service.refresh(),
-            &self.console.handles().member_requests,
-        );
-        let outcome = requests
-            .send(REFRESH_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
-            .await;
-        let others = outcome
-            .replies
-            .into_iter()
-            .filter(|reply| reply.body != b"0");
-        let others = Vec::from_iter(others.map(|reply| reply.member.name));
+        let lists = self.service.refresh();
+        let (others, failures) = refresh_members(&self.console.handles().member_requests).await;
         let elsewhere = match others.is_empty() {
             true => String::new(),
             false => format!(
-                ", and those of {}",
+                " here, and the lists of {}",
                 join_abridged(&others, MAX_NAMED_MEMBERS)
             ),
         };
         Ok(ChangeReport {
             changed: lists > 0 || !others.is_empty(),
-            warning: unreached_members(&outcome.failures).map(Warning::new),
+            warning: unreached_members(&failures).map(Warning::new),
             ..ChangeReport::unchanged(format!("Refreshing {}{elsewhere}.", count(lists, "list")))
         })
     }

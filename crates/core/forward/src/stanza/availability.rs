@@ -1,0 +1,82 @@
+//! Whether clients can expect answers from the upstreams, as far as queries and probes have shown.
+
+use portolan_proto::{Name, Rcode};
+use tokio::time::Instant;
+
+use super::ForwardStanza;
+use crate::Resolver;
+use crate::upstream::Upstream;
+use crate::upstream::error::ExchangeErrorKind;
+
+impl Resolver {
+    /// Returns whether the `forward` directives for all names work, or `None` if there are none.
+    pub fn resolves_all_names(&self) -> Option<bool> {
+        let chain = self.default_chain().into_iter();
+        chain.rfold(None, |next_works, stanza| {
+            let passes_denials =
+                stanza.config.next_on_nodata || stanza.config.next.contains(&Rcode::NXDOMAIN);
+            Some(match (stanza.works(), next_works) {
+                (true, Some(false)) => !passes_denials,
+                (false, Some(true)) => stanza.passes_its_errors_on(),
+                (works, _) => works,
+            })
+        })
+    }
+
+    /// Probes the upstreams for all names, so that their state is known without any client.
+    pub fn request_probes(&self) {
+        for stanza in self.default_chain() {
+            stanza
+                .upstreams
+                .load()
+                .all()
+                .iter()
+                .for_each(Upstream::request_probe);
+        }
+    }
+
+    /// Returns the first directive for all names, and those that `next` reaches from it.
+    fn default_chain(&self) -> Vec<&ForwardStanza> {
+        let mut chain = Vec::new();
+        for stanza in self
+            .stanzas()
+            .iter()
+            .filter(|stanza| stanza.scope.iter().any(Name::is_root))
+        {
+            chain.push(&**stanza);
+            if !stanza.may_fall_through() {
+                break;
+            }
+        }
+        chain
+    }
+}
+
+impl ForwardStanza {
+    /// Returns the zones that the directive forwards, or the first 64 of them.
+    pub fn forwarded_zones(&self) -> &[Name] {
+        &self.scope
+    }
+
+    /// Returns whether an upstream works, and none denies every name.
+    pub fn works(&self) -> bool {
+        let (now, upstreams) = (Instant::now(), self.upstreams.load());
+        let works = |upstream: &Upstream| {
+            !upstream.state(now).fails()
+                && !upstream.evidence.with(|evidence| evidence.only_loops(now))
+        };
+        upstreams.all().iter().any(|upstream| works(upstream))
+            && !upstreams
+                .all()
+                .iter()
+                .any(|upstream| upstream.denies_everything())
+    }
+
+    /// Returns whether an upstream fails with a response code that `next` names.
+    fn passes_its_errors_on(&self) -> bool {
+        self.upstreams.load().all().iter().any(|upstream| {
+            let verdict = upstream.evidence.with(|evidence| evidence.verdict(Instant::now()));
+            matches!(verdict, Some((ExchangeErrorKind::ServerFailure(rcode), _)) if self.config.next.contains(&rcode))
+        })
+    }
+}
