@@ -163,7 +163,6 @@ impl FailoverSite {
 }
 
 #[test]
-#[expect(clippy::print_stderr, reason = "figures are for people")]
 fn timing_a_fault_on_either_host_costs_clients_at_most_five_seconds() -> anyhow::Result<()> {
     let mut site = FailoverSite::start()?;
     site.ask_until_owned_by(0, PUBLIC_NAME)?;

@@ -220,6 +220,7 @@ fn a_member_whose_firewall_drops_queries_is_reported_by_the_other() -> anyhow::R
     site.cluster.start()?;
     set_firewall(&mut site, 1, "-A INPUT -p udp --dport 53 -j DROP\n")?;
     site.await_problem(0, "member_dns_unreachable")?;
+    site.await_reported(1, "member_dns_unreachable")?;
     set_firewall(&mut site, 1, "")?;
     site.node(0)
         .await_line(&["problem cleared", "member_dns_unreachable"])

@@ -69,6 +69,14 @@ impl MemberReports {
             .is_some_and(ReportingMember::is_reporting)
     }
 
+    /// Returns whether the member has reported, or is known not to.
+    fn has_tried(&self, id: &str) -> bool {
+        self.members
+            .lock()
+            .get(id)
+            .is_some_and(|member| member.report.is_some() || member.failure.is_some())
+    }
+
     /// Returns the reporter of the differences between this member and others.
     pub(crate) fn differences(&self) -> &ProblemReporter {
         &self.differences

@@ -83,15 +83,7 @@ impl Console {
                     )
                 })
                 .count(),
-            hosts: origins()
-                .filter_map(|it| match it {
-                    RecordSourceGroup::Engine(url) => Some(&**url),
-                    // A restarted member has a new ID, while the names of its former one are held.
-                    RecordSourceGroup::Member(id) => id.split('#').next(),
-                    _ => None,
-                })
-                .collect::<BTreeSet<_>>()
-                .len(),
+            hosts: count_hosts(&name_counts),
             clusters: origins()
                 .filter(|it| matches!(it, RecordSourceGroup::Kubernetes(_)))
                 .count(),
@@ -147,4 +139,18 @@ impl Console {
     pub(crate) fn series<const N: usize>(&self, names: &[&str; N]) -> [Vec<(String, u64)>; N] {
         series(&self.0.metrics, names)
     }
+}
+
+/// Returns the number of Docker Engines and cluster members that supply names.
+fn count_hosts(name_counts: &NameCounts) -> usize {
+    let hosts = name_counts
+        .origins
+        .keys()
+        .filter_map(|origin| match origin {
+            RecordSourceGroup::Engine(url) => Some(&**url),
+            // A restarted member has a new ID, while the names of its former one are held.
+            RecordSourceGroup::Member(id) => id.split('#').next(),
+            _ => None,
+        });
+    hosts.collect::<BTreeSet<_>>().len()
 }

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::report::{DNS_PORT, MemberFacts};
 use crate::Console;
 
-const DNS_UNREACHABLE: ProblemKind = ProblemKind::warning("member_dns_unreachable");
+pub(super) const DNS_UNREACHABLE: ProblemKind = ProblemKind::warning("member_dns_unreachable");
 
 /// The time between two probes. They go to the members in turn.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -11,6 +11,7 @@ use portolan_runtime::clock::{now, unix_time};
 use portolan_state::MAX_REQUEST_BYTES;
 use serde::{Deserialize, Serialize};
 
+use super::reachability::DNS_UNREACHABLE;
 use super::serving::ServiceLevel;
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
@@ -106,11 +107,22 @@ impl Console {
     /// Returns this member's current report.
     pub(super) fn own_report(&self) -> MemberReport {
         let number = self.0.reports.next_number.fetch_add(1, Ordering::Relaxed);
+        let mut problems = problems::own(self.0.redact);
+        // Each member finds the other differences by itself, but none can test its own firewall.
+        let unreachable = self
+            .0
+            .reports
+            .differences
+            .active()
+            .into_iter()
+            .filter(|active| active.problem.kind == DNS_UNREACHABLE);
+        problems.extend(unreachable.map(|active| DetailedProblem::new(active, self.0.redact)));
+        problems.sort_by_key(|problem| problem.item.rank());
         MemberReport {
             number,
             clock: unix_time().as_secs(),
             facts: self.own_facts(),
-            ..MemberReport::of_problems(problems::own(self.0.redact))
+            ..MemberReport::of_problems(problems)
         }
     }
 

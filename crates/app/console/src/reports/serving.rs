@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use portolan_cluster::MemberStatus;
 use portolan_forward::Resolver;
 use portolan_runtime::clock::now;
 use portolan_telemetry::admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel};
@@ -39,11 +40,7 @@ impl Console {
             access: RouteAccessLevel::Anyone,
             ..get("/serving", self, async |console, _| {
                 console.probe_upstreams();
-                let members = console.0.reports.members();
-                let reporting = members.iter().filter(|member| member.is_reporting());
-                let others =
-                    Vec::from_iter(reporting.filter_map(|member| Some(&member.report()?.facts)));
-                match reason_to_yield(&console.own_facts(), &others) {
+                match console.reason_to_yield() {
                     Some(reason) => AdminResponse::Unavailable(reason.to_owned()),
                     None => AdminResponse::Text("OK".to_owned()),
                 }
@@ -63,6 +60,25 @@ impl Console {
             _ if is_loading || self.0.settings.is_incomplete() => ServiceLevel::Starting,
             _ => ServiceLevel::Full,
         }
+    }
+
+    fn reason_to_yield(&self) -> Option<&'static str> {
+        let (own, members) = (self.own_facts(), self.0.reports.members());
+        let mut lists = own.blocking.iter().flat_map(|blocking| &blocking.lists);
+        let is_loading = own.service == ServiceLevel::Starting
+            || lists.any(|list| list.rules.is_none() && !list.has_failed);
+        // After a restart, the first reports take a moment. An exchange that fails ends the wait.
+        let is_awaited = |member: &MemberStatus| {
+            member.state == "alive" && !self.0.reports.has_tried(&member.id)
+        };
+        if is_loading && self.0.clusters.members().iter().any(is_awaited) {
+            return Some("the server is starting, and has not heard from the other members yet");
+        }
+        let reporting = members.iter().filter(|member| member.is_reporting());
+        reason_to_yield(
+            &own,
+            &Vec::from_iter(reporting.filter_map(|member| Some(&member.report()?.facts))),
+        )
     }
 
     /// Probes the upstreams now and then. On a standby, clients would otherwise be the first to find them gone.

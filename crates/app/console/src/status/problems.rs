@@ -24,17 +24,20 @@ pub(crate) struct DetailedProblem {
 
 /// Returns the current problems of this server, worst first.
 pub(crate) fn own(redact: fn(&str) -> String) -> Vec<DetailedProblem> {
-    let detailed = |active: ActiveProblem| DetailedProblem {
-        private_text: redact(&active.problem.private_detail),
-        item: to_api_problem(active, redact),
-    };
-    portolan_problems::active()
-        .into_iter()
-        .map(detailed)
+    let active = portolan_problems::active().into_iter();
+    active
+        .map(|active| DetailedProblem::new(active, redact))
         .collect()
 }
 
 impl DetailedProblem {
+    pub(crate) fn new(active: ActiveProblem, redact: fn(&str) -> String) -> Self {
+        Self {
+            private_text: redact(&active.problem.private_detail),
+            item: to_api_problem(active, redact),
+        }
+    }
+
     fn into_item(mut self, is_authorized: bool) -> ServerProblemItem {
         if is_authorized && !self.private_text.is_empty() {
             self.item.text = format!("{} {}", self.item.text, self.private_text);

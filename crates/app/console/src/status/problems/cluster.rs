@@ -92,7 +92,7 @@ fn merge(
             false => {
                 problem.text = format!("{} The same applies to {members}.", problem.text)
                     .trim_start()
-                    .to_owned()
+                    .to_owned();
             }
         }
     }
