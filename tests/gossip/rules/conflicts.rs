@@ -91,9 +91,13 @@ fn a_member_of_a_release_applies_a_list_with_exceptions_and_follows_a_dismissal(
         if !release.has_settings {
             return Ok(());
         }
-        let lists = crate::blocklist::nginx::ListServer::start()?;
-        lists.put("ads.txt", format!("||{ADS}^\n"))?;
         let (cluster, _programs) = with_old(release, 2, &[0])?;
+        // Only the old member is asked, so only its host needs to reach the list.
+        let lists = cluster
+            .node(0)
+            .host()
+            .enter(crate::blocklist::nginx::ListServer::start)?;
+        lists.put("ads.txt", format!("||{ADS}^\n"))?;
         let mut site = BlockingCluster::new(cluster)?;
         site.cluster.start()?;
         site.command(1, "group set adults")?;
