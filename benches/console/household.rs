@@ -50,6 +50,12 @@ const CHANGES: [(&str, &str); 5] = [
     ),
 ];
 
+/// A change that has no confirmation, with the one that takes it back.
+const UNCONFIRMED_CHANGE: (&str, &str) = (
+    "clients/remove?name=device2",
+    "clients/set?name=device2&ids=127.1.0.3&group=group2",
+);
+
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const CLIENTS: u32 = 2_000;
 const HOURS: u64 = 90 * 24;
@@ -112,12 +118,12 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
     measure_changes(&server, rounds)
 }
 
-/// Measures whole changes, and then the same request again. That stores and indexes nothing, so it
-/// shows the most that the confirmation costs.
+/// Measures whole changes. Each is also checked, stored and indexed, so the cost of its confirmation is
+/// the difference from a change that has none.
 fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
     let mut table = Table::new(
         "changes to that household",
-        "change | ms of processor time | of that, ms to check and confirm | longest wait for /health meanwhile, in ms",
+        "change | ms of processor time | ms more than without a confirmation | longest wait for /health meanwhile, in ms",
     );
     for (change, reverse) in CHANGES {
         let post = |path: &str| {
@@ -135,11 +141,14 @@ fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
                 server.processor_time()?.saturating_sub(before),
             ))
         };
-        let (mut times, mut repeats, mut longest_wait) = (Vec::new(), Vec::new(), Duration::ZERO);
+        let (mut times, mut differences, mut longest_wait) =
+            (Vec::new(), Vec::new(), Duration::ZERO);
         for _ in 0..rounds {
-            times.push(timed(change)?);
-            repeats.push(timed(change)?);
+            let time = timed(change)?;
             timed(reverse)?;
+            times.push(time);
+            differences.push(time - timed(UNCONFIRMED_CHANGE.0)?);
+            timed(UNCONFIRMED_CHANGE.1)?;
         }
         std::thread::scope(|scope| {
             let changing = scope.spawn(|| {
@@ -158,7 +167,7 @@ fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
         table.row(format!(
             "{change} | {:.1} | {:.1} | {:.1}",
             median(times),
-            median(repeats),
+            median(differences),
             milliseconds(longest_wait)
         ));
     }
