@@ -211,5 +211,5 @@ fn the_last_host_that_runs_keeps_the_address_without_an_upstream() -> anyhow::Re
     site.cause(Fault::Upgrade, 0)?;
     site.ask_until_owned_by(1, &TestCluster::own_name(1))?;
     eventually(|| (site.cluster.node(1).get("/serving").ok()?.0 == 200).then_some(()))
-        .context("it yields to nobody")
+        .context("/serving still fails on the last running host")
 }

@@ -1,4 +1,4 @@
-//! What the members of a cluster tell each other about their state, so that each can speak for all.
+//! The reports that cluster members exchange, so that any member can show the state of all.
 //!
 //! `report` is the content, and `exchange` keeps the copies current. `differences` compares two
 //! reports, `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change,

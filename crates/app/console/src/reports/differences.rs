@@ -28,7 +28,7 @@ const MAX_NAMED_ZONES: usize = 4;
 #[derive(Clone, Copy)]
 pub(super) struct ComparedMember<'a> {
     pub(super) name: &'a str,
-    /// What its clock shows now, in seconds since 1970.
+    /// The current time on its clock, in seconds since 1970.
     pub(super) clock: u64,
     pub(super) facts: &'a MemberFacts,
 }

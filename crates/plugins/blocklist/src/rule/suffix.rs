@@ -1,4 +1,4 @@
-//! Recognizes the rules that match a whole public suffix which nobody blocks on purpose.
+//! Recognizes rules that match a whole common suffix such as `com`, which are almost always mistakes.
 
 use crate::rule::{ListRule, NameScope, RuleTarget};
 
