@@ -4,13 +4,12 @@
 //! `PROTECTION_CASES` sets the number of households, and `PROTECTION_SEED` the seed of the first.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::Query;
 use portolan_testkit::random::SeededRng;
-use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
 use super::fixture::BlockingCluster;
 use super::{ADS, GAMES, SHOP};
@@ -27,9 +26,6 @@ const TABLET_HOST: usize = 2;
 const LIST_HOST: usize = 3;
 
 const TABLET_MAC: &str = "02:00:00:00:00:03";
-
-/// The time for which a query from an unknown address waits for the MAC address.
-const LOOKUP_WAIT: Duration = Duration::from_millis(200);
 
 /// The ways in which the adult list can apply to `kids`, and not to `adults`.
 const LIST_OPTIONS: [&str; 3] = [
@@ -352,7 +348,7 @@ impl Home {
         let may_resolve = self.told.has_lost_list || self.told.is_name_allowed;
         for &member in members {
             ensure!(
-                may_resolve || self.blocks_adult_name(member)?,
+                may_resolve || !self.resolves(member, ADULT)?,
                 "member {member} resolves {ADULT} for the tablet, but no confirmation said so"
             );
             ensure!(
@@ -361,18 +357,6 @@ impl Home {
             );
         }
         Ok(())
-    }
-
-    /// Asks again only after an answer so late that a stalled member may have given up on the lookup.
-    fn blocks_adult_name(&self, member: usize) -> anyhow::Result<bool> {
-        let verdict = eventually(|| {
-            let start = clock();
-            match self.resolves(member, ADULT) {
-                Ok(true) if clock() - start >= LOOKUP_WAIT => None,
-                resolves => Some(resolves),
-            }
-        });
-        Ok(verdict.transpose()? == Some(false))
     }
 
     fn resolves(&self, member: usize, name: &str) -> anyhow::Result<bool> {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
@@ -20,24 +19,21 @@ pub(crate) struct HeldQuerySender {
 #[derive(Debug)]
 pub(crate) struct HeldQueries {
     queue: mpsc::Receiver<HeldQuery>,
-    /// The queries that the task knows, each with the time at which it took it from the queue.
-    waiting: Vec<(HeldQuery, Instant)>,
+    /// The queries that the task has taken from the queue.
+    waiting: Vec<HeldQuery>,
 }
 
 /// A query that waits until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct HeldQuery {
     address: IpAddr,
-    _end: watch::Sender<()>,
+    end: watch::Sender<()>,
     _permit: OwnedSemaphorePermit,
 }
 
 /// The number of queries that may be held at once. It leaves most of the server's room for waiting
 /// queries to the known clients.
 pub(crate) const MAX_HELD_QUERIES: usize = 128;
-
-/// The time after which a query has stopped waiting in any case.
-const MAX_HOLD_TIME: Duration = Duration::from_millis(200);
 
 /// Creates both ends of the queue.
 pub(crate) fn queue() -> (HeldQuerySender, HeldQueries) {
@@ -57,7 +53,7 @@ impl HeldQuerySender {
         let (end, receiver) = watch::channel(());
         let query = HeldQuery {
             address,
-            _end: end,
+            end,
             _permit: permit,
         };
         self.queue.try_send(query).ok().map(|()| receiver)
@@ -71,21 +67,20 @@ impl HeldQuerySender {
 
 impl HeldQueries {
     /// Takes the new queries from the queue, and returns their addresses.
-    pub(crate) fn receive(&mut self, now: Instant) -> BTreeSet<IpAddr> {
+    pub(crate) fn receive(&mut self) -> BTreeSet<IpAddr> {
         let mut addresses = BTreeSet::new();
         while let Ok(query) = self.queue.try_recv() {
             addresses.insert(query.address);
-            self.waiting.push((query, now));
+            self.waiting.push(query);
         }
         addresses
     }
 
-    /// Removes and returns the queries that have nothing more to wait for.
-    pub(crate) fn take_finished(&mut self, table: &ClientTable, now: Instant) -> Vec<HeldQuery> {
-        let finished = self.waiting.extract_if(.., |(query, since)| {
-            !table.awaits_mac(query.address) || *since + MAX_HOLD_TIME <= now
-        });
-        finished.map(|(query, _)| query).collect()
+    /// Removes and returns the queries that have nothing more to wait for, or have stopped waiting.
+    pub(crate) fn take_finished(&mut self, table: &ClientTable) -> Vec<HeldQuery> {
+        let is_finished =
+            |query: &mut HeldQuery| !table.awaits_mac(query.address) || query.end.is_closed();
+        self.waiting.extract_if(.., is_finished).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -98,23 +93,39 @@ mod tests {
     use portolan_runtime::clock::now;
 
     use super::*;
+    use crate::mac::MacAddress;
+    use crate::neighbors::Neighbor;
     use crate::origin::ClientOrigin;
 
     #[test]
-    fn a_limited_number_of_queries_is_held_for_a_limited_time() {
-        let ((sender, mut held), start) = (queue(), now());
+    fn a_limited_number_of_queries_is_held_until_they_stop_waiting() {
+        let (sender, mut held) = queue();
         let address = IpAddr::from([192, 0, 2, 7]);
-        let ends = Vec::from_iter(std::iter::from_fn(|| sender.hold(address)));
+        let mut ends = Vec::from_iter(std::iter::from_fn(|| sender.hold(address)));
         assert_eq!(ends.len(), MAX_HELD_QUERIES);
-        assert_eq!(held.receive(start), [address].into());
+        assert_eq!(held.receive(), [address].into());
         assert!(sender.hold(address).is_none());
 
         let mut table = ClientTable::default();
-        table.record_query(ClientOrigin { address, mac: None }, start);
+        table.record_query(ClientOrigin { address, mac: None }, now());
         assert!(table.expect_mac(address));
-        assert!(held.take_finished(&table, start).is_empty());
-        drop(held.take_finished(&table, start + MAX_HOLD_TIME));
-        assert!(ends.iter().all(|end| end.has_changed().is_err()));
+        assert!(held.take_finished(&table).is_empty());
+        ends.pop();
+        assert_eq!(held.take_finished(&table).len(), 1);
         assert!(sender.hold(address).is_some());
+    }
+
+    #[test]
+    fn a_link_local_address_needs_an_answer_on_one_link_only() {
+        let (sender, mut held) = queue();
+        let address = "fe80::7".parse().unwrap();
+        let end = sender.hold(address).unwrap();
+        held.receive();
+        let mut table = ClientTable::default();
+        table.record_query(ClientOrigin { address, mac: None }, now());
+        let links = [Some(MacAddress([2, 0, 0, 0, 0, 7])), None];
+        table.update_neighbors(&links.map(|mac| Neighbor { address, mac }), now());
+        drop(held.take_finished(&table));
+        assert!(end.has_changed().is_err());
     }
 }

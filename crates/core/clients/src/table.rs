@@ -168,13 +168,15 @@ impl ClientTable {
         tracked.map(|it| it.awaits_mac = true).is_some()
     }
 
-    /// Returns whether the kernel is looking for the MAC address of `address`.
+    /// Returns whether the kernel is looking for the MAC address of `address`, and has found it on
+    /// no link.
     pub(crate) fn awaits_mac(&self, address: IpAddr) -> bool {
-        self.addresses.get(&address).is_some_and(|it| it.awaits_mac)
+        let tracked = self.addresses.get(&address);
+        tracked.is_some_and(|it| it.awaits_mac && it.mac.is_none())
     }
 
-    /// Returns the time at which the latest device appeared that nobody has named, of those whose last
-    /// query `is_recent`.
+    /// Returns the time at which the newest device without a trusted name appeared, of those whose
+    /// last query `is_recent`.
     pub(crate) fn newest_unknown_device(
         &self,
         naming: &ClientNaming,

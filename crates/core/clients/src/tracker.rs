@@ -117,7 +117,7 @@ impl ClientTracker {
         for origin in reports.take(MAX_WAITING_REPORTS) {
             update.has_new_address |= self.table.record_query(origin, now);
         }
-        let held = self.held.receive(now);
+        let held = self.held.receive();
         for &address in &held {
             let origin = ClientOrigin { address, mac: None };
             update.has_new_address |= self.table.record_query(origin, now);
@@ -143,7 +143,7 @@ impl ClientTracker {
             }
         }
         table.enforce_limits();
-        update.released = self.held.take_finished(table, now);
+        update.released = self.held.take_finished(table);
         if let Some(sources) = &self.sources {
             let own = table.host.addresses.clone();
             table.update_local_names(is_full, |it| sources.reverse.local(it, own.contains(&it)));

@@ -21,9 +21,10 @@ pub(crate) enum QueryWaitCondition {
     Client(watch::Receiver<()>),
 }
 
-/// The longest wait for the lookup of a client. It leaves room for late timers within the 200 ms
-/// that the manual promises.
-const MAX_CLIENT_WAIT: Duration = Duration::from_millis(190);
+/// The longest wait for the lookup of a client, which is the time for which Linux asks for a MAC
+/// address (RFC 4861, section 10). An earlier response would not arrive earlier, because the kernel
+/// needs that address to send it.
+const MAX_CLIENT_WAIT: Duration = Duration::from_secs(3);
 
 impl QueryWaitCondition {
     /// Waits until the query should be tried again.

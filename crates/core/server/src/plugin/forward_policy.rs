@@ -48,7 +48,7 @@ pub enum QueryVerdict {
         ttl: u32,
     },
     /// Start this lookup, and check the query again after it. A query waits only once, and for at
-    /// most 200 ms. If the policy asks to wait again, [`ForwardPolicy::without_metrics`] decides.
+    /// most 3 s. If the policy asks to wait again, [`ForwardPolicy::without_metrics`] decides.
     Wait(Arc<dyn ClientLookup>),
 }
 
