@@ -18,6 +18,7 @@ mod record;
 mod records;
 mod restore;
 mod status;
+mod token;
 mod top;
 mod upstreams;
 mod version;
@@ -77,6 +78,8 @@ enum Command {
     Clients(clients::ClientsArgs),
     /// Set the console's password, which is read from the terminal or from standard input
     Password(ServerConnectionArgs),
+    /// Add, list or remove the tokens with which programs use the API
+    Token(token::TokenArgs),
     /// Save the settings and the dynamic zones to a file
     Backup(backup::BackupArgs),
     /// Replace the settings and the dynamic zones with those of a backup
@@ -231,6 +234,7 @@ impl Cli {
             Command::Record(args) => finish(record::run(options, args)),
             Command::Clients(args) => report(clients::run(options, args)),
             Command::Password(args) => report(password::run(options, args)),
+            Command::Token(args) => report(token::run(options, args)),
             Command::Backup(args) => finish(backup::run(options, args).map(|()| 0)),
             Command::Restore(args) => finish(restore::run(options, args).map(|()| 0)),
             Command::Dismiss(args) => report(dismiss::run(options, args)),

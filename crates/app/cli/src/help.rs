@@ -32,6 +32,7 @@ const EXAMPLES: &[(CommandGroup, &str)] = &[
     (CommandGroup::Inspect, "top"),
     (CommandGroup::Inspect, "health"),
     (CommandGroup::Change, "password"),
+    (CommandGroup::Change, "token add homepage --read-only"),
     (CommandGroup::Change, "backup home.json"),
     (CommandGroup::Change, "restore home.json --dry-run"),
     (CommandGroup::Change, "dismiss"),

@@ -1,6 +1,7 @@
 //! The HTTP routes of the console and the API.
 
 pub(crate) mod access;
+mod basic;
 pub mod error;
 mod events;
 pub mod fields;
@@ -14,8 +15,8 @@ pub mod url;
 use std::future::ready;
 
 use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, EndpointKind, FALLBACK_PATH, RouteAccessLevel,
-    RouteHandler, RouteMethod,
+    AdminRequest, AdminResponse, AdminRoute, EndpointKind, FALLBACK_PATH, NamedTokenAccess,
+    RouteAccessLevel, RouteHandler, RouteMethod,
 };
 use serde::Serialize;
 
@@ -33,6 +34,7 @@ impl Console {
         routes.extend(self.api_routes());
         routes.extend([self.flush_route(), self.serving_route()]);
         routes.extend(self.login_routes());
+        routes.extend(self.token_routes());
         routes.extend(self.backup_routes());
         routes.extend(self.household_routes());
         routes.extend(self.editor_routes());
@@ -90,7 +92,8 @@ impl Console {
                     Ok(()) => Ok(console.status_with_details(Some(&request)).await.0),
                     Err(error) => Err(error),
                 })
-            }),
+            })
+            .with_named_tokens(NamedTokenAccess::All),
             get("/api/v1/explain", self, async |console, request| {
                 respond(console.explain(&request).await)
             }),
@@ -145,7 +148,7 @@ impl Console {
         ]
     }
 
-    /// Creates a route that only root, the server's user, the token and a console login may use.
+    /// Creates a route that only root, the server's user, a token and a console login may use.
     ///
     /// Other senders get status 401 with an explanation: as problem JSON for a path of the API,
     /// and otherwise as the login page, which then returns to the requested page. An event stream
@@ -212,6 +215,7 @@ pub(crate) fn route(path: &'static str, handler: RouteHandler) -> AdminRoute {
         path,
         method: RouteMethod::Get,
         access: RouteAccessLevel::AllowedNetworks,
+        named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler,
     }

@@ -21,6 +21,7 @@
 //! | `plugin` | The trait with which plugins add their routes, pages, records and explanations |
 //! | `page` | The HTML pages |
 //! | `password` | The password, and the logins that were made with it |
+//! | `tokens` | The named tokens of programs |
 //! | `text` | Helpers for sentences, and output for terminals |
 
 #![forbid(unsafe_code)]
@@ -43,6 +44,7 @@ pub mod scan;
 pub mod sources;
 pub mod status;
 pub mod text;
+pub mod tokens;
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -154,10 +156,7 @@ impl Console {
         tasks.spawn(status::traffic::run(Arc::clone(&handles)));
         let check = records::unreachable::run(Arc::clone(&handles));
         tasks.spawn(check);
-        tasks.spawn(password::follow(
-            handles.access.clone(),
-            handles.settings.clone(),
-        ));
+        tasks.spawn(handles.access.clone().follow(handles.settings.clone()));
         tasks.spawn(household::report_lost_changes(handles.settings.clone()));
         page::members::announce_version(&handles);
         let console = Self(handles);

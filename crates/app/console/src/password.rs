@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 
 use crate::http::error::RequestError;
 use crate::http::parameters::UrlParameterError;
-use crate::{ChangedSetting, Console, ConsoleAccess};
+use crate::{ChangedSetting, Console};
 
 /// The body of the request that sets the password.
 #[derive(Deserialize, JsonSchema)]
@@ -36,8 +36,8 @@ pub struct PasswordChange {
     pub text: String,
 }
 
-/// The start of the keys of the password and the logins. Their values are never logged or backed
-/// up, and a restore keeps them.
+/// The start of the keys of the password, the logins and the tokens. Their values are never logged or
+/// backed up, and a restore keeps them.
 pub const PRIVATE_PREFIX: &str = "console/";
 
 const PASSWORD_KEY: &str = "console/password";
@@ -77,14 +77,6 @@ pub(crate) fn apply(settings: &SettingsSnapshot, credentials: &AdminCredentials)
     let logins = settings.below(LOGIN_PREFIX, now());
     let logins = logins.filter_map(|(digest, login)| Some((digest, login.expires?.into())));
     credentials.set_password(hash, logins);
-}
-
-/// Applies the changes that other members make to the password and the logins.
-pub(crate) async fn follow(access: ConsoleAccess, settings: SharedSettings) {
-    let mut snapshots = settings.subscribe();
-    while snapshots.changed().await.is_ok() {
-        access.apply_password(&settings);
-    }
 }
 
 impl Console {
@@ -156,7 +148,7 @@ impl Console {
             true => settings.update_even_if_unstored(author, decide).await?,
             false => settings.update(author, decide).await?,
         }
-        self.0.access.apply_password(settings);
+        self.0.access.apply_settings(settings);
         let client = request.identity.client();
         tracing::info!(plugin = "console", author, client, "password changed");
         let text = match settings.are_stored() {
@@ -206,7 +198,7 @@ impl Console {
             Ok::<_, SettingsError>(())
         });
         update.await?;
-        self.0.access.apply_password(settings);
+        self.0.access.apply_settings(settings);
         Ok(cookie)
     }
 

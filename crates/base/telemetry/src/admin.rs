@@ -20,6 +20,7 @@ mod credentials;
 mod engine;
 mod health;
 mod identity;
+mod named_token;
 mod origin;
 mod peer;
 mod route;
@@ -61,6 +62,7 @@ pub use self::credentials::{AdminCredentials, LOGIN_LIFETIME, MAX_LOGINS, TokenR
 use self::engine::AdminThread;
 use self::health::{HealthSelfCheck, HealthSelfCheckMetrics};
 pub use self::identity::{ChangeAuthor, RequestIdentity};
+pub use self::named_token::{NamedToken, NamedTokenAccess};
 pub use self::route::{
     AdminRequest, AdminResponse, AdminRoute, FALLBACK_PATH, RouteAccessLevel, RouteHandler,
     RouteMethod, ServerSentEvent,

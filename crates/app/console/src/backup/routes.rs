@@ -6,7 +6,9 @@ use std::time::Duration;
 use askama::Template;
 use parking_lot::Mutex;
 use portolan_runtime::clock::wall_time;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
+use portolan_telemetry::admin::{
+    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod,
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -97,6 +99,7 @@ impl Console {
             let route = self.authorized_route(RouteMethod::Post, path, handler);
             AdminRoute {
                 handler: route.handler.with_upload(MAX_FILE_BYTES),
+                named_tokens: NamedTokenAccess::Refused,
                 ..route
             }
         };
@@ -105,7 +108,8 @@ impl Console {
             upload("/api/v1/restore", restore),
             self.authorized_route(RouteMethod::Get, "/backup", page),
             upload("/backup", preview),
-            self.authorized_route(RouteMethod::Post, "/restore", confirm),
+            self.authorized_route(RouteMethod::Post, "/restore", confirm)
+                .with_named_tokens(NamedTokenAccess::Refused),
         ]
     }
 

@@ -21,8 +21,8 @@ use portolan_telemetry::admin::{AdminAccessPolicy, AdminCredentials};
 pub struct ConsoleAccess {
     rules: Arc<ArcSwap<ConsoleAccessRules>>,
     credentials: AdminCredentials,
-    /// Held while the password is applied, so that an older state cannot replace a newer one.
-    password_update: Arc<Mutex<()>>,
+    /// Held while the settings are applied, so that an older state cannot replace a newer one.
+    settings_update: Arc<Mutex<()>>,
 }
 
 /// The rules that decide who may read the console.
@@ -82,10 +82,20 @@ impl ConsoleAccess {
         }));
     }
 
-    /// Makes requests use the current password and logins of `settings`.
-    pub fn apply_password(&self, settings: &SharedSettings) {
-        let _update = self.password_update.lock();
-        crate::password::apply(&settings.snapshot(), &self.credentials);
+    /// Makes requests use the current password, logins and tokens of `settings`.
+    pub fn apply_settings(&self, settings: &SharedSettings) {
+        let _update = self.settings_update.lock();
+        let snapshot = settings.snapshot();
+        crate::password::apply(&snapshot, &self.credentials);
+        crate::tokens::apply(&snapshot, &self.credentials);
+    }
+
+    /// Applies the changes that other members make to the settings.
+    pub(crate) async fn follow(self, settings: SharedSettings) {
+        let mut snapshots = settings.subscribe();
+        while snapshots.changed().await.is_ok() {
+            self.apply_settings(&settings);
+        }
     }
 
     /// Logs the code with which the console sets the first password, if `settings` have none.

@@ -4,14 +4,17 @@
 //! which of them are required. Do not use `#[serde(flatten)]`, because an error in a flattened
 //! field cannot name that field. Call [`Fields::take`] for each struct instead.
 
+mod json;
 pub(crate) mod schema;
 mod values;
 
 use std::collections::BTreeMap;
 
+use portolan_telemetry::admin::AdminRequest;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 
+pub use self::json::form_of;
 use self::schema::{FieldSchema, fields_of};
 pub use self::values::{Parsed, Switch};
 use super::parameters::UrlParameterError;
@@ -41,6 +44,11 @@ pub(crate) fn read_or_default<T: DeserializeOwned + Default>(text: &str) -> T {
 }
 
 impl Fields {
+    /// Like [`Self::parse`], for the query string and the body of a request to the API.
+    pub fn of_request(request: &AdminRequest) -> Result<Self, UrlParameterError> {
+        Self::parse(&form_of(request)?)
+    }
+
     /// Decodes a form or a query string, and fails on a field that is repeated, too long or not
     /// UTF-8. Values are trimmed, and empty ones count as absent.
     pub fn parse(text: &str) -> Result<Self, UrlParameterError> {

@@ -1,7 +1,7 @@
 //! The routes for logging in to the console and out of it.
 
 use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, RouteMethod, TokenRejection,
+    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, TokenRejection,
 };
 use serde::Deserialize;
 
@@ -57,6 +57,7 @@ impl Console {
                 redirect("", Some(request.identity.log_out()))
             })),
         ]
+        .map(|route| route.with_named_tokens(NamedTokenAccess::Refused))
     }
 
     /// Responds to an unauthorized request for the page at `path` with the login form. A submitted

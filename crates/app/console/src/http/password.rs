@@ -98,7 +98,9 @@ impl Console {
             return Err(refusal(400, "The two new passwords differ."));
         }
         let author = request.identity.author();
-        let name = author.map_or_else(|| "code from the log".to_owned(), |it| it.to_string());
+        let name = author
+            .as_ref()
+            .map_or_else(|| "code from the log".to_owned(), |it| it.to_string());
         let stored = self.store_password(form.password.clone(), &name, request, author.is_none());
         let (hash, change) = stored.await?;
         let cookie = match author {
@@ -106,7 +108,7 @@ impl Console {
                 self.log_in_with_password(&mut request.identity, &hash)
                     .await?,
             ),
-            Some(ChangeAuthor::Token | ChangeAuthor::User(_)) => None,
+            Some(_) => None,
         };
         let notice = Notice {
             text: change.text,
@@ -126,7 +128,7 @@ impl Console {
         let identity = &request.identity;
         let (checked, kind) = match identity.author() {
             Some(ChangeAuthor::Token | ChangeAuthor::User(_)) => return Ok(()),
-            Some(ChangeAuthor::Login) => {
+            Some(_) => {
                 let checked = identity.check_token(form.current.trim());
                 if checked == Err(TokenRejection::Wrong)
                     && self.verify_password(form.current.clone()).await.is_some()

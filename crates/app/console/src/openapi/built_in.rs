@@ -9,6 +9,7 @@ use crate::clients::ClientSearch;
 use crate::http::parameters::{EventParameters, ExplainParameters, RecordParameters};
 use crate::password::{NewPassword, PasswordChange};
 use crate::status::wan::WanReport;
+use crate::tokens::{NewTokenParameters, TokenChange, TokenItem, TokenParameters};
 use crate::{
     AddressPoolItem, CacheFlushReport, ClientItem, DismissalReport, NameChangeItem,
     QueryExplanation, RecordItem, RecordSourceItem, ServerStatus, UpstreamItem,
@@ -29,6 +30,13 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .with_body::<NewPassword>()
         .authorized(),
+        Operation::list::<TokenItem>("/tokens", "The named tokens").authorized(),
+        Operation::new::<TokenChange>("post", "/tokens/add", "Makes a token, and returns its secret")
+            .parameters::<NewTokenParameters>()
+            .authorized(),
+        Operation::new::<TokenChange>("post", "/tokens/remove", "Removes a token on all members")
+            .parameters::<TokenParameters>()
+            .authorized(),
         Operation::new::<Backup>("get", "/backup", "A backup of the settings and the dynamic zones").authorized(),
         Operation::new::<RestoreReport>(
             "post",

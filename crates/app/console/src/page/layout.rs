@@ -95,7 +95,7 @@ impl Console {
     }
 
     /// Returns `host_ip`, or else an address in `bind` that other hosts can reach.
-    fn configured_address(&self) -> Option<String> {
+    pub fn configured_address(&self) -> Option<String> {
         self.0.active_config.load().host_ip().or_else(|| {
             let listeners = self.0.server.listeners();
             let bound = listeners.iter().filter(|listener| listener.scope == 0);

@@ -41,7 +41,7 @@ impl PageRights {
     pub fn of(request: &AdminRequest) -> Self {
         match request.identity.author() {
             Some(ChangeAuthor::Login) => Self::LoggedIn,
-            Some(ChangeAuthor::Token | ChangeAuthor::User(_)) => Self::Token,
+            Some(_) => Self::Token,
             None if request.identity.can_log_in() => Self::LoggedOut,
             None => Self::ReadOnly,
         }

@@ -4,7 +4,8 @@ use std::future::ready;
 
 use portolan_runtime::clock::wall_time;
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
+    RouteMethod,
 };
 use portolan_wan::WanMonitor;
 use schemars::JsonSchema;
@@ -73,6 +74,7 @@ pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
         path: "/raw",
         method: RouteMethod::Get,
         access: RouteAccessLevel::Anyone,
+        named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan).to_string()))),
     }
@@ -86,6 +88,7 @@ pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
         path: "/",
         method: RouteMethod::Get,
         access: RouteAccessLevel::Anyone,
+        named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan)))),
     }

@@ -4,7 +4,8 @@ use std::future::ready;
 
 use portolan_cluster::{ActiveClusters, MemberStatus};
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
+    RouteMethod,
 };
 
 /// Returns the admin route that lists the members of `clusters`.
@@ -14,6 +15,7 @@ pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
         path: "/members",
         method: RouteMethod::Get,
         access: RouteAccessLevel::Anyone,
+        named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |_| {
             ready(AdminResponse::Json(to_json(&clusters.members())))

@@ -3,7 +3,8 @@
 use std::future::ready;
 
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
+    RouteMethod,
 };
 
 use crate::version::{BUILD_TIME, REVISION, VERSION};
@@ -16,6 +17,7 @@ pub(super) fn route() -> AdminRoute {
         path: "/version",
         method: RouteMethod::Get,
         access: RouteAccessLevel::Anyone,
+        named_tokens: NamedTokenAccess::Full,
         method_hint: Some("Method not allowed\n"),
         handler: RouteHandler::new(|_| ready(AdminResponse::Json(document()))),
     }

@@ -1,7 +1,7 @@
 //! Opens the stored state that a configuration uses, and releases the rest.
 
 use portolan_config::ValidatedConfig;
-use portolan_console::password;
+use portolan_console::{password, tokens};
 
 use super::Supervisor;
 use crate::crashes;
@@ -28,10 +28,10 @@ impl Supervisor {
         if is_needed || settings.are_stored() {
             settings.open().await;
         }
-        if !is_needed && !password::is_set(settings) {
+        if !is_needed && !password::is_set(settings) && !tokens::exist(settings) {
             settings.close().await;
         }
-        services.access.apply_password(settings);
+        services.access.apply_settings(settings);
         let is_open = *settings.opened().borrow();
         if is_open {
             services.access.log_setup_code(settings).await;

@@ -18,7 +18,7 @@ use tokio_rustls::rustls::ServerConfig;
 
 use super::credentials::{AdminCredentials, TokenRejection};
 use super::peer::AdminConnectionInfo;
-use super::route::{is_api, problem};
+use super::route::{AdminResponse, is_api, problem};
 
 /// The access policy of the console and the API: client networks, host names and token.
 #[derive(Clone)]
@@ -138,6 +138,15 @@ impl AdminAccessDenied {
             response.headers_mut().insert(RETRY_AFTER, seconds.into());
         }
         response
+    }
+}
+
+impl From<AdminAccessDenied> for AdminResponse {
+    fn from(refusal: AdminAccessDenied) -> Self {
+        Self::Problem {
+            status: refusal.status.as_u16(),
+            detail: refusal.detail,
+        }
     }
 }
 

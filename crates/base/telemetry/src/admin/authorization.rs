@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, StatusCode};
 use super::access::{AdminAccessDenied, AdminAccessPolicy};
 use super::connection::AdminClientLocation;
 use super::identity::{ChangeAuthor, RequestIdentity};
+use super::named_token::NamedTokenAccess;
 use super::origin::is_cross_origin;
 use super::peer::AdminConnectionInfo;
 use super::route::{AdminRoute, RouteAccessLevel, RouteMethod};
@@ -32,9 +33,16 @@ pub(super) fn authorize(
         return Err(foreign_origin());
     }
     let identity = RequestIdentity::new(&policy.credentials, info, fields)?;
-    match (identity.author(), route.access) {
-        // The token grants access from any network.
-        (Some(ChangeAuthor::Token), _) | (_, RouteAccessLevel::Owner) => return Ok(identity),
+    check_named_token(route, &identity)?;
+    let has_token = identity.is_read_only()
+        || matches!(
+            identity.author(),
+            Some(ChangeAuthor::Token | ChangeAuthor::NamedToken(_))
+        );
+    match (has_token, route.access) {
+        (_, RouteAccessLevel::Basic) => policy.authorize(info, fields)?,
+        // A token grants access from any network.
+        (true, _) | (_, RouteAccessLevel::Owner) => return Ok(identity),
         (_, RouteAccessLevel::Local) => return check_local(location, fields).map(|()| identity),
         _ => policy.authorize(info, fields)?,
     }
@@ -45,17 +53,49 @@ pub(super) fn authorize(
         }
         None if route.access == RouteAccessLevel::Authorized => Err(match info.user {
             Some(_) => not_the_owner(),
-            None => missing_token(identity.has_token()),
+            None => missing_token(),
         }),
         _ => Ok(identity),
     }
+}
+
+/// Checks the sender of a request that one route passes on to another. Its network, host name and
+/// origin have been checked for the first route.
+pub(super) fn authorize_call(
+    route: &AdminRoute,
+    identity: &RequestIdentity,
+) -> Result<(), AdminAccessDenied> {
+    check_named_token(route, identity)?;
+    match route.access {
+        RouteAccessLevel::Owner | RouteAccessLevel::Local => Err(not_the_owner()),
+        _ if identity.author().is_some() || identity.is_read_only() => Ok(()),
+        _ => Err(missing_token()),
+    }
+}
+
+fn check_named_token(
+    route: &AdminRoute,
+    identity: &RequestIdentity,
+) -> Result<(), AdminAccessDenied> {
+    let is_named = matches!(identity.author(), Some(ChangeAuthor::NamedToken(_)));
+    let detail = match route.named_tokens {
+        NamedTokenAccess::Refused if is_named || identity.is_read_only() => {
+            "a named token cannot set the password, manage tokens or restore a backup: log in to \
+             the console, or run the command on the server's host"
+        }
+        NamedTokenAccess::Full if identity.is_read_only() => {
+            "this token is read-only, so it gets only the counts and the state of blocking"
+        }
+        _ => return Ok(()),
+    };
+    Err(AdminAccessDenied::new(StatusCode::FORBIDDEN, detail))
 }
 
 /// Returns whether routes with this access level are meant for browsers too.
 pub(super) fn is_console_level(access: RouteAccessLevel) -> bool {
     matches!(
         access,
-        RouteAccessLevel::AllowedNetworks | RouteAccessLevel::Authorized
+        RouteAccessLevel::AllowedNetworks | RouteAccessLevel::Authorized | RouteAccessLevel::Basic
     )
 }
 
@@ -88,17 +128,9 @@ fn foreign_origin() -> AdminAccessDenied {
     AdminAccessDenied::new(StatusCode::FORBIDDEN, detail)
 }
 
-fn missing_token(is_configured: bool) -> AdminAccessDenied {
-    let detail = match is_configured {
-        true => {
-            "this request needs the token in the console's token_file: send it as \
-             'Authorization: Bearer TOKEN', or run the command on the server's host"
-        }
-        false => {
-            "this request needs a token, and the server has none: write one to a file with \
-             'openssl rand -hex 32', and add 'console { token_file PATH }' to the configuration, \
-             or run the command on the server's host"
-        }
-    };
+fn missing_token() -> AdminAccessDenied {
+    let detail = "this request needs a token: send one from 'portolan token add NAME', or that of \
+                  the console's token_file, as 'Authorization: Bearer TOKEN', or run the command \
+                  on the server's host";
     AdminAccessDenied::new(StatusCode::UNAUTHORIZED, detail)
 }

@@ -1,9 +1,9 @@
-//! The token and the password of the console and the API, and the logins that were made with them.
+//! The tokens and the password of the console and the API, and the logins that were made with them.
 //!
 //! A login is identified by a random number that has no relation to either. Trying cookies therefore
 //! reveals nothing about them, and every attempt goes through [`AdminCredentials::check_token`],
 //! which limits failures. The console checks the password and stores its logins, which it passes
-//! to [`AdminCredentials::set_password`].
+//! to [`AdminCredentials::set_password`]. It also stores the named tokens, which start no login.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::attempts::{FailedAttempts, MAX_FAILURES};
+use super::named_token::{self, NamedToken, SECRET_PREFIX};
 use super::peer::AdminConnectionInfo;
 use super::setup_code::SetupCode;
 
@@ -41,8 +42,11 @@ pub enum TokenRejection {
     /// The server has no token.
     #[error("the console directive has no token_file")]
     NotConfigured,
-    /// The token differs from the server's.
-    #[error("the token does not match the token_file of the console directive")]
+    /// The token is none of the server's.
+    #[error(
+        "the token does not match the token_file of the console directive, or a token of \
+         portolan token list"
+    )]
     Wrong,
     /// The client has presented too many wrong tokens, so this one is refused in any case.
     #[error("too many wrong tokens came from this client: try again in {seconds} s")]
@@ -50,6 +54,13 @@ pub enum TokenRejection {
         /// The time until the next attempt is accepted.
         seconds: u64,
     },
+}
+
+/// The secret that a program has sent.
+pub(super) enum AcceptedSecret {
+    TokenFile,
+    Named(NamedToken),
+    Password,
 }
 
 /// The period for which a token or a login grants access.
@@ -67,7 +78,12 @@ struct CredentialState {
     token_changed: CancellationToken,
     /// The logins with the token, oldest first.
     logins: VecDeque<ConsoleLogin>,
+    /// The named tokens, by their digests.
+    named_tokens: BTreeMap<String, (NamedToken, AccessPeriod)>,
     password_hash: Option<String>,
+    /// The [digest](login_digest) of the password once a program has sent it, which is much cheaper
+    /// to compare than the hash.
+    known_password: Option<String>,
     /// The logins with the password, by their [digests](login_digest).
     password_logins: BTreeMap<String, AccessPeriod>,
     /// The code for the first password, once it has been logged.
@@ -117,6 +133,19 @@ impl AdminCredentials {
             state.password_logins.insert(digest.to_owned(), period);
         }
         before.values().for_each(AccessPeriod::revoke);
+    }
+
+    /// Replaces the named tokens, and ends the event streams of those that are gone.
+    pub fn set_named_tokens(&self, tokens: impl Iterator<Item = NamedToken>) {
+        let state = &mut *self.0.lock();
+        let mut before = std::mem::take(&mut state.named_tokens);
+        for token in tokens {
+            let digest = token.digest.clone();
+            let (_, period) = before.remove(&digest).unzip();
+            let entry = (token, period.unwrap_or_default());
+            state.named_tokens.insert(digest, entry);
+        }
+        before.values().for_each(|(_, period)| period.revoke());
     }
 
     /// Logs the code with which the first password can be set, unless there is a password. The code
@@ -181,13 +210,41 @@ impl AdminCredentials {
         if state.token.is_none() && state.password_hash.is_none() {
             return Err(TokenRejection::NotConfigured);
         }
-        // Compare in constant time, so that timing does not leak the token.
-        let is_right = (state.token.as_ref()).is_some_and(|token| given.ct_eq(token).into());
+        let is_right = state.is_token(given);
         state.attempt(is_right, client, now)?;
-        Ok(AccessPeriod {
-            revoked: state.token_changed.clone(),
-            expires: None,
-        })
+        Ok(state.token_period())
+    }
+
+    /// Returns whether a bearer token is meant for this server, and not for a proxy in front of it.
+    pub(super) fn expects(&self, given: &[u8]) -> bool {
+        self.has_token() || given.starts_with(SECRET_PREFIX.as_bytes())
+    }
+
+    /// Compares `given` with all tokens, unless the client has failed too often. With
+    /// `accepts_password`, it is also compared with a [remembered](Self::remember_password) password.
+    pub(super) fn check_secret(
+        &self,
+        given: &[u8],
+        accepts_password: bool,
+        client: AdminConnectionInfo,
+        now: Instant,
+    ) -> Result<(AcceptedSecret, AccessPeriod), TokenRejection> {
+        let mut state = self.0.lock();
+        let found = if state.is_token(given) {
+            Some((AcceptedSecret::TokenFile, state.token_period()))
+        } else if accepts_password && state.is_known_password(given) {
+            Some((AcceptedSecret::Password, AccessPeriod::default()))
+        } else {
+            let named = state.named_tokens.get(&named_token::digest(given)).cloned();
+            named.map(|(token, period)| (AcceptedSecret::Named(token), period))
+        };
+        state.attempt(found.is_some(), client, now)?;
+        found.ok_or(TokenRejection::Wrong)
+    }
+
+    /// Notes that `password` has been verified against `hash`. That holds until the hash changes.
+    pub(super) fn remember_password(&self, password: &str, hash: &str) {
+        self.0.lock().known_password = Some(login_digest(password, hash));
     }
 
     /// Starts a login that ends with `token_period` at the latest, and returns its ID.
@@ -220,6 +277,25 @@ impl AdminCredentials {
 }
 
 impl CredentialState {
+    fn is_token(&self, given: &[u8]) -> bool {
+        // Compare in constant time, so that timing does not leak the token.
+        (self.token.as_ref()).is_some_and(|token| given.ct_eq(token).into())
+    }
+
+    fn token_period(&self) -> AccessPeriod {
+        AccessPeriod {
+            revoked: self.token_changed.clone(),
+            expires: None,
+        }
+    }
+
+    fn is_known_password(&self, given: &[u8]) -> bool {
+        let (Ok(given), Some(hash)) = (str::from_utf8(given), &self.password_hash) else {
+            return false;
+        };
+        self.known_password == Some(login_digest(given, hash))
+    }
+
     /// Accepts a right secret unless the client has failed too often, and counts a wrong one.
     fn attempt(
         &mut self,

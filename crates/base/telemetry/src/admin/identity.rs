@@ -1,19 +1,26 @@
-//! The identity of the sender of an admin request: a local user, the token or a console login.
+//! The identity of the sender of an admin request: a local user, a program or a console login.
 
 use std::fmt;
+use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, COOKIE, HOST, ORIGIN};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use tokio::time::Instant;
 use tracing::info;
 
 use super::credentials::{
-    AccessPeriod, AdminCredentials, LOGIN_LIFETIME, TokenRejection, login_digest, new_login_id,
+    AcceptedSecret, AccessPeriod, AdminCredentials, LOGIN_LIFETIME, TokenRejection, login_digest,
+    new_login_id,
 };
 use super::peer::AdminConnectionInfo;
 
 /// The scheme of a token (RFC 6750 §2.1).
 const BEARER: &[u8] = b"Bearer ";
+
+/// The scheme of a user name and a password (RFC 7617 §2).
+const BASIC: &[u8] = b"Basic ";
 
 /// The start of the name of the login cookie.
 const COOKIE_PREFIX: &str = "portolan_login";
@@ -22,6 +29,10 @@ const COOKIE_PREFIX: &str = "portolan_login";
 #[derive(Clone, Debug, Default)]
 pub struct RequestIdentity {
     author: Option<ChangeAuthor>,
+    /// Whether the sender has a read-only token, which makes it no author.
+    is_read_only: bool,
+    /// The password of the Basic credentials, which has not been checked.
+    basic_password: Option<SentPassword>,
     /// The period for which the author is authorized.
     period: AccessPeriod,
     /// The periods of all logins whose cookies the browser has sent. It has one for each scheme and
@@ -39,15 +50,22 @@ pub struct RequestIdentity {
 }
 
 /// A sender that may change settings and read data about clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeAuthor {
     /// Root or the server's user on the Unix socket, by user ID.
     User(u32),
-    /// A program that sent the bearer token.
+    /// A program that sent the token of `token_file`.
     Token,
+    /// A program that sent the token with this name.
+    NamedToken(Arc<str>),
+    /// A program that sent the password in Basic credentials.
+    Password,
     /// A browser in which the token or the password was entered.
     Login,
 }
+
+#[derive(Clone)]
+struct SentPassword(String);
 
 impl RequestIdentity {
     /// Identifies the sender of a request. A wrong bearer token is an error, whereas an unknown
@@ -63,12 +81,13 @@ impl RequestIdentity {
             connection,
             port: field(HOST).and_then(|host| host.rsplit_once(':')?.1.parse().ok()),
             is_https: field(ORIGIN).is_some_and(|origin| origin.starts_with("https://")),
+            basic_password: basic_password(fields),
             ..Self::default()
         };
         let now = Instant::now();
-        if let Some(given) = bearer_token(fields).filter(|_| credentials.has_token()) {
-            identity.period = credentials.check_token(given, connection, now)?;
-            identity.author = Some(ChangeAuthor::Token);
+        let bearer = authorization(fields, BEARER);
+        if let Some(given) = bearer.filter(|given| credentials.expects(given)) {
+            identity.accept(credentials.check_secret(given, false, connection, now)?);
         } else if connection.is_owner() {
             identity.author = connection.user.map(ChangeAuthor::User);
         } else {
@@ -89,7 +108,54 @@ impl RequestIdentity {
 
     /// Returns the sender, if it is authorized.
     pub fn author(&self) -> Option<ChangeAuthor> {
-        self.author
+        self.author.clone()
+    }
+
+    /// Returns whether the sender has a read-only token.
+    pub fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
+    /// Returns the port in the `Host` header, if it has one.
+    pub fn port(&self) -> Option<u16> {
+        self.port
+    }
+
+    /// Returns the password of the Basic credentials. Most routes must ignore them, because they may
+    /// be meant for a proxy in front of this server.
+    pub fn basic_password(&self) -> Option<&str> {
+        self.basic_password.as_ref().map(|password| &*password.0)
+    }
+
+    /// Authorizes the sender if `given` is a token, or a password that
+    /// [`Self::accept_password`] has seen. A failure counts like that of [`Self::log_in`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if it is neither, or the client has failed too often.
+    pub fn authenticate(&mut self, given: &str) -> Result<(), TokenRejection> {
+        let (given, now) = (given.as_bytes(), Instant::now());
+        self.accept((self.credentials).check_secret(given, true, self.connection, now)?);
+        Ok(())
+    }
+
+    /// Authorizes a sender whose `password` matches `hash`, and takes back the failure that
+    /// [`Self::authenticate`] has counted.
+    pub fn accept_password(&mut self, password: &str, hash: &str) {
+        self.credentials.forgive(self.connection);
+        self.credentials.remember_password(password, hash);
+        self.accept((AcceptedSecret::Password, AccessPeriod::default()));
+    }
+
+    fn accept(&mut self, (secret, period): (AcceptedSecret, AccessPeriod)) {
+        self.period = period;
+        self.author = match secret {
+            AcceptedSecret::TokenFile => Some(ChangeAuthor::Token),
+            AcceptedSecret::Password => Some(ChangeAuthor::Password),
+            AcceptedSecret::Named(token) if token.is_read_only => None,
+            AcceptedSecret::Named(token) => Some(ChangeAuthor::NamedToken(token.name)),
+        };
+        self.is_read_only = self.author.is_none();
     }
 
     /// Returns the sender's address for a log line, or `local socket`.
@@ -198,17 +264,33 @@ impl fmt::Display for ChangeAuthor {
             Self::User(0) => f.write_str("root"),
             Self::User(id) => write!(f, "user {id}"),
             Self::Token => f.write_str("token"),
+            Self::NamedToken(name) => write!(f, "token {name}"),
+            Self::Password => f.write_str("password"),
             Self::Login => f.write_str("console login"),
         }
     }
 }
 
-/// Returns the bearer token of a request. Other schemes are meant for a proxy in front of this
-/// server.
-fn bearer_token(fields: &HeaderMap) -> Option<&[u8]> {
+impl fmt::Debug for SentPassword {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SentPassword")
+    }
+}
+
+/// Returns the credentials of a request, if they have this scheme.
+fn authorization<'a>(fields: &'a HeaderMap, scheme: &[u8]) -> Option<&'a [u8]> {
     let value = fields.get(AUTHORIZATION)?.as_bytes();
-    let (scheme, token) = value.split_at_checked(BEARER.len())?;
-    scheme.eq_ignore_ascii_case(BEARER).then_some(token)
+    let (given, credentials) = value.split_at_checked(scheme.len())?;
+    given.eq_ignore_ascii_case(scheme).then_some(credentials)
+}
+
+fn basic_password(fields: &HeaderMap) -> Option<SentPassword> {
+    let pair = STANDARD.decode(authorization(fields, BASIC)?).ok()?;
+    // RFC 7617 §2.1 leaves the encoding open, and some Python clients use ISO 8859-1.
+    let pair = String::from_utf8(pair)
+        .unwrap_or_else(|error| error.into_bytes().into_iter().map(char::from).collect());
+    let (_user, password) = pair.split_once(':')?;
+    Some(SentPassword(password.to_owned()))
 }
 
 /// Returns the values of the login cookies. The cookies of other programs on this host may contain

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::header::{
     CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, HeaderName, IF_MATCH, IF_NONE_MATCH, LOCATION,
@@ -15,8 +16,9 @@ use axum::response::{AppendHeaders, IntoResponse};
 use tokio::sync::mpsc;
 
 use super::EndpointKind;
-use super::authorization::PROXY_HEADERS;
+use super::authorization::{PROXY_HEADERS, authorize_call};
 use super::identity::RequestIdentity;
+use super::named_token::NamedTokenAccess;
 use super::upload::UploadError;
 
 /// The path of a route that answers the unknown paths outside the API. A request with another
@@ -35,6 +37,8 @@ pub struct AdminRoute {
     pub method: RouteMethod,
     /// The clients that may use the route.
     pub access: RouteAccessLevel,
+    /// The named tokens that may use the route, unless it is open to anyone.
+    pub named_tokens: NamedTokenAccess,
     /// The body of the 405 response to other methods. At most one route of a path may set this.
     pub method_hint: Option<&'static str>,
     /// The handler that produces the response.
@@ -70,9 +74,12 @@ pub enum RouteAccessLevel {
     /// Root and the server's own user, over the Unix socket.
     Owner,
     /// Senders that may change settings and read data about clients: root and the server's user
-    /// over the Unix socket, the bearer token, and a console login from an allowed network. A
+    /// over the Unix socket, a bearer token, and a console login from an allowed network. A
     /// request other than GET must not come from a page of another origin.
     Authorized,
+    /// Like [`Self::AllowedNetworks`], also for a token, with a handler that checks Basic
+    /// credentials. Status 401 has no challenge, so that a browser does not ask for them.
+    Basic,
 }
 
 /// The shared async function that produces the responses of an admin route.
@@ -108,6 +115,9 @@ pub struct AdminRequest {
     pub if_match: Option<String>,
     /// The value of `If-None-Match` (RFC 9110 §13.1.2).
     pub if_none_match: Option<String>,
+    /// The longest time for which a change waits for other members, if its sender shows no
+    /// confirmation.
+    pub member_timeout: Option<Duration>,
 }
 
 /// The response of an admin route's handler.
@@ -156,6 +166,13 @@ pub enum AdminResponse {
         /// The error message.
         detail: String,
     },
+    /// An error as one line of plain text.
+    ErrorText {
+        /// The HTTP status.
+        status: u16,
+        /// The error message, without a newline.
+        detail: String,
+    },
     /// Status 303, which sends the browser to another page after a form was submitted.
     Redirect {
         /// The URL of the page, relative to that of the request.
@@ -190,6 +207,25 @@ pub struct ServerSentEvent {
 /// The type-erased async function inside a route handler.
 type RouteHandlerFn =
     dyn Fn(AdminRequest) -> Pin<Box<dyn Future<Output = AdminResponse> + Send>> + Send + Sync;
+
+impl AdminRoute {
+    /// Returns this route with another choice of named tokens.
+    #[must_use]
+    pub fn with_named_tokens(self, named_tokens: NamedTokenAccess) -> Self {
+        Self {
+            named_tokens,
+            ..self
+        }
+    }
+
+    /// Responds to a request that another route has accepted, with the rights of its sender.
+    pub async fn call(&self, request: AdminRequest) -> AdminResponse {
+        match authorize_call(self, &request.identity) {
+            Ok(()) => self.handler.respond(request).await,
+            Err(refusal) => refusal.into(),
+        }
+    }
+}
 
 impl RouteMethod {
     /// Returns the name of the method, such as `GET`.
@@ -274,6 +310,7 @@ impl AdminRequest {
             is_cross_origin: super::origin::is_cross_origin(fields),
             if_match: condition(IF_MATCH),
             if_none_match: condition(IF_NONE_MATCH),
+            member_timeout: None,
         }
     }
 
@@ -323,6 +360,9 @@ impl IntoResponse for AdminResponse {
                 (status_code(status), Self::Page(html)).into_response()
             }
             Self::Problem { status, detail } => problem(status_code(status), &detail, None),
+            Self::ErrorText { status, detail } => {
+                (status_code(status), format!("{detail}\n")).into_response()
+            }
             Self::Redirect { location, cookie } => {
                 let cookie = AppendHeaders(cookie.map(|cookie| (SET_COOKIE, cookie)));
                 (StatusCode::SEE_OTHER, [(LOCATION, location)], cookie, ()).into_response()

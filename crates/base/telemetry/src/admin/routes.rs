@@ -21,7 +21,9 @@ use super::connection::{AdminClientLocation, HEADER_TIMEOUT};
 use super::peer::AdminConnectionInfo;
 use super::route::{AdminRequest, FALLBACK_PATH, is_api, problem};
 use super::streams::EventStreamLimiter;
-use super::{AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteMethod, upload};
+use super::{
+    AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccessLevel, RouteMethod, upload,
+};
 use crate::metrics::{
     MetricsRegistry, {self},
 };
@@ -87,7 +89,8 @@ fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy, is_first: bool
     let respond = async move |request: Request| {
         let response = respond(&supplied, &policy, request).await;
         let mut response = response.unwrap_or_else(|refusal| refusal.into_response_for(path));
-        if response.status() == StatusCode::UNAUTHORIZED {
+        let has_challenge = supplied.access != RouteAccessLevel::Basic;
+        if response.status() == StatusCode::UNAUTHORIZED && has_challenge {
             let scheme = HeaderValue::from_static("Bearer");
             response.headers_mut().insert(WWW_AUTHENTICATE, scheme);
         }
@@ -150,7 +153,7 @@ async fn respond(
     if is_console {
         let fields = response.headers_mut();
         fields.extend(SECURITY_HEADERS.clone());
-        if is_private {
+        if is_private || route.access == RouteAccessLevel::Basic {
             // The browser must not show the page again after a logout.
             fields.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         }

@@ -152,6 +152,7 @@ fn a_slow_handler_does_not_block_other_requests() {
         path: "/slow",
         method: RouteMethod::Get,
         access: RouteAccessLevel::Anyone,
+        named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |query| {
             let (begun, mut finished) = (begun.clone(), finished.clone());
@@ -700,6 +701,7 @@ fn services() -> AdminServices {
                 path: "/api/v1/asked",
                 method: RouteMethod::Get,
                 access: RouteAccessLevel::AllowedNetworks,
+                named_tokens: NamedTokenAccess::Full,
                 method_hint: None,
                 handler: RouteHandler::for_request(
                     async |AdminRequest { query, client, .. }| {
@@ -712,6 +714,7 @@ fn services() -> AdminServices {
                 path: "/members",
                 method: RouteMethod::Get,
                 access: RouteAccessLevel::Anyone,
+                named_tokens: NamedTokenAccess::Full,
                 method_hint: None,
                 handler: RouteHandler::new(async |_| AdminResponse::Json("[]".to_owned())),
             },
@@ -720,6 +723,7 @@ fn services() -> AdminServices {
                 path: "/cache/flush",
                 method: RouteMethod::Post,
                 access: RouteAccessLevel::Local,
+                named_tokens: NamedTokenAccess::Full,
                 method_hint: None,
                 handler: RouteHandler::new(async |query| match query.as_str() {
                     "name=a" => AdminResponse::Json("{}".to_owned()),
@@ -731,6 +735,7 @@ fn services() -> AdminServices {
                 path: "/version",
                 method: RouteMethod::Get,
                 access: RouteAccessLevel::Anyone,
+                named_tokens: NamedTokenAccess::Full,
                 method_hint: Some("Method not allowed\n"),
                 handler: RouteHandler::new(async |_| AdminResponse::Json("{}\n".to_owned())),
             },

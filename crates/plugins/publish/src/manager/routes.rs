@@ -3,7 +3,8 @@
 use std::future::ready;
 
 use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
+    RouteMethod,
 };
 use portolan_telemetry::readiness::{Readiness, ReadinessStatus};
 
@@ -16,6 +17,7 @@ pub fn routes(publishers: &PublisherManager, readiness: &Readiness) -> Vec<Admin
         path,
         method: RouteMethod::Get,
         access,
+        named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler,
     };

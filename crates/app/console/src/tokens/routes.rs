@@ -1,0 +1,152 @@
+//! The API and the page for tokens.
+
+use askama::Template;
+use portolan_telemetry::admin::{
+    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod,
+};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{TokenChange, TokenItem};
+use crate::Console;
+use crate::http::error::RequestError;
+use crate::http::fields::Fields;
+use crate::http::parameters::paginated;
+use crate::http::{handler, respond};
+use crate::page::notice::Notice;
+use crate::page::render;
+use crate::page::view::PageLayout;
+use crate::text::capitalize;
+
+#[derive(Template)]
+#[template(path = "tokens.html")]
+struct TokensPage {
+    frame: PageLayout,
+    tokens: Vec<TokenItem>,
+    /// The secret of the token that has just been added.
+    secret: Option<String>,
+}
+
+/// The fields of the page's forms that the API does not have.
+#[derive(Deserialize, JsonSchema)]
+struct TokenForm {
+    form: TokenAction,
+    #[serde(rename = "next")]
+    _next: Option<String>,
+}
+
+#[derive(Clone, Copy, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum TokenAction {
+    Add,
+    Remove,
+}
+
+impl Console {
+    pub(crate) fn token_routes(&self) -> [AdminRoute; 5] {
+        let list = handler(self, async |console, request| {
+            let page = |tokens| {
+                paginated(&request.query, tokens, |token: &TokenItem| {
+                    token.name.clone()
+                })
+            };
+            respond(console.tokens().await.and_then(|tokens| Ok(page(tokens)?)))
+        });
+        let change = |action| {
+            handler(
+                &(self.clone(), action),
+                async |(console, action), request| {
+                    respond(match Fields::of_request(&request) {
+                        Ok(fields) => console.apply_token_action(action, fields, &request).await,
+                        Err(error) => Err(error.into()),
+                    })
+                },
+            )
+        };
+        let page = handler(self, async |console, request| {
+            let page = console.tokens_page(&request).await;
+            page.map_or_else(
+                |error| console.error_page(&request, error),
+                |page| AdminResponse::Page(render(&page)),
+            )
+        });
+        let form = handler(self, async |console, request| {
+            let response = console.submit_token_form(&request).await;
+            response.unwrap_or_else(|error| console.error_page(&request, error))
+        });
+        [
+            (RouteMethod::Get, "/api/v1/tokens", list),
+            (
+                RouteMethod::Post,
+                "/api/v1/tokens/add",
+                change(TokenAction::Add),
+            ),
+            (
+                RouteMethod::Post,
+                "/api/v1/tokens/remove",
+                change(TokenAction::Remove),
+            ),
+            (RouteMethod::Get, "/tokens", page),
+            (RouteMethod::Post, "/tokens", form),
+        ]
+        .map(|(method, path, handle)| {
+            let route = self.authorized_route(method, path, handle);
+            route.with_named_tokens(NamedTokenAccess::Refused)
+        })
+    }
+
+    async fn apply_token_action(
+        &self,
+        action: TokenAction,
+        fields: Fields,
+        request: &AdminRequest,
+    ) -> Result<TokenChange, RequestError> {
+        match action {
+            TokenAction::Add => self.add_token(fields.finish()?, &request.identity).await,
+            TokenAction::Remove => self.remove_token(fields.finish()?, &request.identity).await,
+        }
+    }
+
+    async fn tokens_page(&self, request: &AdminRequest) -> Result<TokensPage, RequestError> {
+        Ok(TokensPage {
+            frame: self.page_layout(request).with_title("Tokens"),
+            tokens: self.tokens().await?,
+            secret: None,
+        })
+    }
+
+    /// Applies a form. A new secret is in the response itself, so that the server need not keep it
+    /// across a redirect.
+    async fn submit_token_form(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<AdminResponse, RequestError> {
+        let mut fields = Fields::parse(&request.body)?;
+        let action = fields.take::<TokenForm>()?.form;
+        let result = self.apply_token_action(action, fields, request).await;
+        let mut page = self.tokens_page(request).await?;
+        Ok(match result.map_err(RequestError::into_sentence) {
+            Ok(TokenChange { text, token }) => {
+                let notice = Notice {
+                    text,
+                    ..Notice::default()
+                };
+                if token.is_none() {
+                    return Ok(self.redirect_with(request, "tokens", notice));
+                }
+                (page.frame.notice, page.secret) = (Some(notice), token);
+                page.frame.rejected_form.clear();
+                AdminResponse::Page(render(&page))
+            }
+            Err((status, detail)) => {
+                page.frame.notice = Some(Notice {
+                    text: format!("{}.", capitalize(detail.trim_end_matches('.'))),
+                    is_problem: true,
+                    undo: None,
+                });
+                let html = render(&page);
+                AdminResponse::ErrorPage { status, html }
+            }
+        })
+    }
+}
