@@ -14,7 +14,7 @@ pub struct Pause {
 }
 
 /// The longest pause, which is also the limit of any other duration.
-pub(crate) const MAX_DURATION: Duration = Duration::from_hours(720);
+pub const MAX_DURATION: Duration = Duration::from_hours(720);
 
 impl Pause {
     pub(crate) const VALUE: &str = "pause";

@@ -261,7 +261,7 @@ async fn remove_all(member: &Member) {
             .unwrap();
     }
     member
-        .change(|draft| Ok(draft.resume(&[Audience::All])))
+        .change(|draft| Ok(draft.end_all_pauses()))
         .await
         .unwrap();
     for list in listed.lists() {

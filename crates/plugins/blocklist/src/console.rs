@@ -23,7 +23,7 @@ use portolan_console::backup::BackupPart;
 use portolan_console::clients::devices::Device;
 use portolan_console::http::error::RequestError;
 use portolan_console::http::fields::Fields;
-use portolan_console::http::parameters::paginated;
+use portolan_console::http::parameters::{expect_none, paginated};
 use portolan_console::http::{get, handler, respond};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
@@ -33,7 +33,7 @@ use portolan_console::{
 };
 use portolan_household::catalog::CATALOG;
 use portolan_runtime::clock::now;
-use portolan_telemetry::admin::{AdminRequest, AdminRoute, RouteMethod};
+use portolan_telemetry::admin::{AdminRequest, AdminRoute, NamedTokenAccess, RouteMethod};
 
 use self::actions::ROUTES;
 use self::allow::AllowControls;
@@ -110,6 +110,10 @@ impl ConsolePlugin for BlocklistService {
                     .and_then(|services| Ok(page(services)?)),
             )
         });
+        let blocking = handler(self, async |service, request| {
+            let parameters = expect_none(&request.query).map_err(RequestError::from);
+            respond(parameters.and_then(|()| service.state_item()))
+        });
         let mut routes = vec![
             console.authorized_route(RouteMethod::Get, "/api/v1/block/services", services),
             get("/api/v1/block/lists", state, async |state, request| {
@@ -117,7 +121,11 @@ impl ConsolePlugin for BlocklistService {
                 respond(paginated(&request.query, lists, |list| {
                     format!("{} {}", list.name, list.source)
                 }))
-            }),
+            })
+            .with_named_tokens(NamedTokenAccess::All),
+            console
+                .authorized_route(RouteMethod::Get, "/api/v1/block/state", blocking)
+                .with_named_tokens(NamedTokenAccess::All),
             get("/api/v1/block/catalog", state, async |_, request| {
                 respond(paginated(&request.query, CATALOG.to_vec(), |entry| {
                     entry.name.to_owned()
@@ -131,12 +139,9 @@ impl ConsolePlugin for BlocklistService {
         routes.extend(state.page_routes());
         for route in ROUTES {
             let change = handler(&(state.clone(), route), async |(state, route), request| {
-                // Ignoring the body could turn a pause for one client into a pause for all.
                 let change = async {
-                    let fields = Fields::parse(&format!("{}&{}", request.query, request.body))?;
-                    state
-                        .change_blocking(route, fields, &request.identity)
-                        .await
+                    let fields = Fields::of_request(&request)?;
+                    state.change_blocking(route, fields, &request).await
                 };
                 let result = change.await.map(BlockChangeReport::from);
                 respond(result.map_err(|failure| failure.worded_for(Reader::CommandLine)))

@@ -93,6 +93,15 @@ impl BlocklistService {
         !self.0.active.load().policies.is_empty()
     }
 
+    /// Returns the time between two downloads of a list of the settings.
+    pub(crate) fn refresh_interval(&self) -> Duration {
+        let active = self.0.active.load();
+        let download = active.download.as_ref();
+        download
+            .map(|download| download.refresh)
+            .unwrap_or_default()
+    }
+
     /// Returns the policy of the server block with this index, if it filters queries.
     pub(crate) fn policy(&self, block: usize) -> Option<BlocklistPolicy> {
         self.0.active.load().policies.get(&block).cloned()

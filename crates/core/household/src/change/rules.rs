@@ -64,20 +64,28 @@ impl Draft {
         Ok(())
     }
 
-    /// Ends the pauses for `audiences`, or all pauses if one of them is all clients. Returns whether
-    /// there was one.
-    pub fn resume(&mut self, audiences: &[Audience]) -> bool {
-        let ends_all = audiences.contains(&Audience::All);
+    /// Ends the pauses of all audiences. Returns whether there was one.
+    pub fn end_all_pauses(&mut self) -> bool {
+        let paused = self
+            .household
+            .pauses
+            .iter()
+            .map(|pause| pause.audience.clone());
+        self.end_pauses(&Vec::from_iter(paused.chain([Audience::All])))
+    }
+
+    /// Ends the pauses for exactly these `audiences`. Returns whether there was one.
+    pub fn end_pauses(&mut self, audiences: &[Audience]) -> bool {
         let ended = self
             .household
             .pauses
-            .extract_if(.., |pause| ends_all || audiences.contains(&pause.audience));
-        let ended = Vec::from_iter(ended.map(|pause| pause.value.audience));
+            .extract_if(.., |pause| audiences.contains(&pause.audience))
+            .count();
         // A pause may have ended only by this host's clock.
-        for audience in BTreeSet::from_iter(ended.iter().chain(audiences)) {
+        for audience in BTreeSet::from_iter(audiences) {
             self.delete(Pause::key(audience));
         }
-        !ended.is_empty()
+        ended > 0
     }
 
     /// Deletes the rules, the pause and the exceptions of a client or a group, and gives them to
@@ -92,7 +100,7 @@ impl Draft {
             .iter()
             .find(|pause| pause.audience == *audience);
         let until = pause.map(|pause| pause.until);
-        self.resume(std::slice::from_ref(audience));
+        self.end_pauses(std::slice::from_ref(audience));
         let Some(new_audience) = new_audience else {
             return;
         };

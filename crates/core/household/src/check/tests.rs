@@ -435,9 +435,7 @@ async fn a_pause_that_has_ended_anyway_is_not_reported() {
     b.change(|draft| draft.pause(Audience::All, Duration::from_hours(1)))
         .await
         .unwrap();
-    b.change(|draft| Ok(draft.resume(&[Audience::All])))
-        .await
-        .unwrap();
+    b.change(|draft| Ok(draft.end_all_pauses())).await.unwrap();
     tokio::time::advance(Duration::from_secs(3)).await;
     a.sync(&b).await;
     assert_eq!(a.conflicts(), [""; 0]);

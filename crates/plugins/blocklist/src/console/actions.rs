@@ -6,7 +6,7 @@ use super::requests::{
     AssignmentParameters, AudienceParameters, ClientNameParameters, ClientParameters,
     ClientStateParameters, ForgetParameters, GroupParameters, ListParameters, MarkParameters,
     NameParameters, NamesParameters, NewListParameters, NoParameters, OfflineParameters,
-    OnlineParameters, PauseParameters, RuleParameters,
+    OnlineParameters, PauseParameters, ResumeParameters, RuleParameters,
 };
 
 /// A kind of change.
@@ -82,7 +82,11 @@ pub(super) const ROUTES: &[ActionRoute] = &[
         action: BlockAction::Resume,
         path: "/api/v1/block/resume",
         summary: "Ends the pause of a client or a group, or all pauses",
-        parameters: Operation::parameters::<AudienceParameters>,
+        parameters: |operation| {
+            operation
+                .parameters::<AudienceParameters>()
+                .parameters::<ResumeParameters>()
+        },
     },
     ActionRoute {
         action: BlockAction::Refresh,

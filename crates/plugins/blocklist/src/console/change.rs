@@ -10,6 +10,7 @@ mod pauses;
 mod rules;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_console::http::error::RequestError;
 use portolan_console::http::fields::Fields;
@@ -17,7 +18,8 @@ use portolan_console::{ChangedSetting, Console};
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;
 use portolan_household::rule::RuleAction;
-use portolan_telemetry::admin::RequestIdentity;
+use portolan_telemetry::admin::AdminRequest;
+use tokio::time::timeout;
 use tracing::info;
 
 use super::BlockingConsole;
@@ -33,6 +35,8 @@ struct ChangeRequest {
     author: String,
     /// The settings that queries used when the request arrived.
     before: Arc<HouseholdIndex>,
+    /// The longest time for which the reply waits for the other members.
+    member_timeout: Duration,
 }
 
 type ChangeResult<T> = Result<T, ChangeFailure>;
@@ -43,13 +47,12 @@ impl BlockingConsole {
         &self,
         route: &'static ActionRoute,
         fields: Fields,
-        identity: &RequestIdentity,
+        sent: &AdminRequest,
     ) -> ChangeResult<ChangeReport> {
-        if !self.service.is_configured() {
-            let detail =
-                "nothing is filtered: add a blocklist directive to a server block that has forward";
-            return Err(failure(409, detail.to_owned()));
-        }
+        self.service
+            .ensure_configured()
+            .map_err(ChangeFailure::Request)?;
+        let identity = &sent.identity;
         let request = ChangeRequest {
             console: self.console.clone(),
             service: self.service.clone(),
@@ -58,6 +61,7 @@ impl BlockingConsole {
                 .map(|author| author.to_string())
                 .unwrap_or_default(),
             before: self.service.index(),
+            member_timeout: sent.member_timeout.unwrap_or(Duration::MAX),
         };
         let client = identity.client();
         // In a task of its own, the change is completed and logged even if the sender disconnects.
@@ -76,8 +80,9 @@ impl BlockingConsole {
                     .list
                     .take()
                     .map_or(ChangedSetting::Blocking, ChangedSetting::List);
-                let elsewhere = request.console.confirm_on_members(version, &changed).await;
-                for sentence in elsewhere {
+                let elsewhere = request.console.confirm_on_members(version, &changed);
+                let elsewhere = timeout(request.member_timeout, elsewhere).await;
+                for sentence in elsewhere.unwrap_or_default() {
                     match &mut report.warning {
                         Some(warning) => warning.cause = format!("{} {sentence}", warning.cause),
                         None => report.warning = Some(Warning::new(sentence)),
@@ -102,7 +107,7 @@ impl ChangeRequest {
                     .await
             }
             BlockAction::Pause => self.pause(fields.take()?, fields.finish()?).await,
-            BlockAction::Resume => self.resume(fields.finish()?).await,
+            BlockAction::Resume => self.resume(fields.take()?, fields.finish()?).await,
             BlockAction::Refresh => self.refresh(fields.finish()?).await,
             BlockAction::AddList => self.add_list(fields.finish()?).await,
             BlockAction::RemoveList => self.remove_list(fields.finish()?).await,

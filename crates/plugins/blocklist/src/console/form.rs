@@ -116,7 +116,7 @@ impl BlockingConsole {
         let (mut name, mut done) = (String::new(), None::<ChangeReport>);
         for mut fields in split_pasted(route.action, fields)? {
             name = convert_fields(route.action, &mut fields)?;
-            let result = self.change_blocking(route, fields, &request.identity).await;
+            let result = self.change_blocking(route, fields, request).await;
             let Some(earlier) = done.take() else {
                 done = Some(result?);
                 continue;

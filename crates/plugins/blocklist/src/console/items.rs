@@ -19,6 +19,20 @@ use crate::index::{HouseholdIndex, IndexedGroup};
 use crate::service_catalog::Service;
 use crate::status::ListStatus;
 
+/// The state of blocking for the clients without a group.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "BlockState")]
+pub(crate) struct BlockStateItem {
+    /// The number of seconds until the pause for all clients ends, if there is one.
+    pub paused_s: Option<u64>,
+    /// Whether lists apply to the default group.
+    pub filtering: bool,
+    /// Whether the default group has safe search.
+    pub safe_search: bool,
+    /// The number of seconds between two downloads of a list.
+    pub refresh_s: u64,
+}
+
 /// A block list or an allow list, as listed in the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BlockList")]

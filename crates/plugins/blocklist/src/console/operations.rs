@@ -5,12 +5,14 @@ use portolan_household::catalog::CatalogEntry;
 
 use super::actions::ROUTES;
 use super::items::{
-    BlockChangeReport, BlockListItem, BlockPauseItem, BlockRuleItem, GroupItem, NamedClientItem,
-    ServiceItem,
+    BlockChangeReport, BlockListItem, BlockPauseItem, BlockRuleItem, BlockStateItem, GroupItem,
+    NamedClientItem, ServiceItem,
 };
 
 pub(super) fn all() -> Vec<Operation> {
     let reads = [
+        Operation::new::<BlockStateItem>("get", "/block/state", "The state of blocking")
+            .authorized(),
         Operation::list::<BlockListItem>("/block/lists", "The block lists and allow lists"),
         Operation::list::<CatalogEntry>("/block/catalog", "The lists that can be added by name"),
         Operation::list::<ServiceItem>("/block/services", "The services that rules can name")

@@ -65,6 +65,12 @@ pub(super) struct PauseParameters {
 }
 
 #[derive(Deserialize, JsonSchema)]
+pub(super) struct ResumeParameters {
+    /// `on` to end only the pause for all clients, and keep those of single clients and groups.
+    pub(super) keep_others: Option<Switch>,
+}
+
+#[derive(Deserialize, JsonSchema)]
 pub(super) struct NoParameters {}
 
 #[derive(Deserialize, JsonSchema)]

@@ -1,10 +1,12 @@
-//! The state of blocking, for `status` and for the other members.
+//! The state of blocking, for `status`, for programs and for the other members.
 
+use portolan_console::http::error::RequestError;
 use portolan_console::text::join_abridged;
 use portolan_console::{BlockingReport, ListReport, ServerStatus};
+use portolan_household::group::default_name;
 use portolan_runtime::clock::now;
 
-use super::items::GroupItem;
+use super::items::{BlockStateItem, GroupItem};
 use super::outlook::{describe_client, exceptional_clients};
 use crate::BlocklistService;
 use crate::status::ListStatus;
@@ -37,6 +39,30 @@ impl BlocklistService {
         status.offline.extend(
             clients.map(|(pattern, outlook)| describe_client(&index.household, pattern, &outlook)),
         );
+    }
+
+    pub(super) fn state_item(&self) -> Result<BlockStateItem, RequestError> {
+        self.ensure_configured()?;
+        let (index, pauses) = (self.index(), self.pause_items());
+        let group = index.household.group(default_name());
+        let general = pauses.iter().find(|pause| pause.is_for_all());
+        Ok(BlockStateItem {
+            paused_s: general.map(|pause| pause.remaining_s),
+            filtering: group.is_none_or(|group| group.filtering),
+            safe_search: group.is_some_and(|group| group.safe_search),
+            refresh_s: self.refresh_interval().as_secs(),
+        })
+    }
+
+    pub(super) fn ensure_configured(&self) -> Result<(), RequestError> {
+        let detail =
+            "nothing is filtered: add a blocklist directive to a server block that has forward";
+        self.is_configured()
+            .then_some(())
+            .ok_or_else(|| RequestError::Server {
+                status: 409,
+                detail: detail.to_owned(),
+            })
     }
 
     pub(super) fn report(&self) -> BlockingReport {

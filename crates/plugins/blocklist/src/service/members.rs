@@ -2,6 +2,7 @@
 
 use std::future::ready;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use portolan_console::MEMBER_TRAVEL_TIME;
 use portolan_console::http::json;
@@ -48,8 +49,10 @@ impl BlocklistService {
 /// that have not replied.
 pub(crate) async fn refresh_members(
     requests: &MemberRequests,
+    timeout: Duration,
 ) -> (Vec<String>, Vec<MemberFailure>) {
-    let mut outcome = requests.send(REFRESH_TOPIC, &[], MEMBER_TRAVEL_TIME).await;
+    let timeout = timeout.min(MEMBER_TRAVEL_TIME);
+    let mut outcome = requests.send(REFRESH_TOPIC, &[], timeout).await;
     outcome
         .replies
         .retain(|reply| serde_json::from_slice(&reply.body).is_ok_and(|lists: usize| lists > 0));

@@ -28,7 +28,7 @@ pub struct BlocklistPlan {
     pub(super) policies: BTreeMap<usize, BlocklistPolicy>,
     pub(super) lists: Vec<PlannedList>,
     /// How the first directive downloads, which applies to the lists of the settings.
-    download: Option<DownloadSettings>,
+    pub(super) download: Option<DownloadSettings>,
     /// The catalog of services of the first directive that names one.
     services: Option<ListLocation>,
     /// The index of the settings, from when it is loaded until the plan is activated.

@@ -147,7 +147,8 @@ impl ChangeRequest {
         NoParameters {}: NoParameters,
     ) -> ChangeResult<ChangeReport> {
         let lists = self.service.refresh();
-        let (others, failures) = refresh_members(&self.console.handles().member_requests).await;
+        let (others, failures) =
+            refresh_members(&self.console.handles().member_requests, self.member_timeout).await;
         let elsewhere = match others.is_empty() {
             true => String::new(),
             false => format!(

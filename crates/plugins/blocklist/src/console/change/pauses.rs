@@ -7,7 +7,7 @@ use super::audience::RequestedClients;
 use super::{ChangeRequest, ChangeResult};
 use crate::console::protection::still_on;
 use crate::console::report::{ChangeReport, Warning};
-use crate::console::requests::{AudienceParameters, PauseParameters};
+use crate::console::requests::{AudienceParameters, PauseParameters, ResumeParameters, is_on};
 use crate::console::text::exact_duration;
 
 impl ChangeRequest {
@@ -47,17 +47,25 @@ impl ChangeRequest {
         ))
     }
 
-    pub(super) async fn resume(&self, audience: AudienceParameters) -> ChangeResult<ChangeReport> {
+    pub(super) async fn resume(
+        &self,
+        audience: AudienceParameters,
+        options: ResumeParameters,
+    ) -> ChangeResult<ChangeReport> {
         let RequestedClients { typed, durable, .. } = self.requested_clients(audience)?;
         let audiences = [typed.clone(), durable.clone()];
+        let ends_all = typed == Audience::All && !is_on(options.keep_others);
         let changed = self
-            .store(move |draft| Ok(draft.resume(&audiences)))
+            .store(move |draft| match ends_all {
+                true => Ok(draft.end_all_pauses()),
+                false => Ok(draft.end_pauses(&audiences)),
+            })
             .await?;
-        let text = match (changed, &typed) {
-            (true, Audience::All) => "All pauses have ended.".to_owned(),
-            (true, _) => format!("The pause for {typed} has ended."),
-            (false, Audience::All) => "Blocking is not paused.".to_owned(),
-            (false, _) => format!("There is no pause for {typed}."),
+        let text = match (changed, ends_all) {
+            (true, true) => "All pauses have ended.".to_owned(),
+            (true, false) => format!("The pause for {typed} has ended."),
+            (false, true) => "Blocking is not paused.".to_owned(),
+            (false, false) => format!("There is no pause for {typed}."),
         };
         let warning = self
             .confirm(None, move |trial| trial.other_pause(&durable))
