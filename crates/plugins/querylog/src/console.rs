@@ -20,6 +20,8 @@ use portolan_clients::ClientIdentity;
 use portolan_console::clients::devices::{ActivityReport, Device, RECENT_HOURS};
 use portolan_console::clients::selection::typed_label;
 use portolan_console::http::error::RequestError;
+use portolan_console::http::fields::form_of;
+use portolan_console::http::parameters::expect_none;
 use portolan_console::http::{get, handler, json, respond};
 use portolan_console::page::notice::Notice;
 use portolan_console::page::view::PageLayout;
@@ -29,11 +31,11 @@ use portolan_console::{
     PageLink, PluginEvents, QueryExplanation,
 };
 use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, RouteMethod, ServerSentEvent,
+    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, ServerSentEvent,
 };
 use tokio::sync::mpsc;
 
-use self::items::{LoggedQueryList, TopQueryList};
+use self::items::{LoggedQueryList, QueryLogStateItem, TopQueryList};
 use self::parameters::TopField;
 use crate::identity::current_client;
 use crate::{
@@ -55,7 +57,10 @@ impl ConsolePlugin for QueryHistoryService {
     fn routes(&self, console: &Console) -> Vec<AdminRoute> {
         let state = &QueryLogConsole::new(console, self);
         let statistics = handler(state, async |state, request| {
-            respond(state.statistics(&request.query).await)
+            respond(state.statistics(&request).await)
+        });
+        let settings = handler(state, async |state, request| {
+            respond(state.state(&request.query))
         });
         let export = handler(state, async |state, request| {
             state
@@ -78,9 +83,8 @@ impl ConsolePlugin for QueryHistoryService {
         vec![
             get("/queries", state, async |state, request| {
                 match request.identity.author() {
-                    // Without `querylog` the page only says how to turn it on, which anyone may
-                    // read.
-                    _ if !state.service.is_enabled() => state.disabled_queries_page(&request),
+                    // Without entries, the page only says how to get them, which anyone may read.
+                    _ if !state.service.keeps_entries() => state.disabled_queries_page(&request),
                     Some(_) => state.queries_page(&request).await,
                     None => state.console.require_login("/queries", &request).await,
                 }
@@ -88,7 +92,12 @@ impl ConsolePlugin for QueryHistoryService {
             console.authorized_route(RouteMethod::Post, "/queries", clear_form),
             console.authorized_route(RouteMethod::Get, "/api/v1/queries", list),
             console.authorized_route(RouteMethod::Get, "/api/v1/queries/top", top),
-            console.authorized_route(RouteMethod::Get, "/api/v1/queries/statistics", statistics),
+            console
+                .authorized_route(RouteMethod::Get, "/api/v1/queries/statistics", statistics)
+                .with_named_tokens(NamedTokenAccess::All),
+            console
+                .authorized_route(RouteMethod::Get, "/api/v1/queries/state", settings)
+                .with_named_tokens(NamedTokenAccess::All),
             console.authorized_route(RouteMethod::Get, "/api/v1/queries/export", export),
             console.authorized_route(RouteMethod::Post, "/api/v1/queries/clear", clear),
         ]
@@ -139,7 +148,7 @@ impl ConsolePlugin for QueryHistoryService {
         sections: &'a mut ClientSections,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async {
-            if self.is_enabled() {
+            if self.keeps_entries() {
                 sections.activity += &QueryLogConsole::new(console, self)
                     .client_queries(frame, device)
                     .await;
@@ -166,7 +175,8 @@ impl ConsolePlugin for QueryHistoryService {
     ) -> Option<PluginEvents<'a>> {
         let subscribe = Box::pin(async {
             if request.identity.author().is_none() {
-                let detail = "query events need the token in the console's token_file".to_owned();
+                let detail =
+                    "query events need a token: make one with portolan token add NAME".to_owned();
                 return Err(RequestError::Server {
                     status: 401,
                     detail,
@@ -215,6 +225,17 @@ impl QueryLogConsole {
             .active_config
             .load()
             .has_block_lists()
+    }
+
+    fn state(&self, query: &str) -> Result<QueryLogStateItem, RequestError> {
+        expect_none(query)?;
+        if !self.service.is_enabled() {
+            return Err(HistorySearchError::Disabled.into());
+        }
+        Ok(QueryLogStateItem {
+            history: self.service.keeps_entries(),
+            max_age_s: self.service.max_age().as_secs(),
+        })
     }
 
     /// Returns one page of the entries that match the parameters in `query`.
@@ -279,9 +300,7 @@ impl QueryLogConsole {
         &self,
         request: &AdminRequest,
     ) -> Result<HistoryClearReport, RequestError> {
-        // Ignoring the body would turn the removal of one client into the removal of all.
-        let fields = format!("{}&{}", request.query, request.body);
-        let selected = parameters::cleared_client(&fields)?;
+        let selected = parameters::cleared_client(&form_of(request)?)?;
         let history = self.service.clone();
         // The stored entries are not loaded then, so those of one client cannot be picked out.
         if selected.is_some() && !history.is_enabled() {
@@ -313,7 +332,7 @@ impl QueryLogConsole {
 impl From<HistorySearchError> for RequestError {
     fn from(error: HistorySearchError) -> Self {
         let status = match error {
-            HistorySearchError::Disabled => 409,
+            HistorySearchError::Disabled | HistorySearchError::HistoryOff => 409,
             HistorySearchError::Busy => 503,
         };
         let detail = error.to_string();

@@ -20,6 +20,7 @@ use portolan_proto::Name;
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("querylog [ZONES...]")
     .arguments(&[ArgumentSyntax::words("zones")])
     .properties(&[
+        PropertySyntax::word("history on|off"),
         PropertySyntax::word("max_size SIZE"),
         PropertySyntax::word("max_age DURATION"),
         PropertySyntax::words("except NAME..."),
@@ -36,6 +37,7 @@ pub struct QueryLogDirective {
     pub except: Vec<Name>,
     /// The clients whose queries are not recorded.
     pub except_clients: Vec<ClientPattern>,
+    history: Option<Located<bool>>,
     max_size: Option<Located<u64>>,
     max_age: Option<Located<Duration>>,
     store: Option<Located<HistoryStorage>>,
@@ -44,6 +46,8 @@ pub struct QueryLogDirective {
 /// The settings of the history, which all server blocks share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistorySettings {
+    /// Whether entries are kept, and not only the statistics.
+    pub keeps_entries: bool,
     /// The limit of the history's memory and of its files, in bytes.
     pub max_size: u64,
     /// The time for which entries are kept.
@@ -95,6 +99,7 @@ impl Directive for QueryLogDirective {
         scope.properties(directive, |words, scope| {
             let position = words.current().position.clone();
             match words.current().text.as_str() {
+                "history" => querylog.history = Some(Located::new(read_history(words)?, &position)),
                 "max_size" => querylog.max_size = Some(Located::new(read_size(words)?, &position)),
                 "max_age" => querylog.max_age = Some(Located::new(read_age(words)?, &position)),
                 "except" => querylog.except.extend(read_names(words)?),
@@ -118,9 +123,13 @@ impl Directive for QueryLogDirective {
     }
 
     fn note(&self) -> String {
+        let action = match self.history.as_deref() {
+            Some(false) => "counts queries, and keeps no history",
+            Some(true) | None => "records queries for portolan queries",
+        };
         match self.except.is_empty() && self.except_clients.is_empty() {
-            true => "records queries for portolan queries".to_owned(),
-            false => "records queries for portolan queries, with exceptions".to_owned(),
+            true => action.to_owned(),
+            false => format!("{action}, with exceptions"),
         }
     }
 
@@ -133,17 +142,19 @@ impl Directive for QueryLogDirective {
         }
     }
 
-    /// Copies `store` to the directives that omit it, because all blocks share one history.
+    /// Copies `store` and `history` to the directives that omit them, because all blocks share one history.
     fn complete(config: &mut ValidatedConfig, _: Env<'_>, _: &mut Diagnostics) {
-        let mut all = config
+        let all = config
             .blocks
             .iter()
             .flat_map(|block| block.plugins.get::<Self>());
-        let store = all.find_map(|it| it.store.clone());
+        let store = all.clone().find_map(|it| it.store.clone());
+        let history = all.clone().find_map(|it| it.history.clone());
         for block in &mut config.blocks {
             let mut directives = block.plugins.get::<Self>().to_vec();
-            for directive in directives.iter_mut().filter(|it| it.store.is_none()) {
-                directive.value.store.clone_from(&store);
+            for Located { value, .. } in &mut directives {
+                value.store = value.store.take().or_else(|| store.clone());
+                value.history = value.history.take().or_else(|| history.clone());
             }
             block.value.plugins.add(directives);
         }
@@ -160,10 +171,12 @@ impl HistorySettings {
     /// `None` if there is no directive.
     pub fn combine(directives: &[&QueryLogDirective], sink: &mut Diagnostics) -> Option<Self> {
         let all = || directives.iter();
+        let history = agreed("history", all().flat_map(|it| &it.history), sink);
         let max_size = agreed("max_size", all().flat_map(|it| &it.max_size), sink);
         let max_age = agreed("max_age", all().flat_map(|it| &it.max_age), sink);
         let store = agreed("store", all().flat_map(|it| &it.store), sink);
         (!directives.is_empty()).then(|| Self {
+            keeps_entries: history.unwrap_or(true),
             max_size: max_size.unwrap_or(DEFAULT_SIZE),
             max_age: max_age.unwrap_or(DEFAULT_AGE),
             store: store.unwrap_or_default(),
@@ -187,6 +200,14 @@ fn agreed<'a, T: Clone + PartialEq + 'a>(
         sink.error(ConfigError::plugin(FORM.name(), &other.position, message));
     }
     Some(first.value.clone())
+}
+
+fn read_history(words: &mut ArgumentCursor<'_>) -> Result<bool, ConfigError> {
+    match words.expect()?.text.as_str() {
+        "on" => Ok(true),
+        "off" => Ok(false),
+        other => Err(words.error(format!("history must be 'on' or 'off': {other}"))),
+    }
 }
 
 fn read_size(words: &mut ArgumentCursor<'_>) -> Result<u64, ConfigError> {

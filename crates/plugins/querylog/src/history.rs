@@ -45,10 +45,14 @@ impl QueryHistory {
         }
     }
 
-    /// Records one query, whose ID is ignored. Returns the ID of its entry, or `None` if it only
-    /// raised the count of an earlier entry.
+    /// Records one query, whose ID is ignored. Returns the ID of its entry, or `None` if it was
+    /// only counted.
     #[inline]
     pub(crate) fn record(&mut self, query: &EncodedEntry<'_>) -> Option<u64> {
+        if !self.limits.keeps_entries {
+            self.statistics.add(query);
+            return None;
+        }
         if self.recent.iter_mut().any(|it| it.count_repeat(query)) {
             return None;
         }
@@ -63,6 +67,13 @@ impl QueryHistory {
         let id = self.last_id;
         self.recent.back_mut()?.push(&EncodedEntry { id, ..*query });
         Some(id)
+    }
+
+    /// Counts the properties of one query that an entry has only for the first of its repeats.
+    #[inline]
+    pub(crate) fn measure(&mut self, time_ms: u64, duration_us: u32, is_safe_search: bool) {
+        self.statistics
+            .measure(time_ms, duration_us, is_safe_search);
     }
 
     /// Sets the source of an entry, unless it has been sealed.
@@ -140,6 +151,7 @@ impl QueryHistory {
             self.statistics
                 .expire(chunk.header.newest_ms, self.limits.max_age_ms);
         }
+        self.drop_unwanted_entries();
     }
 
     /// Puts stored segments before the current entries, and numbers new segments from
@@ -194,6 +206,7 @@ impl QueryHistory {
     pub(crate) fn set_limits(&mut self, limits: HistoryLimits) {
         self.limits = limits;
         self.sealed.evict(&limits);
+        self.drop_unwanted_entries();
     }
 
     pub(crate) fn limits(&self) -> HistoryLimits {
@@ -214,6 +227,14 @@ impl QueryHistory {
     /// Returns the memory that the entries occupy, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.sealed.size() + self.recent.iter().map(RecentEntries::size).sum::<usize>()
+    }
+
+    /// Removes all entries, but not their counts, if only the statistics are to be kept.
+    fn drop_unwanted_entries(&mut self) {
+        if !self.limits.keeps_entries {
+            self.seal_all();
+            self.sealed.segments.clear();
+        }
     }
 
     fn seal_oldest(&mut self) {

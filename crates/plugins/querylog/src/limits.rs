@@ -17,6 +17,8 @@ pub(crate) struct HistoryLimits {
     /// The size at which a new segment begins.
     pub(crate) segment_size: usize,
     pub(crate) max_age_ms: u64,
+    /// Whether entries are kept, and not only the statistics.
+    pub(crate) keeps_entries: bool,
 }
 
 const KIB: usize = 1 << 10;
@@ -31,6 +33,7 @@ impl HistoryLimits {
             sealed_size: max_size - (max_size / 2).min(32 * MIB),
             segment_size: (max_size / 32).min(512 * KIB),
             max_age_ms: milliseconds(max_age),
+            keeps_entries: true,
         }
     }
 }

@@ -151,7 +151,10 @@ impl QueryHistoryService {
             return;
         };
         if let Some(settings) = settings {
-            let limits = HistoryLimits::new(self.affordable_size(settings), settings.max_age);
+            let limits = HistoryLimits {
+                keeps_entries: settings.keeps_entries,
+                ..HistoryLimits::new(self.affordable_size(settings), settings.max_age)
+            };
             running.buffers.resize(limits.buffer_size);
             self.0.limits.send_replace(limits);
         }
@@ -165,6 +168,11 @@ impl QueryHistoryService {
     /// Returns whether the active configuration has a `querylog` directive.
     pub fn is_enabled(&self) -> bool {
         self.0.wanted_storage.borrow().is_some()
+    }
+
+    /// Returns whether the active configuration keeps entries, and not only statistics.
+    pub(crate) fn keeps_entries(&self) -> bool {
+        self.is_enabled() && self.0.limits.borrow().keeps_entries
     }
 
     /// Returns `max_size`, lowered to an eighth of the memory limit.

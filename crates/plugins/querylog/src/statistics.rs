@@ -1,6 +1,6 @@
 //! Counts of queries that outlast the entries of the history.
 //!
-//! An entry is counted when it is sealed, so a repeated query costs nothing here.
+//! An entry is counted when it is sealed, so a repeated query costs only its [`Measurements`].
 
 pub(crate) mod file;
 mod ranking;
@@ -8,6 +8,8 @@ pub(crate) mod report;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
 
 use self::ranking::Ranking;
 use crate::RecordedOutcome;
@@ -17,6 +19,7 @@ use crate::entry::EncodedEntry;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Statistics {
     hours: BTreeMap<u64, OutcomeCounts>,
+    measurements: BTreeMap<u64, Measurements>,
     /// The names and clients of each of the last 24 hours, and of each day before those.
     rankings: BTreeMap<u64, Arc<Ranking>>,
     /// The time of the newest entry that was counted, in milliseconds since the Unix epoch.
@@ -27,6 +30,16 @@ pub(crate) struct Statistics {
 
 /// Numbers of queries, in the order of [`RecordedOutcome::ALL`].
 pub(crate) type OutcomeCounts = [u64; RecordedOutcome::ALL.len()];
+
+/// The sums that are taken of single queries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Measurements {
+    /// The number of measured queries. Earlier releases counted queries without measuring them.
+    pub(crate) queries: u64,
+    pub(crate) duration_us: u64,
+    /// The number of answers that safe search has replaced.
+    pub(crate) safe_search: u64,
+}
 
 /// The number of hours that are kept. They are not removed by age, so that a clock that jumps
 /// ahead does not erase them.
@@ -43,6 +56,16 @@ impl Statistics {
         }
         let ranking = self.rankings.entry(entry.first_ms / HOUR_MS).or_default();
         Arc::make_mut(ranking).add(entry);
+    }
+
+    #[inline]
+    pub(crate) fn measure(&mut self, time_ms: u64, duration_us: u32, is_safe_search: bool) {
+        let hour = self.measurements.entry(time_ms / HOUR_MS).or_default();
+        *hour = hour.plus(Measurements {
+            queries: 1,
+            duration_us: duration_us.into(),
+            safe_search: is_safe_search.into(),
+        });
     }
 
     /// Removes the encoded clients for which `is_removed` is true. The names do not say who asked
@@ -95,6 +118,9 @@ impl Statistics {
         while self.hours.len() > MAX_HOURS {
             self.hours.pop_first();
         }
+        while self.measurements.len() > MAX_HOURS {
+            self.measurements.pop_first();
+        }
         while self.rankings.len() > MAX_RANKINGS {
             self.rankings.pop_first();
         }
@@ -103,6 +129,21 @@ impl Statistics {
     fn count_of(&mut self, entry: &EncodedEntry<'_>) -> Option<&mut u64> {
         let counts = self.hours.entry(entry.first_ms / HOUR_MS).or_default();
         counts.get_mut(entry.outcome()? as usize)
+    }
+}
+
+impl Measurements {
+    /// Returns the mean time that an answer took, if any query was measured.
+    pub(crate) fn mean_duration_ms(self) -> Option<f64> {
+        (self.queries > 0).then(|| self.duration_us as f64 / self.queries as f64 / 1_000.0)
+    }
+
+    fn plus(self, other: Self) -> Self {
+        Self {
+            queries: self.queries.saturating_add(other.queries),
+            duration_us: self.duration_us.saturating_add(other.duration_us),
+            safe_search: self.safe_search.saturating_add(other.safe_search),
+        }
     }
 }
 

@@ -41,6 +41,7 @@ fn history(config: &ValidatedConfig) -> Option<HistorySettings> {
 fn the_blocks_share_one_set_of_settings_and_keep_their_own_exceptions() {
     let config = config(TWO_BLOCKS);
     let expected = HistorySettings {
+        keeps_entries: true,
         max_size: 1 << 20,
         max_age: Duration::from_hours(24),
         store: HistoryStorage::Off,
@@ -57,6 +58,7 @@ fn the_blocks_share_one_set_of_settings_and_keep_their_own_exceptions() {
 #[test]
 fn the_defaults_are_8_mib_and_a_week_in_the_state_directory() {
     let expected = HistorySettings {
+        keeps_entries: true,
         max_size: 8 << 20,
         max_age: Duration::from_hours(168),
         store: HistoryStorage::StateDirectory,

@@ -39,12 +39,32 @@ pub(crate) struct TopQueryList {
     pub missing_members: Vec<MissingMember>,
 }
 
-/// The statistics of a period that ends now.
+/// The settings of the query log on this member.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "QueryLogState")]
+pub(crate) struct QueryLogStateItem {
+    /// Whether entries are kept, and not only the statistics.
+    pub history: bool,
+    /// The number of seconds for which names and clients are kept.
+    pub max_age_s: u64,
+}
+
+/// The statistics of a period that ends now. A read-only token gets no names and no clients.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 #[schemars(rename = "QueryStatistics")]
 pub(crate) struct StatisticsItem {
     /// The number of queries.
     pub queries: u64,
+    /// The number of blocked queries.
+    pub blocked: u64,
+    /// The share of blocked queries in percent, if there were any queries.
+    pub blocked_pct: Option<f64>,
+    /// The number of answers that safe search has replaced.
+    pub safe_search: u64,
+    /// The mean time that an answer took, in milliseconds.
+    pub mean_duration_ms: Option<f64>,
+    /// For each outcome, the number of queries.
+    pub totals: BTreeMap<&'static str, u64>,
     /// For each outcome, the number of queries in each hour, ending with the current one.
     pub hours: BTreeMap<&'static str, Vec<u64>>,
     /// The most frequent names that were not blocked.

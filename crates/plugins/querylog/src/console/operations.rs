@@ -3,7 +3,7 @@
 use portolan_console::Operation;
 use serde_json::json;
 
-use super::items::{LoggedQueryList, StatisticsItem, TopQueryList};
+use super::items::{LoggedQueryList, QueryLogStateItem, StatisticsItem, TopQueryList};
 use super::overview::StatisticsParameters;
 use super::parameters::{ClientParameter, DEFAULT_TOP_LIMIT, FilterParameters};
 use super::range::RangeParameters;
@@ -43,6 +43,12 @@ pub(super) fn all() -> Vec<Operation> {
             "The counts of queries on all members, with the most frequent names and clients",
         )
         .parameters::<StatisticsParameters>()
+        .authorized(),
+        Operation::new::<QueryLogStateItem>(
+            "get",
+            "/queries/state",
+            "The settings of the query log",
+        )
         .authorized(),
         Operation::new::<HistoryClearReport>(
             "post",

@@ -14,6 +14,7 @@ use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::age::age;
 use portolan_console::text::grouped;
+use portolan_telemetry::admin::AdminRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -51,6 +52,8 @@ struct Figures {
     tables: [TopTable; 3],
     /// The time that the tables cover, if it is shorter than the period.
     table_age: Option<String>,
+    /// Whether the log has the entries that the counts can link to.
+    has_entries: bool,
     notes: Vec<String>,
 }
 
@@ -118,12 +121,20 @@ impl QueryLogConsole {
         })
     }
 
-    pub(super) async fn statistics(&self, query: &str) -> Result<StatisticsItem, RequestError> {
-        let StatisticsParameters { period } = fields::read(query)?;
+    pub(super) async fn statistics(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<StatisticsItem, RequestError> {
+        let StatisticsParameters { period } = fields::read(&request.query)?;
         let period = period.map_or(Some(&PERIODS[0]), |key| Period::find(&key));
         let period = period
             .ok_or_else(|| UrlParameterError::predicate("period", "must be 24h, 7d or 90d"))?;
-        let report = self.service.statistics(period.hours).await?;
+        let mut report = self.service.statistics(period.hours).await?;
+        if request.identity.author().is_none() {
+            report.remove_names();
+        }
+        let counts = sum(&report.hours);
+        let (queries, blocked) = (total(&counts), counts[RecordedOutcome::Blocked as usize]);
         let series = |outcome: RecordedOutcome| {
             (
                 outcome.as_str(),
@@ -136,7 +147,16 @@ impl QueryLogConsole {
         };
         let clients = self.busiest(&report).into_iter();
         Ok(StatisticsItem {
-            queries: total(&sum(&report.hours)),
+            queries,
+            blocked,
+            blocked_pct: (queries > 0).then(|| blocked as f64 * 100.0 / queries as f64),
+            safe_search: report.measurements.safe_search,
+            mean_duration_ms: report.measurements.mean_duration_ms(),
+            totals: RecordedOutcome::ALL
+                .map(RecordedOutcome::as_str)
+                .into_iter()
+                .zip(counts)
+                .collect(),
             hours: RecordedOutcome::ALL.map(series).into(),
             clients: clients
                 .map(|device| QueryCount {
@@ -153,7 +173,7 @@ impl QueryLogConsole {
     fn figures(&self, period: &'static Period, report: &StatisticsReport) -> Figures {
         let counts = sum(&report.hours);
         let devices = self.busiest(report);
-        let max_age = self.service.max_age();
+        let (max_age, has_entries) = (self.service.max_age(), self.service.keeps_entries());
         let mut notes = missing_member_notes(&report.missing_members);
         if self.service.has_skipped_files() {
             notes.push(
@@ -167,8 +187,9 @@ impl QueryLogConsole {
                 .map(|hours| sample(&sum(hours))),
         );
         let names = |heading, names: &[QueryCount], outcome| {
-            TopTable::of_counts(heading, names, |name| {
-                link(&period.link(outcome), &[("name", name)])
+            TopTable::of_counts(heading, names, |name| match has_entries {
+                true => link(&period.link(outcome), &[("name", name)]),
+                false => link("explain", &[("name", name)]),
             })
         };
         let clients = devices.iter().map(|device| TopLine {
@@ -190,6 +211,7 @@ impl QueryLogConsole {
                 names("Most requested", &report.names, ""),
             ],
             table_age: (max_age < Duration::from_hours(period.hours as u64)).then(|| age(max_age)),
+            has_entries,
             notes,
         }
     }

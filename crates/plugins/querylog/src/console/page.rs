@@ -22,6 +22,7 @@ use crate::{HistorySearch, RecordedOutcome};
 struct QueriesPage {
     frame: PageLayout,
     is_enabled: bool,
+    is_history_off: bool,
     has_lists: bool,
     /// The key of the client of the filter, to which the buttons apply; empty for all clients.
     client: String,
@@ -84,6 +85,8 @@ impl QueryLogConsole {
             .with_title("Queries are not recorded");
         AdminResponse::Page(render(&QueriesPage {
             frame,
+            is_enabled: self.service.is_enabled(),
+            is_history_off: true,
             ..QueriesPage::default()
         }))
     }

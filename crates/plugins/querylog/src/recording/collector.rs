@@ -205,7 +205,7 @@ impl RecordCollector {
     #[inline]
     fn add(&mut self, record: &QueryRecord<'_>, now_us: u64) {
         if record.header.pending.is_none() {
-            return self.record(&record.entry);
+            return self.record(&record.entry, record.header.is_safe_search);
         }
         let Some(recorded) = RecordedClient::read(record.entry.client) else {
             return;
@@ -215,10 +215,11 @@ impl RecordCollector {
             HeldRecordVerdict::Record(identity) => {
                 let mut client = Vec::new();
                 RecordedClient::new(&identity).write(&mut client);
-                self.record(&EncodedEntry {
+                let entry = EncodedEntry {
                     client: &client,
                     ..record.entry
-                });
+                };
+                self.record(&entry, record.header.is_safe_search);
             }
             HeldRecordVerdict::Dropped => self.links.buffers.dropped.inc(),
             HeldRecordVerdict::Excluded | HeldRecordVerdict::Held => {}
@@ -226,8 +227,10 @@ impl RecordCollector {
     }
 
     #[inline]
-    fn record(&mut self, query: &EncodedEntry<'_>) {
+    fn record(&mut self, query: &EncodedEntry<'_>, is_safe_search: bool) {
         let first_ms = query.first_ms.max(self.least_ms);
+        self.history
+            .measure(first_ms, query.duration_us, is_safe_search);
         if let Some(id) = self.history.record(&EncodedEntry { first_ms, ..*query })
             && let Some(details) = QueryDetails::read(query.details)
             && details.directive == CONTAINER_DIRECTIVE

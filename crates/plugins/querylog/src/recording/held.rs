@@ -122,6 +122,7 @@ mod tests {
             let header = RecordHeader {
                 time_us: 0,
                 duration_us: 0,
+                is_safe_search: false,
                 pending: Some(held.exclusions.register(&exclusions)),
             };
             let (mut bytes, client) = (Vec::new(), RecordedClient::new(&pending));

@@ -9,6 +9,7 @@ pub(super) struct RecordHeader {
     /// The time of the query in microseconds since the Unix epoch.
     pub(super) time_us: u64,
     pub(super) duration_us: u32,
+    pub(super) is_safe_search: bool,
     /// If the client is still being identified, the number of its block's exclusions.
     pub(super) pending: Option<u32>,
 }
@@ -37,6 +38,7 @@ pub(super) fn write_record(
 ) {
     out.extend_from_slice(&header.time_us.to_le_bytes());
     out.extend_from_slice(&header.duration_us.to_le_bytes());
+    out.push(header.is_safe_search.into());
     out.extend_from_slice(&header.pending.unwrap_or(u32::MAX).to_le_bytes());
     write_field(out, |out| client.write(out));
     write_field(out, |out| out.extend_from_slice(name));
@@ -52,6 +54,7 @@ impl<'a> QueryRecord<'a> {
         let header = RecordHeader {
             time_us: u64::from_le_bytes(reader.array()?),
             duration_us: u32::from_le_bytes(reader.array()?),
+            is_safe_search: reader.array()? != [0],
             pending: Some(u32::from_le_bytes(reader.array()?)).filter(|it| *it != u32::MAX),
         };
         let mut field = || {
@@ -125,6 +128,7 @@ mod tests {
             ..details()
         };
         let header = RecordHeader {
+            is_safe_search: true,
             time_us: 7_000,
             duration_us: 8,
             pending: Some(0),

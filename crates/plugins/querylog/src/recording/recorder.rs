@@ -49,8 +49,7 @@ impl QueryRecorder {
         let target = target.map(Name::as_wire);
         let list = event.blocked.map(|reason| &*reason.list);
         let outcome = RecordedOutcome::of(event);
-        let is_safe_search = event.has_policy_alias && outcome.is_answered();
-        let cause = list.or_else(|| is_safe_search.then_some(SAFE_SEARCH));
+        let cause = list.or_else(|| is_safe_search(event, outcome).then_some(SAFE_SEARCH));
         QueryDetails {
             qtype: event.query.qtype,
             outcome,
@@ -82,16 +81,21 @@ impl QueryLog for QueryRecorder {
         if self.exclusions.contains(&identity) {
             return;
         }
+        let (client, details) = (RecordedClient::new(&identity), self.details(event));
         let header = RecordHeader {
             time_us: now_us(),
             duration_us: event.duration.as_micros().try_into().unwrap_or(u32::MAX),
+            is_safe_search: is_safe_search(event, details.outcome),
             pending: identity.is_pending.then_some(self.exclusions_number),
         };
-        let (client, details) = (RecordedClient::new(&identity), self.details(event));
         let answer = first_address(event.response).unwrap_or_default();
         self.buffers
             .append(|out| write_record(out, header, &client, name, &details, answer));
     }
+}
+
+fn is_safe_search(event: &QueryEvent<'_>, outcome: RecordedOutcome) -> bool {
+    event.has_policy_alias && outcome.is_answered()
 }
 
 /// Returns the bytes of the first address in the answer section of a response.

@@ -26,6 +26,9 @@ pub enum HistorySearchError {
     /// The configuration has no `querylog`.
     #[error("queries are not recorded; add the querylog directive to a server block")]
     Disabled,
+    /// The configuration has `history off`.
+    #[error("queries are only counted; to see them, remove 'history off' from querylog")]
+    HistoryOff,
     /// Too many searches are running.
     #[error("too many searches of the query log are running; try again")]
     Busy,
@@ -110,10 +113,10 @@ impl QueryHistoryService {
     ///
     /// # Errors
     ///
-    /// Fails if the configuration has no `querylog`.
+    /// Fails if the configuration keeps no entries.
     pub async fn follow(&self) -> Result<HistoryFollower, HistorySearchError> {
-        let collector = self.collector().filter(|_| self.is_enabled());
-        let collector = collector.ok_or(HistorySearchError::Disabled)?;
+        self.ensure_searchable()?;
+        let collector = self.collector().ok_or(HistorySearchError::Disabled)?;
         self.wait_until_loaded().await;
         let returned_id = collector.run(|it| it.history.last_id()).await;
         Ok(HistoryFollower {
@@ -136,7 +139,10 @@ impl QueryHistoryService {
     async fn answer_search(self, request: MemberRequest) -> Result<Vec<u8>, String> {
         let search = serde_json::from_slice::<HistorySearch>(&request.body);
         let search = search.map_err(|_| "it cannot read the request")?;
-        let permit = self.permit().map_err(|_| "it is busy")?;
+        let permit = self.permit().map_err(|error| match error {
+            HistorySearchError::Busy => "it is busy",
+            HistorySearchError::Disabled | HistorySearchError::HistoryOff => "it keeps no history",
+        })?;
         let keys = [request.to.id, request.to.name];
         let end = keys.iter().find_map(|key| search.after.position(key));
         let ids = 0..end.unwrap_or(u64::MAX);
@@ -144,10 +150,16 @@ impl QueryHistoryService {
         serde_json::to_vec(&result.ok_or("it is shutting down")?).map_err(|it| it.to_string())
     }
 
-    fn permit(&self) -> Result<OwnedSemaphorePermit, HistorySearchError> {
-        if !self.is_enabled() {
-            return Err(HistorySearchError::Disabled);
+    fn ensure_searchable(&self) -> Result<(), HistorySearchError> {
+        match (self.is_enabled(), self.keeps_entries()) {
+            (false, _) => Err(HistorySearchError::Disabled),
+            (true, false) => Err(HistorySearchError::HistoryOff),
+            (true, true) => Ok(()),
         }
+    }
+
+    fn permit(&self) -> Result<OwnedSemaphorePermit, HistorySearchError> {
+        self.ensure_searchable()?;
         let permit = Arc::clone(&self.0.searches).try_acquire_owned();
         permit.map_err(|_| HistorySearchError::Busy)
     }

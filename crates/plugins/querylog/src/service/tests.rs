@@ -50,6 +50,7 @@ impl ServiceFixture {
 
     fn configure(&self, store: HistoryStorage) {
         self.service.configure(Some(&HistorySettings {
+            keeps_entries: true,
             max_size: 8 << 20,
             max_age: WEEK,
             store,

@@ -1,20 +1,21 @@
 //! The stored form of the statistics.
 //!
 //! The file has [`HEADER`], whose last byte is the version, and the little-endian CRC-32 of the
-//! rest. That consists of the time of the newest entry, the hours and the rankings, in the numbers
-//! and strings of [`crate::encoding`]. Each list follows its length.
+//! rest. That consists of the time of the newest entry, the hours, the rankings and the
+//! measurements, in the numbers and strings of [`crate::encoding`]. Each list follows its length.
+//! Version 1 has no measurements.
 
 use std::sync::Arc;
 
 use super::ranking::{Ranking, Tallies, Tally};
-use super::{OutcomeCounts, Statistics};
+use super::{Measurements, OutcomeCounts, Statistics};
 use crate::encoding::{ByteReader, write_bytes, write_number};
 use crate::store::{SegmentReadError, check_header};
 
 /// The name of the file in the directory of the history.
 pub(crate) const STATISTICS_FILE: &str = "statistics";
 
-const HEADER: [u8; 8] = *b"PLNSTAT\x01";
+const HEADER: [u8; 8] = *b"PLNSTAT\x02";
 
 impl Statistics {
     /// Returns the content of the file, or `None` if nothing has been counted.
@@ -32,17 +33,27 @@ impl Statistics {
                 write_tallies(&mut body, tallies);
             }
         }
+        write_number(&mut body, self.measurements.len() as u64);
+        for (hour, sums) in &self.measurements {
+            write_numbers(
+                &mut body,
+                [*hour, sums.queries, sums.duration_us, sums.safe_search],
+            );
+        }
         (!self.hours.is_empty())
             .then(|| [&HEADER[..], &crc32fast::hash(&body).to_le_bytes(), &body].concat())
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, SegmentReadError> {
         let mut reader = ByteReader(bytes);
-        check_header(&mut reader, HEADER)?;
-        Self::read(&mut reader).ok_or(SegmentReadError::Damaged)
+        let has_measurements = match check_header(&mut reader, HEADER) {
+            Err(SegmentReadError::UnknownVersion(1)) => false,
+            checked => checked.map(|()| true)?,
+        };
+        Self::read(&mut reader, has_measurements).ok_or(SegmentReadError::Damaged)
     }
 
-    fn read(reader: &mut ByteReader<'_>) -> Option<Self> {
+    fn read(reader: &mut ByteReader<'_>, has_measurements: bool) -> Option<Self> {
         if u32::from_le_bytes(reader.array()?) != crc32fast::hash(reader.0) {
             return None;
         }
@@ -67,7 +78,21 @@ impl Statistics {
             };
             statistics.rankings.insert(hour, Arc::new(ranking));
         }
-        Some(statistics)
+        let measured_hours = if has_measurements {
+            reader.number::<u16>()?
+        } else {
+            0
+        };
+        for _ in 0..measured_hours {
+            let hour = reader.number()?;
+            let sums = Measurements {
+                queries: reader.number()?,
+                duration_us: reader.number()?,
+                safe_search: reader.number()?,
+            };
+            statistics.measurements.insert(hour, sums);
+        }
+        reader.0.is_empty().then_some(statistics)
     }
 }
 

@@ -8,7 +8,7 @@ use portolan_console::clients::devices::ClientActivity;
 use serde::{Deserialize, Serialize};
 
 use super::ranking::{KEPT_NAMES, Ranking, Tallies, keep_most_frequent};
-use super::{HOUR_MS, MAX_HOURS, OutcomeCounts, Statistics};
+use super::{HOUR_MS, MAX_HOURS, Measurements, OutcomeCounts, Statistics};
 use crate::entry::RecordedClient;
 use crate::identity::without_lost_name;
 use crate::search::names::presentation;
@@ -21,6 +21,8 @@ use crate::{MissingMember, QueryCount};
 pub(crate) struct StatisticsReport {
     /// The counts of each hour, ending with the current one.
     pub(crate) hours: Vec<OutcomeCounts>,
+    #[serde(default)]
+    pub(crate) measurements: Measurements,
     /// The most frequent names that were not blocked, in descending order.
     pub(crate) names: Vec<QueryCount>,
     pub(crate) blocked_names: Vec<QueryCount>,
@@ -59,7 +61,12 @@ impl Statistics {
                 idle_ms: now_ms.saturating_sub(tally.last_ms),
             })
         });
+        let measurements = self
+            .measurements
+            .range(period.clone())
+            .map(|(_, sums)| *sums);
         StatisticsReport {
+            measurements: measurements.fold(Measurements::default(), Measurements::plus),
             hours: period
                 .map(|hour| self.hours.get(&hour).copied().unwrap_or_default())
                 .collect(),
@@ -77,9 +84,17 @@ impl StatisticsReport {
         for (own, other) in self.hours.iter_mut().rev().zip(other.hours.iter().rev()) {
             *own = sum(&[*own, *other]);
         }
+        self.measurements = self.measurements.plus(other.measurements);
         self.names = most_frequent(self.names.drain(..).chain(other.names));
         self.blocked_names = most_frequent(self.blocked_names.drain(..).chain(other.blocked_names));
         self.clients.extend(other.clients);
+    }
+
+    /// Removes the names of sites and the clients, and keeps the counts.
+    pub(crate) fn remove_names(&mut self) {
+        self.names.clear();
+        self.blocked_names.clear();
+        self.clients.clear();
     }
 
     /// Returns the clients: IPv4 first, and then the most recent first.

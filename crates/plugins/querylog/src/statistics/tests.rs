@@ -12,7 +12,8 @@ use crate::limits::HistoryLimits;
 use crate::store::SegmentReadError;
 use crate::testing::{START_MS, details, history, record, record_with};
 
-const SAMPLE: &[u8] = include_bytes!("../../samples/statistics-v1");
+const FIRST_SAMPLE: &[u8] = include_bytes!("../../samples/statistics-v1");
+const SAMPLE: &[u8] = include_bytes!("../../samples/statistics-v2");
 
 /// Returns a history with two cache hits, and a blocked query of another client an hour later.
 fn sample() -> QueryHistory {
@@ -140,9 +141,24 @@ fn clearing_a_client_removes_its_names_and_counts() {
 }
 
 #[test]
-fn the_first_format_is_read_and_written_and_damage_is_noticed() {
+fn the_first_format_is_read_whole() {
+    let read = Statistics::decode(FIRST_SAMPLE).unwrap();
+    let expected = sample().statistics(START_MS + HOUR_MS);
+    assert_eq!(read.encode(), expected.encode());
+}
+
+#[test]
+fn the_current_format_is_read_and_written_and_damage_is_noticed() {
+    let mut history = sample();
+    history.measure(START_MS, 1_000, false);
+    history.measure(START_MS + HOUR_MS, 4_000, true);
+    let measurements = report(&history, 2, 1).measurements;
     assert_eq!(
-        sample().statistics(START_MS + HOUR_MS).encode().unwrap(),
+        (measurements.mean_duration_ms(), measurements.safe_search),
+        (Some(2.5), 1)
+    );
+    assert_eq!(
+        history.statistics(START_MS + HOUR_MS).encode().unwrap(),
         SAMPLE
     );
     assert_eq!(
@@ -154,7 +170,7 @@ fn the_first_format_is_read_and_written_and_damage_is_noticed() {
         damaged[position] ^= 2;
         let error = Statistics::decode(&damaged).unwrap_err();
         assert_eq!(
-            matches!(error, SegmentReadError::UnknownVersion(3)),
+            matches!(error, SegmentReadError::UnknownVersion(0)),
             position == 7
         );
         assert!(Statistics::decode(&SAMPLE[..position]).is_err());
