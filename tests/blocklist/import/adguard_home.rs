@@ -174,3 +174,29 @@ clients: {persistent: [{name: Phone, ids: [192.168.1.7], use_global_settings: tr
     }
     Ok(())
 }
+
+#[test]
+fn statistics_without_a_log_become_a_query_log_without_a_history() -> anyhow::Result<()> {
+    let text = "schema_version: 35
+dns: {upstream_dns: [192.0.2.53]}
+querylog: {enabled: false, file_enabled: false, interval: 6h, ignored: [logged.example]}
+statistics: {enabled: true, interval: 720h, ignored: [clinic.example]}";
+    let corefile = ImportRun::new("adguard-home", text)?.output.stdout;
+    let lines = corefile.lines().map(str::trim);
+    let directive = Vec::from_iter(lines.skip_while(|line| *line != "querylog {").take(5));
+    let expected = [
+        "querylog {",
+        "history off",
+        "max_age 720h",
+        "except clinic.example",
+        "}",
+    ];
+    ensure!(directive == expected, "{corefile}");
+
+    let without = ImportRun::new(
+        "adguard-home",
+        &text.replace("enabled: true", "enabled: false"),
+    )?;
+    ensure!(!without.output.stdout.contains("querylog"));
+    Ok(())
+}

@@ -57,6 +57,8 @@ pub(super) struct BlockingDraft {
 #[derive(Default)]
 pub(super) struct QueryLogDraft {
     pub(super) is_off: bool,
+    /// Whether only the statistics are kept.
+    pub(super) is_history_off: bool,
     pub(super) stays_in_memory: bool,
     pub(super) max_age: Option<Duration>,
     pub(super) except: BTreeSet<Name>,
@@ -218,7 +220,8 @@ impl QueryLogDraft {
         if self.is_off {
             return;
         }
-        let mut properties = Vec::from_iter(self.stays_in_memory.then(|| "store off".to_owned()));
+        let mut properties = Vec::from_iter(self.is_history_off.then(|| "history off".to_owned()));
+        properties.extend(self.stays_in_memory.then(|| "store off".to_owned()));
         let max_age = self.max_age.map(|age| age.max(Duration::from_mins(1)));
         properties.extend(max_age.map(|age| format!("max_age {}", duration_text(age))));
         properties.extend(word_lines("except", self.except.iter().map(dotted)));

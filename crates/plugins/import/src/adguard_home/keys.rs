@@ -97,7 +97,7 @@ pub(crate) const KEYS: KeyTable = KeyTable {
             "statistics.interval",
             &["1", "1d", "24h", "24h0m0s"],
             Minor,
-            "hourly counts are kept for 90 days, and rankings as long as the query log",
+            "hourly counts are kept for 90 days, and rankings for the max_age of querylog",
         ),
         noted("clients.runtime_sources.rdns", ON, Exposure, CLIENT_NAMES),
         noted("dns.resolve_clients", ON, Exposure, CLIENT_NAMES),

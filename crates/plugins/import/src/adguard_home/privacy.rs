@@ -10,6 +10,8 @@ use crate::records::domain_name;
 
 const DEFAULT_INTERVAL: Duration = Duration::from_hours(90 * 24);
 
+const DEFAULT_STATISTICS_INTERVAL: Duration = Duration::from_hours(24);
+
 /// The rules for the root, which AdGuard Home's manual suggests against floods. They hide no site.
 const ROOT_RULES: [&str; 2] = [".", "|.^"];
 
@@ -24,15 +26,9 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
     };
     let has_statistics = !config.get("statistics.enabled").is_off()
         && config.get("dns.statistics_interval").text() != "0";
-    if log_setting("enabled").is_off() {
+    let has_history = !log_setting("enabled").is_off();
+    if !has_history && !has_statistics {
         log.is_off = true;
-        if has_statistics {
-            notes.skipped(
-                Importance::Minor,
-                "statistics",
-                "they need the query log; add querylog to the Corefile to get both",
-            );
-        }
         return;
     } else if config.get("dns.anonymize_client_ip").is_set() {
         log.is_off = true;
@@ -45,13 +41,23 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
             "statistics are kept together with the query log; remove querylog to have neither",
         );
     }
-    log.stays_in_memory = log_setting("file_enabled").is_off();
-    let interval = log_setting("interval").parse("querylog.interval", notes);
-    log.max_age = interval
-        .map(|Interval(duration)| duration)
-        .filter(|age| *age != DEFAULT_INTERVAL);
-    for section in ["querylog", "statistics"]
-        .into_iter()
+    let sections: &[&str] = if has_history {
+        log.stays_in_memory = log_setting("file_enabled").is_off();
+        let interval = log_setting("interval").parse("querylog.interval", notes);
+        log.max_age = interval
+            .map(|Interval(duration)| duration)
+            .filter(|age| *age != DEFAULT_INTERVAL);
+        &["querylog", "statistics"]
+    } else {
+        let interval = (config.get("statistics.interval"))
+            .or(config.get("dns.statistics_interval"))
+            .parse("statistics.interval", notes);
+        log.is_history_off = true;
+        log.max_age = Some(interval.map_or(DEFAULT_STATISTICS_INTERVAL, |Interval(age)| age));
+        &["statistics"]
+    };
+    for section in sections
+        .iter()
         .filter(|section| !config.get(section).get("ignored_enabled").is_off())
     {
         for rule in config
