@@ -1,6 +1,7 @@
 //! The cost of the console: the time of its pages on servers of three sizes, and the CPU time of
 //! queries with and without an open page and `top`.
 
+mod dashboards;
 mod household;
 
 use std::ops::Range;
@@ -23,10 +24,11 @@ use crate::{load, names};
 
 type Measurement = fn(&PortolanBuild, &Options) -> anyhow::Result<()>;
 
-const PARTS: [(&str, Measurement); 3] = [
+const PARTS: [(&str, Measurement); 4] = [
     ("sizes", measure_pages),
     ("watched", measure_queries),
     ("household", household::measure),
+    ("dashboards", dashboards::measure),
 ];
 
 /// The pages that are timed. The second name is unknown, but similar to a known one.

@@ -4,9 +4,11 @@
 
 mod access;
 mod cluster;
+mod dashboards;
 mod family;
 pub(crate) mod fixture;
 mod forms;
+mod history_off;
 mod load;
 mod page;
 mod phone;

@@ -56,7 +56,7 @@ const UNCONFIRMED_CHANGE: (&str, &str) = (
     "clients/set?name=device2&ids=127.1.0.3&group=group2",
 );
 
-const TOKEN: &str = "0123456789abcdef0123456789abcdef";
+pub(super) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const CLIENTS: u32 = 2_000;
 const HOURS: u64 = 90 * 24;
 
@@ -174,7 +174,7 @@ fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
     table.print()
 }
 
-fn send(server: &MeasuredServer, request: HttpRequest) -> anyhow::Result<String> {
+pub(super) fn send(server: &MeasuredServer, request: HttpRequest) -> anyhow::Result<String> {
     request
         .fields(&[&format!("Authorization: Bearer {TOKEN}")])
         .send_to(server.http)?
@@ -207,7 +207,7 @@ fn latency_during(
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-fn ask(socket: &UdpSocket, name: &str) -> anyhow::Result<()> {
+pub(super) fn ask(socket: &UdpSocket, name: &str) -> anyhow::Result<()> {
     socket.send(&Query::new(name, RecordType::A).encode()?)?;
     socket.recv(&mut [0; 512])?;
     Ok(())
@@ -271,7 +271,7 @@ fn backup() -> Value {
 }
 
 /// Builds full statistics in version 1 of their format, because a static binary's clock cannot be set.
-fn statistics_file() -> anyhow::Result<Vec<u8>> {
+pub(super) fn statistics_file() -> anyhow::Result<Vec<u8>> {
     let now = unix_time().as_secs() / 3_600;
     let mut body = leb128(&[0, HOURS]);
     for age in 0..HOURS {

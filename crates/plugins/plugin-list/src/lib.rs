@@ -16,4 +16,5 @@ pub static PLUGINS: &[PluginDefinition] = &[
     portolan_blocklist::DEFINITION,
     portolan_import::DEFINITION,
     portolan_publish::DEFINITION,
+    portolan_adguard_api::DEFINITION,
 ];
