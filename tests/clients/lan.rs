@@ -101,8 +101,13 @@ impl HomeLan {
 
     /// Runs lines of `ip` commands on a host.
     pub(super) fn ip(&self, host: LanHost, commands: &str) -> anyhow::Result<()> {
+        self.run(host, &["ip", "-batch", "-"], commands)
+    }
+
+    /// Runs a program on a host, with `input` on its standard input.
+    pub(super) fn run(&self, host: LanHost, program: &[&str], input: &str) -> anyhow::Result<()> {
         let namespace = self.network.namespace(host as usize);
-        namespace.run(&["ip", "-batch", "-"], commands).map(drop)
+        namespace.run(program, input).map(drop)
     }
 
     pub(super) fn start_router(&self, options: &[&str]) -> anyhow::Result<TestProcess> {

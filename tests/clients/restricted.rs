@@ -1,15 +1,15 @@
 //! Tests that a restriction stays with its device, and that the server says when it may not.
 
+use std::fs;
 use std::net::{SocketAddr, SocketAddrV6, UdpSocket};
 use std::time::Duration;
-use std::{fs, thread};
 
 use anyhow::ensure;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{clock, eventually};
 
 use super::lan::LanHost::{Laptop, Phone, Router, Server};
 use super::lan::{HomeLan, LAPTOP, LanHost, PHONE, PHONE_MAC, ROUTER, exchange};
@@ -116,20 +116,20 @@ fn the_first_query_from_a_new_address_is_restricted_even_if_it_is_cached() -> an
 fn a_device_that_misses_the_first_request_for_its_mac_address_is_restricted() -> anyhow::Result<()>
 {
     let home = Bedtime::start(portolan())?;
-    let command = "neigh replace 10.99.0.1 lladdr 02:00:00:00:00:01 dev eth0";
-    home.lan.ip(Phone, command)?;
-    let set_arp_ignore = |mode| {
-        let path = "/proc/sys/net/ipv4/conf/eth0/arp_ignore";
-        home.lan.on(Phone, || Ok(fs::write(path, mode)?))
-    };
-    set_arp_ignore("8")?;
-    let code = thread::scope(|scope| {
-        let query = scope.spawn(|| home.ask(Phone, PHONE));
-        // The kernel asks again after a second, as it does if Wi-Fi has lost the broadcast.
-        thread::sleep(Duration::from_millis(500));
-        set_arp_ignore("0")?;
-        query.join().expect("the query does not panic")
-    })?;
+    home.lan.ip(
+        Phone,
+        "neigh replace fd99::1 lladdr 02:00:00:00:00:01 dev eth0",
+    )?;
+    let drop_first = "*filter\n-A INPUT -p icmpv6 --icmpv6-type neighbor-solicitation -s fd99::1 \
+                      -m limit --limit 1/day --limit-burst 1 -j DROP\nCOMMIT\n";
+    home.lan.run(Phone, &["ip6tables-restore"], drop_first)?;
+    let start = clock();
+    let code = home.ask(Phone, "fd99::3")?;
+    // The kernel asks again after a second.
+    ensure!(
+        start.elapsed() > Duration::from_millis(900),
+        "no request was lost"
+    );
     ensure!(code == ResponseCode::NXDomain, "{code}");
     Ok(())
 }
