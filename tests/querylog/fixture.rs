@@ -11,7 +11,7 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::{Name, Rcode, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::http;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{Signal, free_port};
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use serde_json::Value;
@@ -134,6 +134,12 @@ impl QueryLogFixture {
             ensure!(response.metadata.response_code == expected, "{response:?}");
             Ok(())
         })
+    }
+
+    /// Stops the server, and waits until it has ended.
+    pub(super) fn stop(&mut self) -> anyhow::Result<()> {
+        self.server.process.signal(Signal::SIGTERM)?;
+        self.server.process.wait().map(drop)
     }
 
     /// Starts the server again after it has ended.

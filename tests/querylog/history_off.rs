@@ -1,7 +1,6 @@
 //! Tests of statistics without a history.
 
 use anyhow::ensure;
-use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{QueryLogFixture, TABLET, api};
@@ -23,8 +22,7 @@ fn await_counted(site: &QueryLogFixture, queries: u64) -> anyhow::Result<()> {
 }
 
 fn restart(site: &mut QueryLogFixture) -> anyhow::Result<()> {
-    site.server.process.signal(Signal::SIGTERM)?;
-    site.server.process.wait()?;
+    site.stop()?;
     site.restart()
 }
 
@@ -54,7 +52,7 @@ fn only_counts_and_rankings_are_kept_and_earlier_entries_are_deleted() -> anyhow
         "{}",
         output.stderr
     );
-    site.await_page("/queries", &["history off"])?;
+    site.await_page("/queries", &["history off", "Clear the query log"])?;
     site.await_page("/", &["explain?name=www.example.com"])?;
 
     site.corefile = with_history;

@@ -20,11 +20,6 @@ fn await_total(fixture: &QueryLogFixture, queries: u64) -> anyhow::Result<Value>
     })
 }
 
-fn stop(fixture: &mut QueryLogFixture) -> anyhow::Result<()> {
-    fixture.server.process.signal(Signal::SIGTERM)?;
-    fixture.server.process.wait().map(drop)
-}
-
 #[test]
 fn the_overview_counts_all_members_and_names_one_that_is_silent() -> anyhow::Result<()> {
     let [nas, attic] = QueryLogFixture::start_pair("blocklist ads.txt")?;
@@ -79,7 +74,7 @@ fn statistics_outlast_a_restart_and_the_log_but_not_clearing() -> anyhow::Result
         fixture.ask(client, name)?;
     }
     fixture.await_entries("", 1)?;
-    stop(&mut fixture)?;
+    fixture.stop()?;
     for segment in fixture
         .files()?
         .iter()

@@ -114,10 +114,7 @@ fn a_client_in_the_request_body_restricts_clearing() -> anyhow::Result<()> {
     fixture.ask(TELEVISION, "public.flood.test")?;
     fixture.await_entries("", 2)?;
     let port = fixture.server.ports.health;
-    for (body, status) in [
-        (r#"{"client":"kids-tablet"}"#, 400),
-        ("client=kids-tablet", 200),
-    ] {
+    for (body, status) in [("kids-tablet", 400), ("client=kids-tablet", 200)] {
         let response = http::post_form(port, "/api/v1/queries/clear", &[BEARER], body)?;
         ensure!(response.status == status, "{body}: {response:?}");
     }

@@ -284,8 +284,12 @@ impl QueryLogConsole {
     async fn submit_clearing(&self, request: &AdminRequest) -> AdminResponse {
         match self.clear_queries(request).await {
             Ok(report) => {
+                let mut sentences = text::show_cleared_queries(&report);
+                if !self.service.keeps_entries() {
+                    sentences.insert(0, "The statistics are cleared.".to_owned());
+                }
                 let notice = Notice {
-                    text: text::show_cleared_queries(&report).join(" "),
+                    text: sentences.join(" "),
                     is_problem: !report.missing_members.is_empty(),
                     ..Notice::default()
                 };

@@ -69,7 +69,7 @@ impl QueryHistory {
         Some(id)
     }
 
-    /// Counts the properties of one query that an entry has only for the first of its repeats.
+    /// Adds one query's duration and safe search to the statistics, also if it is a repeat.
     #[inline]
     pub(crate) fn measure(&mut self, time_ms: u64, duration_us: u32, is_safe_search: bool) {
         self.statistics
@@ -136,8 +136,9 @@ impl QueryHistory {
         if is_empty {
             return;
         }
-        self.statistics = statistics.unwrap_or_default();
+        let early = std::mem::replace(&mut self.statistics, statistics.unwrap_or_default());
         let counted_ms = self.statistics.newest_ms;
+        self.statistics.add_early(early, self.limits.keeps_entries);
         for chunk in self
             .sealed
             .chunks()
@@ -195,6 +196,10 @@ impl QueryHistory {
 
     /// Removes the entries of the encoded clients for which `is_removed` is true.
     pub(crate) fn remove_clients(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
+        // The rankings of names would be lost for nothing, because no entries could restore them.
+        if !self.limits.keeps_entries && !self.statistics.has_client(&is_removed) {
+            return;
+        }
         self.seal_all();
         self.statistics.remove_clients(&is_removed);
         for chunk in self.sealed.chunks() {

@@ -31,7 +31,7 @@ pub(crate) struct Statistics {
 /// Numbers of queries, in the order of [`RecordedOutcome::ALL`].
 pub(crate) type OutcomeCounts = [u64; RecordedOutcome::ALL.len()];
 
-/// The sums that are taken of single queries.
+/// Sums over the queries of a period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Measurements {
     /// The number of measured queries. Earlier releases counted queries without measuring them.
@@ -66,6 +66,38 @@ impl Statistics {
             duration_us: duration_us.into(),
             safe_search: is_safe_search.into(),
         });
+    }
+
+    /// Adds what was counted before these statistics were loaded, unless they may contain it already.
+    /// If there are entries, only the measurements are added, because the entries are counted again.
+    pub(crate) fn add_early(&mut self, early: Self, has_entries: bool) {
+        if (early.rankings.values()).any(|ranking| ranking.oldest_ms <= self.newest_ms) {
+            return;
+        }
+        for (hour, sums) in early.measurements {
+            let own = self.measurements.entry(hour).or_default();
+            *own = own.plus(sums);
+        }
+        if has_entries {
+            return;
+        }
+        self.newest_ms = self.newest_ms.max(early.newest_ms);
+        for (hour, counts) in early.hours {
+            let own = self.hours.entry(hour).or_default();
+            *own = report::sum(&[*own, counts]);
+        }
+        for (hour, ranking) in early.rankings {
+            Arc::make_mut(self.rankings.entry(hour).or_default()).merge(&ranking);
+        }
+    }
+
+    /// Returns whether a ranking has an encoded client for which `is_wanted` is true.
+    pub(crate) fn has_client(&self, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
+        let mut clients = self
+            .rankings
+            .values()
+            .flat_map(|ranking| ranking.clients.keys());
+        clients.any(|client| is_wanted(client))
     }
 
     /// Removes the encoded clients for which `is_removed` is true. The names do not say who asked

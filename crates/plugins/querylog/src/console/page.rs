@@ -86,7 +86,7 @@ impl QueryLogConsole {
         AdminResponse::Page(render(&QueriesPage {
             frame,
             is_enabled: self.service.is_enabled(),
-            is_history_off: true,
+            is_history_off: self.service.is_enabled(),
             ..QueriesPage::default()
         }))
     }

@@ -123,6 +123,26 @@ fn each_query_counts_once_after_a_restart_with_or_without_the_file() {
 }
 
 #[test]
+fn without_entries_early_queries_count_once_and_an_unknown_client_clears_nothing() {
+    let mut history = QueryHistory::new(HistoryLimits {
+        keeps_entries: false,
+        ..HistoryLimits::new(1 << 20, Duration::MAX)
+    });
+    record(&mut history, 2 * HOUR_MS, 1, "early.example");
+    history.measure(START_MS + 2 * HOUR_MS, 1_000, true);
+    history.restore(Vec::new(), 0, Statistics::decode(SAMPLE).ok());
+    let saved = history.statistics(START_MS + 2 * HOUR_MS);
+    history.restore(Vec::new(), 0, Some(saved));
+    history.remove_clients(|_| false);
+    let report = report(&history, 3, 2);
+    assert_eq!(totals(&report), [2, 1, 1]);
+    assert_eq!(
+        (report.measurements.safe_search, report.names.len()),
+        (2, 2)
+    );
+}
+
+#[test]
 fn clearing_a_client_removes_its_names_and_counts() {
     let mut history = sample();
     history.remove_clients(|client| RecordedClient::device(client) == b"tv");
