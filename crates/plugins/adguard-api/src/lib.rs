@@ -9,6 +9,7 @@ mod api;
 mod lists;
 mod protection;
 mod statistics;
+mod status;
 
 use std::sync::{Arc, OnceLock};
 
@@ -56,7 +57,7 @@ async fn translate(client: &ApiClient<'_>, method: RouteMethod) -> ApiResult<Opt
     let state = protection::BlockState::read(client).await?;
     let path = &client.request.path;
     let body = match (method, path.strip_prefix("/control/").unwrap_or(path)) {
-        (Get, "status") => protection::status(client, &state),
+        (Get, "status") => status::status(client, &state),
         (Get, "stats") => statistics::stats(client).await?,
         (Get, "querylog/config") => statistics::query_log_config(client).await?,
         (Get, "filtering/status") => lists::status(client, &state).await?,

@@ -85,7 +85,8 @@ pub(crate) async fn add(client: &ApiClient<'_>) -> ApiResult<()> {
     // The API would also take the name of a list in the catalog.
     ListUrl::parse(&url)
         .map_err(|_| ApiError::new(400, "write an HTTP or HTTPS URL without credentials"))?;
-    let fields = json!({"source": url, "name": name, "allow": whitelist, "new": true});
+    let fields =
+        json!({"source": url, "name": name.unwrap_or_default(), "allow": whitelist, "new": true});
     client.post("block/lists/add", fields).await?;
     ensure_loaded(client, &url).await
 }
@@ -119,7 +120,7 @@ pub(crate) async fn refresh(client: &ApiClient<'_>) -> ApiResult<Value> {
 
 impl List {
     fn to_filter(&self) -> Value {
-        let identity = format!("{} {}", self.name, self.source);
+        let identity = format!("{} {}", self.location.is_some(), self.source);
         json!({
             // Some clients read the ID as a signed number of 32 bits.
             "id": crc32fast::hash(identity.as_bytes()) >> 1,
@@ -136,24 +137,19 @@ async fn change(client: &ApiClient<'_>, path: &str, list: &List) -> ApiResult<()
     report
         .changed
         .then_some(())
-        .ok_or(ApiError::new(400, report.text))
+        .ok_or_else(|| ApiError::new(400, report.text))
 }
 
-/// Fails if the list at `url` has no effect, because its download has failed.
+/// Fails if the list at `url` has no effect, because it is not loaded.
 async fn ensure_loaded(client: &ApiClient<'_>, url: &str) -> ApiResult<()> {
     let list = find(client, url).await?;
-    match list
-        .filter(|list| list.last_success.is_none())
-        .and_then(|list| list.error)
-    {
-        Some(error) => {
-            let detail = format!(
-                "the list is stored, but has no effect until it can be downloaded: {error}"
-            );
-            Err(ApiError::new(502, detail))
-        }
-        None => Ok(()),
-    }
+    let Some(List { error, .. }) = list.filter(|list| list.last_success.is_none()) else {
+        return Ok(());
+    };
+    let cause =
+        error.unwrap_or_else(|| "it is still being downloaded, or no group uses it".to_owned());
+    let detail = format!("the list is stored, but has no effect until it is loaded: {cause}");
+    Err(ApiError::new(502, detail))
 }
 
 async fn changeable_list(client: &ApiClient<'_>, url: &str) -> ApiResult<List> {
@@ -168,11 +164,12 @@ async fn changeable_list(client: &ApiClient<'_>, url: &str) -> ApiResult<List> {
     }
 }
 
-/// Returns the list that has `url`, which is complete or as [`status`] shows it.
+/// Returns the list that has `url`, which is complete or as [`status`] shows it. One in the
+/// Corefile comes first, because it would still block after its stored twin was removed.
 async fn find(client: &ApiClient<'_>, url: &str) -> ApiResult<Option<List>> {
     let shown = ListUrl::parse(url).map(|url| ListLocation::Url(url).to_string());
     let mut lists = all_lists(client).await?.into_iter();
-    Ok(lists.rfind(|list| list.source == url || Ok(&list.source) == shown.as_ref()))
+    Ok(lists.find(|list| list.source == url || Ok(&list.source) == shown.as_ref()))
 }
 
 async fn all_lists(client: &ApiClient<'_>) -> ApiResult<Vec<List>> {

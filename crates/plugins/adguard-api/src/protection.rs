@@ -1,17 +1,16 @@
-//! The state of the server, the pause for all clients, and the options of the default group.
+//! The switches: the pause for all clients, and the options of the default group.
 
-use portolan_corefile::key::ServerBlockScheme;
 use portolan_household::group::default_name;
 use portolan_household::pause::MAX_DURATION;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::api::{ApiClient, ApiError, ApiResult};
 
 /// The response of `/api/v1/block/state`.
 #[derive(Deserialize)]
 pub(crate) struct BlockState {
-    paused_s: Option<u64>,
+    pub(crate) paused_s: Option<u64>,
     pub(crate) filtering: bool,
     pub(crate) safe_search: bool,
     refresh_s: u64,
@@ -43,30 +42,11 @@ impl BlockState {
         state.ok_or_else(|| ApiError::new(404, detail))
     }
 
-    /// Returns the time between two downloads of a list, in whole hours. Zero would mean never.
+    /// Returns the time between two downloads of a list, in whole hours. It is rounded up, because
+    /// clients read 0 as never.
     pub(crate) fn refresh_hours(&self) -> u64 {
         self.refresh_s.div_ceil(3_600)
     }
-}
-
-pub(crate) fn status(client: &ApiClient<'_>, state: &BlockState) -> Value {
-    let handles = client.console.handles();
-    let mut listeners = handles.server.listeners();
-    listeners.retain(|listener| listener.scheme == ServerBlockScheme::Dns);
-    let ports = || listeners.iter().map(|listener| listener.port);
-    let dns_port = ports().find(|port| *port == 53).or_else(|| ports().min());
-    json!({
-        // Clients compare a bare number with the versions of AdGuard Home, and call it outdated.
-        "version": format!("portolan {}", handles.version),
-        "language": "en",
-        "dns_addresses": Vec::from_iter(client.console.configured_address()),
-        "dns_port": dns_port.unwrap_or(53),
-        "http_port": client.request.identity.port().unwrap_or(80),
-        "running": true,
-        "dhcp_available": false,
-        "protection_enabled": state.paused_s.is_none(),
-        "protection_disabled_duration": state.paused_s.unwrap_or(0) * 1_000,
-    })
 }
 
 pub(crate) async fn set_protection(client: &ApiClient<'_>) -> ApiResult<()> {
@@ -90,7 +70,7 @@ pub(crate) async fn set_protection(client: &ApiClient<'_>) -> ApiResult<()> {
 pub(crate) async fn set_filtering(client: &ApiClient<'_>, state: &BlockState) -> ApiResult<()> {
     let FilteringRequest { enabled, interval } = client.body()?;
     if interval.is_some_and(|hours| hours != state.refresh_hours()) {
-        let detail = "the interval is the property refresh of blocklist: change it in the Corefile";
+        let detail = "the interval cannot be changed here: set refresh in the Corefile's blocklist";
         return Err(ApiError::new(400, detail));
     }
     set_default_group(client, "filtering", enabled).await
