@@ -13,7 +13,7 @@ fn without_the_token_the_page_the_api_and_the_stream_answer_401() -> anyhow::Res
     let fixture = QueryLogFixture::start("querylog")?;
     fixture.ask(TABLET, "private.example.com")?;
     fixture.await_entries("", 1)?;
-    for hint in ["Log in", "token_file"] {
+    for hint in ["Log in", "Set a password"] {
         for (method, path) in [
             ("GET", "/queries"),
             ("GET", "/api/v1/queries"),

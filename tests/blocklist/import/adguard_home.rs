@@ -195,7 +195,7 @@ statistics: {enabled: true, interval: 720h, ignored: [clinic.example]}";
 
     let without = ImportRun::new(
         "adguard-home",
-        &text.replace("enabled: true", "enabled: false"),
+        text.replace("enabled: true", "enabled: false"),
     )?;
     ensure!(!without.output.stdout.contains("querylog"));
     Ok(())

@@ -140,7 +140,10 @@ fn the_switches_change_the_answers_of_both_members() -> anyhow::Result<()> {
     for is_on in [true, false] {
         client.call(&json!(["switch", "safesearch", is_on]))?;
         for member in &members {
-            eventually(|| Ok(ensure!(has_safe_search(member)? == is_on)))?;
+            eventually(|| {
+                ensure!(has_safe_search(member)? == is_on);
+                Ok(())
+            })?;
         }
         ensure!(client.poll()?["safe_search"] == is_on);
     }
@@ -237,4 +240,20 @@ fn the_sensors_count_the_queries_of_both_members_with_a_read_only_token() -> any
     })?;
     client.ensure_refused(&json!(["protection", false]), "AuthenticationError")?;
     await_blocking(&members, TELEVISION, ADS, true)
+}
+
+#[test]
+fn the_switches_work_without_querylog() -> anyhow::Result<()> {
+    let mut site = QueryLogFixture::start(BLOCKLIST)?;
+    site.stop()?;
+    site.corefile = site.corefile.replace("querylog", "");
+    site.restart()?;
+    let mut client = HomeAssistant::connect(&site, &[])?;
+    let state = client.poll()?;
+    ensure!(
+        state["queries"] == 0 && state["query_log"] == false,
+        "{state}"
+    );
+    client.call(&json!(["protection", false]))?;
+    await_blocking(&[site], TELEVISION, ADS, false)
 }

@@ -7,7 +7,6 @@ use std::net::TcpStream;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::http::{HttpRequest, HttpResponse, post_form};
-use portolan_testkit::process::Signal;
 use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use serde_json::json;
 
@@ -108,8 +107,11 @@ fn a_read_only_token_changes_nothing_and_gets_no_names_on_any_route() -> anyhow:
             ] {
                 ensure!(!text.contains(name), "{method} {path}: {text}");
             }
-            if response.status < 400 {
-                ensure!(method == "GET", "{method} {path}: {text}");
+            // Below `/control/`, a route may refuse the body before it asks the API.
+            let is_refused = [403, 404, 405, 501].contains(&response.status)
+                || is_control && response.status == 400;
+            ensure!(is_refused || method == "GET", "{method} {path}: {text}");
+            if !is_refused {
                 readable.extend(path.strip_prefix("/api/v1/"));
             }
         }
@@ -180,12 +182,23 @@ fn a_removed_token_stops_working_on_every_member_with_its_event_stream() -> anyh
 
     let output = command(&members[0].server, "token", &["remove", "script"])?;
     ensure!(
-        output.stdout == "The token script is removed.\n",
+        output.stdout.starts_with("The token script is removed."),
         "{}",
         output.stdout
     );
+    // On a stalled machine, the reply says that the other member has not confirmed the change.
+    if output.stdout.contains("attic") {
+        eventually(|| members[1].read(&secret, "status").err()).context("the token works")?;
+    }
     for member in &members {
-        ensure!(member.control(&secret, "GET status", "")?.status == 401);
+        // A program that goes on polling must not lock its address out.
+        for _ in 0..12 {
+            ensure_error(
+                member.control(&secret, "GET status", "")?,
+                401,
+                "was removed",
+            )?;
+        }
         ensure!(send(member, &bearer(&secret), "GET", "/api/v1/status", "")?.status == 401);
     }
     stream.read_to_end(&mut Vec::new())?;
@@ -197,12 +210,8 @@ fn a_token_is_stored_as_a_hash_and_is_not_refused_while_the_store_is_damaged() -
 {
     let mut site = QueryLogFixture::start(BLOCKLIST)?;
     let secret = site.add_token(&["Küche 2", "--read-only"])?;
-    let stop = |site: &mut QueryLogFixture| {
-        site.server.process.signal(Signal::SIGTERM)?;
-        site.server.process.wait()
-    };
     ensure!(!site.server.output().contains(&secret));
-    stop(&mut site)?;
+    site.stop()?;
     let store = site.state.path().join("settings.redb");
     ensure!(!String::from_utf8_lossy(&fs::read(&store)?).contains(&secret));
     site.restart()?;
@@ -210,16 +219,64 @@ fn a_token_is_stored_as_a_hash_and_is_not_refused_while_the_store_is_damaged() -
     let list = command(&site.server, "token", &["list"])?.stdout;
     ensure!(list == "NAME     ACCESS\nKüche 2  read-only\n", "{list}");
 
-    stop(&mut site)?;
+    site.stop()?;
     fs::remove_dir_all(site.state.path())?;
     fs::create_dir(site.state.path())?;
     fs::write(&store, [7; 8_192])?;
     site.restart()?;
-    ensure_error(
-        site.control(&secret, "GET status", "")?,
-        503,
-        "cannot be read now",
-    )
+    for _ in 0..12 {
+        ensure_error(
+            site.control(&secret, "GET status", "")?,
+            503,
+            "cannot be read now",
+        )?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_member_without_settings_is_named_and_one_that_was_away_hears_of_a_removal()
+-> anyhow::Result<()> {
+    let [mut site, mut other] = QueryLogFixture::start_pair("")?;
+    let added = api(&site.server, "POST", "tokens/add?name=first")?;
+    ensure!(
+        added["text"]
+            .as_str()
+            .is_some_and(|text| text.contains("attic")),
+        "{added}"
+    );
+    other.add_token(&["second"])?;
+    for member in [&site, &other] {
+        member.await_page("/api/v1/tokens", &["first", "second"])?;
+    }
+    other.stop()?;
+    for name in ["first", "second"] {
+        api(&site.server, "POST", &format!("tokens/remove?name={name}"))?;
+    }
+    site.stop()?;
+    site.restart()?;
+    other.restart()?;
+    other
+        .await_page("/api/v1/tokens", &[r#""total":0"#])
+        .map(drop)
+}
+
+#[test]
+fn a_read_only_token_gets_only_the_number_of_problems() -> anyhow::Result<()> {
+    let site = QueryLogFixture::start(BLOCKLIST)?;
+    let field = bearer(&site.add_token(&["monitor", "--read-only"])?);
+    api(
+        &site.server,
+        "POST",
+        "block/lists/add?source=http://127.0.0.1:1/clinic",
+    )?;
+    site.await_page("/api/v1/status", &["clinic"])?;
+    let status = send(&site, &field, "GET", "/api/v1/status", "")?.success()?;
+    ensure!(
+        status.contains("The server reports") && !status.contains("clinic"),
+        "{status}"
+    );
+    Ok(())
 }
 
 #[test]
@@ -241,7 +298,7 @@ fn names_are_unique_and_limited_and_so_is_the_number_of_tokens() -> anyhow::Resu
         .reload(&site.corefile.replace("cache", "cache 60"))?;
     send(&site, &bearer(&secret), "GET", "/api/v1/clients", "")?.success()?;
     ensure_error(post("add", "first")?, 409, "remove it first")?;
-    ensure_error(post("remove", "second")?, 404, "there is no token second")?;
+    command(&site.server, "token", &["remove", "second"])?.ensure_code(5)?;
     for name in ["", " ", "a/b", "<b>", "a\nb", &"x".repeat(41)] {
         ensure_error(post("add", name)?, 400, "name")?;
     }

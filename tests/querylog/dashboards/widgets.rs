@@ -124,7 +124,10 @@ fn each_widget_gets_its_fields_and_a_read_only_token_no_rankings() -> anyhow::Re
     for name in [ADS, ADS, ADS, "www.example.com"] {
         site.ask(TABLET, name)?;
     }
-    eventually(|| Ok(ensure!(site.read(TOKEN, "stats")?["num_dns_queries"] == 4)))?;
+    eventually(|| {
+        ensure!(site.read(TOKEN, "stats")?["num_dns_queries"] == 4);
+        Ok(())
+    })?;
     let rankings = json!([[{"www.example.com": 1}], [{ADS: 3}], [{"kids-tablet": 4}]]);
     for (secret, expected) in [(TOKEN, rankings), (&read_only, json!([[], [], []]))] {
         ensure_widgets_work(&site, secret)?;
@@ -157,9 +160,8 @@ fn without_querylog_the_counts_are_zero_and_without_blocklist_there_is_no_api() 
     site.server.reload(&without_log)?;
     site.ask(TABLET, ADS)?;
     eventually(|| {
-        Ok(ensure!(
-            site.read(TOKEN, "querylog/config")?["enabled"] == false
-        ))
+        ensure!(site.read(TOKEN, "querylog/config")?["enabled"] == false);
+        Ok(())
     })?;
     ensure_widgets_work(&site, TOKEN)?;
     ensure!(site.read(TOKEN, "stats")?["num_dns_queries"] == 0);

@@ -234,7 +234,7 @@ impl Cli {
             Command::Record(args) => finish(record::run(options, args)),
             Command::Clients(args) => report(clients::run(options, args)),
             Command::Password(args) => report(password::run(options, args)),
-            Command::Token(args) => report(token::run(options, args)),
+            Command::Token(args) => finish(token::run(options, args)),
             Command::Backup(args) => finish(backup::run(options, args).map(|()| 0)),
             Command::Restore(args) => finish(restore::run(options, args).map(|()| 0)),
             Command::Dismiss(args) => report(dismiss::run(options, args)),

@@ -86,11 +86,13 @@ impl Console {
         request: &AdminRequest,
     ) -> Result<PasswordChange, RequestError> {
         let author = request.identity.author();
-        let Some(author) = author.filter(|author| *author != ChangeAuthor::Login) else {
+        let Some(author) =
+            author.filter(|author| matches!(author, ChangeAuthor::Token | ChangeAuthor::User(_)))
+        else {
             return Err(RequestError::Server {
                 status: 403,
                 detail: "a login cannot change the password through the API: use the console's \
-                         form or the token, or run portolan password on the server's host"
+                         form or token_file, or run portolan password on the server's host"
                     .to_owned(),
             });
         };

@@ -131,6 +131,9 @@ impl Console {
             loaded: layout.loaded.map(format_timestamp),
             ..overview.describe(status)
         };
+        if request.is_some_and(|request| request.identity.is_read_only()) {
+            status.hide_problems();
+        }
         TrafficHistory::fill_status(&minute, span, layout.has_block_lists(), &mut status);
         (status, name_counts, upstreams)
     }

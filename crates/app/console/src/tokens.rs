@@ -30,6 +30,8 @@ pub struct TokenItem {
 /// The result of adding or removing a token.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TokenChange {
+    /// Whether the request was stored. It is not if the token to remove does not exist.
+    pub changed: bool,
     /// Sentences that describe the result.
     pub text: String,
     /// The secret of a new token, which cannot be read again.
@@ -70,10 +72,11 @@ const MAX_TOKENS: usize = 32;
 
 const MAX_NAME_CHARACTERS: usize = 40;
 
-/// Returns whether the settings contain a token.
-pub fn exist(settings: &SharedSettings) -> bool {
+/// Returns whether the settings have a token, or a removal of which other members may have to hear.
+pub fn are_in_use(settings: &SharedSettings) -> bool {
     let snapshot = settings.snapshot();
     snapshot.below(KEY_PREFIX, now()).next().is_some()
+        || snapshot.deleted_below(KEY_PREFIX).next().is_some()
 }
 
 /// Passes the tokens to `credentials`.
@@ -105,15 +108,18 @@ impl Console {
             let key = format!("{KEY_PREFIX}{}", token.name);
             if current.get(&key, now()).is_some() {
                 let detail = format!("there is a token {}: remove it first", token.name);
-                return Err(refusal(409, detail));
+                return Err(conflict(detail));
             } else if current.below(KEY_PREFIX, now()).count() >= MAX_TOKENS {
                 let detail = format!("there can be {MAX_TOKENS} tokens: remove one first");
-                return Err(refusal(409, detail));
+                return Err(conflict(detail));
             }
             edits.set(key, encode(token), None);
             Ok(())
         };
-        let elsewhere = self.change_token(&name, "add", identity, add).await?;
+        let before = self.change_token(&name, "add", identity, add).await?;
+        let elsewhere = self
+            .confirm_on_members(before, &ChangedSetting::Token)
+            .await;
         let kind = if is_read_only { "read-only " } else { "" };
         let mut sentences = vec![format!(
             "The {kind}token {name} is added. Copy it now, because it is not shown again."
@@ -124,6 +130,7 @@ impl Console {
             );
         }
         Ok(TokenChange {
+            changed: true,
             text: [sentences, elsewhere].concat().join(" "),
             token: Some(secret),
         })
@@ -136,21 +143,31 @@ impl Console {
     ) -> Result<TokenChange, RequestError> {
         let Parsed(TokenName(name)) = parameters.name;
         let key = format!("{KEY_PREFIX}{name}");
-        let missing = refusal(404, format!("there is no token {name}"));
-        let remove = move |current: &SettingsSnapshot, edits: &mut SettingEdits| {
-            current.get(&key, now()).ok_or(missing)?;
+        self.0.settings.ensure_loaded().await?;
+        if self.0.settings.snapshot().get(&key, now()).is_none() {
+            return Ok(TokenChange {
+                changed: false,
+                text: format!("There is no token {name}."),
+                token: None,
+            });
+        }
+        let remove = move |_: &SettingsSnapshot, edits: &mut SettingEdits| {
             edits.delete(key);
             Ok(())
         };
-        let elsewhere = self.change_token(&name, "remove", identity, remove).await?;
+        let before = self.change_token(&name, "remove", identity, remove).await?;
+        let elsewhere = self
+            .confirm_on_members(before, &ChangedSetting::Other)
+            .await;
         let sentences = vec![format!("The token {name} is removed.")];
         Ok(TokenChange {
+            changed: true,
             text: [sentences, elsewhere].concat().join(" "),
             token: None,
         })
     }
 
-    /// Stores, applies and logs a change. Returns sentences about the members that lack it.
+    /// Stores, applies and logs a change. Returns the version of the settings before it.
     async fn change_token(
         &self,
         name: &str,
@@ -159,7 +176,7 @@ impl Console {
         change: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<(), RequestError>
         + Send
         + 'static,
-    ) -> Result<Vec<String>, RequestError> {
+    ) -> Result<u64, RequestError> {
         let settings = &self.0.settings;
         settings.open().await;
         let author = identity.author().map(|author| author.to_string());
@@ -175,9 +192,7 @@ impl Console {
             client,
             "tokens changed"
         );
-        Ok(self
-            .confirm_on_members(version, &ChangedSetting::Other)
-            .await)
+        Ok(version)
     }
 }
 
@@ -218,8 +233,11 @@ fn decode(name: &str, value: &str) -> Option<NamedToken> {
     })
 }
 
-fn refusal(status: u16, detail: String) -> RequestError {
-    RequestError::Server { status, detail }
+fn conflict(detail: String) -> RequestError {
+    RequestError::Server {
+        status: 409,
+        detail,
+    }
 }
 
 #[cfg(test)]
@@ -238,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_are_kept_out_of_backups_and_logs() {
+    fn the_keys_have_the_private_prefix() {
         assert!(KEY_PREFIX.starts_with(PRIVATE_PREFIX));
     }
 }

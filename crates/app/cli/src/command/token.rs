@@ -9,6 +9,7 @@ use portolan_console::{ListPage, table};
 use portolan_daemon::ServerOptions;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, post, show};
+use crate::exit::EXIT_NO_RECORDS;
 
 /// The arguments of `portolan token`.
 #[derive(Debug, clap::Args)]
@@ -36,17 +37,17 @@ enum TokenCommand {
     },
     /// List the names of the tokens
     List,
-    /// Remove a token on all members
+    /// Remove a token on all members (exit code 5 if there is none)
     Remove {
         /// Name of the token
         name: String,
     },
 }
 
-/// Runs `portolan token`.
-pub(super) fn run(options: &ServerOptions, args: &TokenArgs) -> anyhow::Result<()> {
+/// Runs `portolan token`, and returns its exit code.
+pub(super) fn run(options: &ServerOptions, args: &TokenArgs) -> anyhow::Result<u8> {
     let path = match &args.action {
-        TokenCommand::List => return list(options, &args.server),
+        TokenCommand::List => return list(options, &args.server).map(|()| 0),
         TokenCommand::Add { name, read_only } => {
             let read_only = read_only.to_string();
             let parameters = [("name", Some(name)), ("read_only", Some(&read_only))];
@@ -55,13 +56,17 @@ pub(super) fn run(options: &ServerOptions, args: &TokenArgs) -> anyhow::Result<(
         TokenCommand::Remove { name } => api_path("tokens/remove", &[("name", Some(name))]),
     };
     let body = post(options, &args.server, &path)?;
-    let TokenChange { text, token } = parse_response(&body)?;
+    let TokenChange {
+        changed,
+        text,
+        token,
+    } = parse_response(&body)?;
     // Standard output has only the secret, so that a script can capture it.
     if token.is_some() && !args.server.json {
         writeln!(io::stderr(), "{text}")?;
     }
     show(&args.server, &body, vec![token.unwrap_or(text)]);
-    Ok(())
+    Ok(if changed { 0 } else { EXIT_NO_RECORDS })
 }
 
 fn list(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Result<()> {

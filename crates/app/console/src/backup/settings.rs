@@ -266,7 +266,7 @@ impl BackupSetting {
                 "a key can have {MAX_KEY_BYTES} bytes, and a value {MAX_VALUE_BYTES}"
             ));
         } else if self.key.starts_with(PRIVATE_PREFIX) {
-            return Err("a backup cannot contain the password or a login".to_owned());
+            return Err("a backup cannot contain the password, a login or a token".to_owned());
         }
         let Some(end) = &self.ends else {
             return Ok(None);

@@ -46,7 +46,7 @@ impl SimulatedClient {
                         .household()
                         .has_own_settings(&directory.by_address(address))
                 {
-                    let detail = "this device can be simulated only with a login, the token, or root on the server's host";
+                    let detail = "this device can be simulated only with a login, a token, or root on the server's host";
                     return Err(UrlParameterError::new("client", detail));
                 }
                 return Ok(Self::undescribed(address));
@@ -56,7 +56,7 @@ impl SimulatedClient {
                 is_placeholder: false,
             },
             Some(ExplainClientParam::Name(_)) if !is_authorized => {
-                let detail = "client names need a login, the token, or root on the server's host; \
+                let detail = "client names need a login, a token, or root on the server's host; \
                               give the client's address instead";
                 return Err(UrlParameterError::new("client", detail));
             }

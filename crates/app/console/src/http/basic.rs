@@ -48,22 +48,26 @@ impl Console {
                           as the password";
             return Err((401, detail.to_owned()));
         };
-        let turn = TURN.lock().await;
+        let are_loaded = self.0.settings.ensure_loaded().await.is_ok();
+        self.0.access.apply_settings(&self.0.settings);
+        let _turn = TURN.lock().await;
         match identity.authenticate(&secret) {
             Ok(()) => return Ok(()),
             Err(rejection @ TokenRejection::TooManyAttempts { .. }) => {
                 return Err((429, rejection.to_string()));
             }
+            Err(rejection @ TokenRejection::Removed) => return Err((401, rejection.to_string())),
             Err(TokenRejection::Wrong | TokenRejection::NotConfigured) => {}
         }
         if let Some(hash) = self.verify_password(secret.clone()).await {
             identity.accept_password(&secret, &hash);
             return Ok(());
         }
-        drop(turn);
         // After status 401, Home Assistant stops asking until someone enters the credentials again.
-        let loaded = self.0.settings.ensure_loaded().await;
-        loaded.map_err(|_| (503, "the stored tokens cannot be read now".to_owned()))?;
+        if !are_loaded {
+            identity.forgive_named_token(&secret);
+            return Err((503, "the stored tokens cannot be read now".to_owned()));
+        }
         let detail = "the password is neither a token nor the console's password";
         Err((401, detail.to_owned()))
     }

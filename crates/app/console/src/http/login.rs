@@ -132,7 +132,7 @@ impl Console {
 /// Returns the status and the message for a secret of this `kind` that was not accepted.
 pub(super) fn describe_rejection(rejection: TokenRejection, kind: &str) -> (u16, String) {
     match rejection {
-        TokenRejection::NotConfigured | TokenRejection::Wrong => {
+        TokenRejection::NotConfigured | TokenRejection::Wrong | TokenRejection::Removed => {
             (401, format!("The {kind} is wrong."))
         }
         TokenRejection::TooManyAttempts { seconds } => (

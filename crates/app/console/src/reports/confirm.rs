@@ -23,6 +23,8 @@ pub enum ChangedSetting {
     Records,
     /// Any settings, as in a restore.
     All,
+    /// A new token.
+    Token,
     /// Anything else, such as the password.
     Other,
 }
@@ -43,6 +45,8 @@ struct ConfirmationRequest {
 struct Confirmation {
     /// Whether the member shares the settings, but does not have the change.
     lacks_change: bool,
+    /// Whether the member shares the settings, and its release has named tokens.
+    accepts_tokens: bool,
     report: MemberReport,
 }
 
@@ -84,6 +88,7 @@ impl Console {
         for reply in outcome.replies {
             let Ok(Confirmation {
                 lacks_change,
+                accepts_tokens,
                 report,
             }) = serde_json::from_slice(&reply.body)
             else {
@@ -94,6 +99,12 @@ impl Console {
                 });
                 continue;
             };
+            if *changed == ChangedSetting::Token && !accepts_tokens {
+                found.push(format!(
+                    "The token does not work on {}, which shares no settings or runs an earlier release.",
+                    reply.member.name
+                ));
+            }
             found.extend(
                 kinds.iter().find_map(|kind| {
                     obstacle(&reply.member.name, &report.facts, lacks_change, kind)
@@ -150,6 +161,7 @@ impl Console {
         }
         Ok(json(&Confirmation {
             lacks_change,
+            accepts_tokens: *self.0.settings.opened().borrow(),
             report: self.own_report(),
         })
         .into_bytes())

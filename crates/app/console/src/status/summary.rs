@@ -166,6 +166,18 @@ pub(crate) struct ServerStatusOverview {
 pub(crate) const NO_NAMES: &str = "No names yet.";
 
 impl ServerStatus {
+    /// Keeps only the number of problems, because their texts can name devices and sites.
+    pub(crate) fn hide_problems(&mut self) {
+        if self.problem_count > 0 {
+            self.problems.clear();
+            self.title = format!(
+                "The server reports {}.",
+                count(self.problem_count, "problem")
+            );
+            "The console has the details.".clone_into(&mut self.text);
+        }
+    }
+
     /// Splits the problems into the one that the status headline describes, if any, and the rest.
     pub(crate) fn split_headline(&self) -> (Option<&ServerProblemItem>, &[ServerProblemItem]) {
         match self.problems.split_first() {

@@ -31,6 +31,7 @@ struct TokensPage {
 #[derive(Deserialize, JsonSchema)]
 struct TokenForm {
     form: TokenAction,
+    /// The page to return to, which only the login form uses if the login has ended.
     #[serde(rename = "next")]
     _next: Option<String>,
 }
@@ -126,7 +127,7 @@ impl Console {
         let result = self.apply_token_action(action, fields, request).await;
         let mut page = self.tokens_page(request).await?;
         Ok(match result.map_err(RequestError::into_sentence) {
-            Ok(TokenChange { text, token }) => {
+            Ok(TokenChange { text, token, .. }) => {
                 let notice = Notice {
                     text,
                     ..Notice::default()

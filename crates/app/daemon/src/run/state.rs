@@ -20,15 +20,15 @@ impl Supervisor {
         }
     }
 
-    /// Opens the settings if the active `config` needs them or they contain the console's password,
-    /// and closes them otherwise. Clears the problems of a state directory that is not needed.
+    /// Opens the settings if the active `config` needs them or they contain the console's password
+    /// or tokens, and closes them otherwise. Clears the problems of a state directory that is not needed.
     pub(super) async fn update_state(&self, config: &ValidatedConfig) {
         let (services, settings) = (&self.services, &self.services.settings);
         let is_needed = needs_settings(config);
         if is_needed || settings.are_stored() {
             settings.open().await;
         }
-        if !is_needed && !password::is_set(settings) && !tokens::exist(settings) {
+        if !is_needed && !password::is_set(settings) && !tokens::are_in_use(settings) {
             settings.close().await;
         }
         services.access.apply_settings(settings);

@@ -172,6 +172,6 @@ pub(crate) fn recovery_notice(directory: &StateDirectory) -> StoredNotice {
         );
         Problem::new(SETTINGS_RECOVERED, "", title)
             .with_detail("Later changes are lost, unless another member has them. The disk may be failing.")
-            .with_remedy("Check the settings and the password, and then dismiss this in the console or with portolan dismiss.")
+            .with_remedy("Check the settings, the password and the tokens, and then dismiss this in the console or with portolan dismiss.")
     })
 }

@@ -20,7 +20,7 @@ use super::credentials::{AdminCredentials, TokenRejection};
 use super::peer::AdminConnectionInfo;
 use super::route::{AdminResponse, is_api, problem};
 
-/// The access policy of the console and the API: client networks, host names and token.
+/// The access policy of the console and the API: client networks, host names and credentials.
 #[derive(Clone)]
 pub struct AdminAccessPolicy {
     /// Returns whether a client address is allowed.
@@ -31,8 +31,8 @@ pub struct AdminAccessPolicy {
     /// Returns whether a host name refers to this server, in addition to the local names that are
     /// always accepted.
     pub names: Arc<dyn Fn(&str) -> bool + Send + Sync>,
-    /// The token and the logins. The token grants access from any address, including to POST
-    /// routes.
+    /// The tokens and the logins. A bearer token works from any address, except on the routes that
+    /// take Basic credentials.
     pub credentials: AdminCredentials,
     /// The source of the TLS configuration.
     pub tls: AdminTlsConfig,
@@ -53,7 +53,7 @@ pub(super) struct AdminAccessDenied {
 }
 
 impl AdminAccessPolicy {
-    /// Checks the client address and the `Host` header of a request without a token.
+    /// Checks the client address and the `Host` header of a request.
     pub(super) fn authorize(
         &self,
         info: AdminConnectionInfo,
@@ -158,7 +158,7 @@ impl From<TokenRejection> for AdminAccessDenied {
                 retry_after: Some(seconds),
                 ..Self::new(StatusCode::TOO_MANY_REQUESTS, detail)
             },
-            TokenRejection::NotConfigured | TokenRejection::Wrong => {
+            TokenRejection::NotConfigured | TokenRejection::Wrong | TokenRejection::Removed => {
                 Self::new(StatusCode::UNAUTHORIZED, detail)
             }
         }

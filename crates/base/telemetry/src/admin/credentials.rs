@@ -1,9 +1,8 @@
 //! The tokens and the password of the console and the API, and the logins that were made with them.
 //!
-//! A login is identified by a random number that has no relation to either. Trying cookies therefore
-//! reveals nothing about them, and every attempt goes through [`AdminCredentials::check_token`],
-//! which limits failures. The console checks the password and stores its logins, which it passes
-//! to [`AdminCredentials::set_password`]. It also stores the named tokens, which start no login.
+//! A login is identified by a random number that has no relation to any of them, so trying cookies
+//! reveals nothing. Every secret is checked here, under one limit on failures. The console verifies
+//! the password's hash, and stores its logins and the named tokens, which start no login.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -32,7 +31,9 @@ pub const LOGIN_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// the oldest.
 pub const MAX_LOGINS: usize = 64;
 
-/// The token, the current logins and the recent failed attempts. Clones share their state.
+const MAX_REMOVED_TOKENS: usize = 32;
+
+/// The tokens, the current logins and the recent failed attempts. Clones share their state.
 #[derive(Clone, Default)]
 pub struct AdminCredentials(Arc<Mutex<CredentialState>>);
 
@@ -44,10 +45,13 @@ pub enum TokenRejection {
     NotConfigured,
     /// The token is none of the server's.
     #[error(
-        "the token does not match the token_file of the console directive, or a token of \
-         portolan token list"
+        "the token does not match the console's token_file or a named token: make one with \
+         'portolan token add NAME'"
     )]
     Wrong,
+    /// The token has been removed. That is no guess, so it does not count as a failure.
+    #[error("this token was removed: make a new one with 'portolan token add NAME'")]
+    Removed,
     /// The client has presented too many wrong tokens, so this one is refused in any case.
     #[error("too many wrong tokens came from this client: try again in {seconds} s")]
     TooManyAttempts {
@@ -80,6 +84,8 @@ struct CredentialState {
     logins: VecDeque<ConsoleLogin>,
     /// The named tokens, by their digests.
     named_tokens: BTreeMap<String, (NamedToken, AccessPeriod)>,
+    /// The digests of the tokens that were removed last, newest first.
+    removed_tokens: VecDeque<String>,
     password_hash: Option<String>,
     /// The [digest](login_digest) of the password once a program has sent it, which is much cheaper
     /// to compare than the hash.
@@ -120,6 +126,7 @@ impl AdminCredentials {
         if state.password_hash.as_deref() != hash {
             state.password_hash = hash.map(str::to_owned);
             state.setup_code = None;
+            state.known_password = None;
             for login in state.logins.drain(..) {
                 login.period.revoke();
             }
@@ -145,7 +152,11 @@ impl AdminCredentials {
             let entry = (token, period.unwrap_or_default());
             state.named_tokens.insert(digest, entry);
         }
-        before.values().for_each(|(_, period)| period.revoke());
+        for (digest, (_, period)) in before {
+            period.revoke();
+            state.removed_tokens.push_front(digest);
+        }
+        state.removed_tokens.truncate(MAX_REMOVED_TOKENS);
     }
 
     /// Logs the code with which the first password can be set, unless there is a password. The code
@@ -175,7 +186,7 @@ impl AdminCredentials {
         self.0.lock().password_hash.is_some()
     }
 
-    /// Takes back a failure of [`Self::check_token`], because the secret was the password.
+    /// Takes back a failure, because the secret was not wrong after all.
     pub(super) fn forgive(&self, client: AdminConnectionInfo) {
         self.0.lock().attempts.forgive(client.into());
     }
@@ -229,15 +240,18 @@ impl AdminCredentials {
         client: AdminConnectionInfo,
         now: Instant,
     ) -> Result<(AcceptedSecret, AccessPeriod), TokenRejection> {
-        let mut state = self.0.lock();
+        let (digest, mut state) = (named_token::digest(given), self.0.lock());
         let found = if state.is_token(given) {
             Some((AcceptedSecret::TokenFile, state.token_period()))
         } else if accepts_password && state.is_known_password(given) {
             Some((AcceptedSecret::Password, AccessPeriod::default()))
         } else {
-            let named = state.named_tokens.get(&named_token::digest(given)).cloned();
+            let named = state.named_tokens.get(&digest).cloned();
             named.map(|(token, period)| (AcceptedSecret::Named(token), period))
         };
+        if found.is_none() && state.removed_tokens.contains(&digest) {
+            return Err(TokenRejection::Removed);
+        }
         state.attempt(found.is_some(), client, now)?;
         found.ok_or(TokenRejection::Wrong)
     }

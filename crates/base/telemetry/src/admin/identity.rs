@@ -14,6 +14,7 @@ use super::credentials::{
     AcceptedSecret, AccessPeriod, AdminCredentials, LOGIN_LIFETIME, TokenRejection, login_digest,
     new_login_id,
 };
+use super::named_token::SECRET_PREFIX;
 use super::peer::AdminConnectionInfo;
 
 /// The scheme of a token (RFC 6750 §2.1).
@@ -147,6 +148,14 @@ impl RequestIdentity {
         self.accept((AcceptedSecret::Password, AccessPeriod::default()));
     }
 
+    /// Takes back the failure of [`Self::authenticate`] if `given` may be a named token that the server
+    /// cannot read now. Other secrets still count, because they may be guesses at `token_file`.
+    pub fn forgive_named_token(&self, given: &str) {
+        if given.starts_with(SECRET_PREFIX) {
+            self.credentials.forgive(self.connection);
+        }
+    }
+
     fn accept(&mut self, (secret, period): (AcceptedSecret, AccessPeriod)) {
         self.period = period;
         self.author = match secret {
@@ -165,12 +174,7 @@ impl RequestIdentity {
 
     /// Returns whether the server has a token or a password, so that a login is possible.
     pub fn can_log_in(&self) -> bool {
-        self.has_token() || self.credentials.has_password()
-    }
-
-    /// Returns whether the server has a token.
-    pub fn has_token(&self) -> bool {
-        self.credentials.has_token()
+        self.credentials.has_token() || self.credentials.has_password()
     }
 
     /// Returns the digests of the sender's logins that were made with the password.

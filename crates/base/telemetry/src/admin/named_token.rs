@@ -28,7 +28,7 @@ pub enum NamedTokenAccess {
     All,
 }
 
-/// The start of every secret. It tells them from the bearer tokens of a proxy in front of the server.
+/// The start of every secret. It distinguishes our tokens from those that are meant for a proxy.
 pub(super) const SECRET_PREFIX: &str = "portolan_";
 
 impl NamedToken {

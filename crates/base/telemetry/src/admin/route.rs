@@ -77,8 +77,9 @@ pub enum RouteAccessLevel {
     /// over the Unix socket, a bearer token, and a console login from an allowed network. A
     /// request other than GET must not come from a page of another origin.
     Authorized,
-    /// Like [`Self::AllowedNetworks`], also for a token, with a handler that checks Basic
-    /// credentials. Status 401 has no challenge, so that a browser does not ask for them.
+    /// Clients in an allowed network that use one of this server's host names, even if they send a
+    /// token. The handler checks Basic credentials. Status 401 has no challenge, so that a browser
+    /// does not ask for them.
     Basic,
 }
 
@@ -115,8 +116,7 @@ pub struct AdminRequest {
     pub if_match: Option<String>,
     /// The value of `If-None-Match` (RFC 9110 §13.1.2).
     pub if_none_match: Option<String>,
-    /// The longest time for which a change waits for other members, if its sender shows no
-    /// confirmation.
+    /// Limits the wait for other members. Set it if the sender will not see their confirmation.
     pub member_timeout: Option<Duration>,
 }
 

@@ -123,7 +123,7 @@ pub(crate) const KEYS: KeyTable = KeyTable {
             "webserver.api.app_pwhash",
             EMPTY,
             Answer,
-            "programs need a token, and Pi-hole's API is not served; see the manual's page on the console",
+            "Pi-hole's API is not served; connect dashboards as AdGuard Home, with a token from portolan token add",
         ),
         noted(
             "webserver.session.timeout",

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use portolan_telemetry::admin::AdminRequest;
-use serde::de::{Error, MapAccess, Visitor};
+use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
@@ -47,10 +47,10 @@ impl<'de> Visitor<'de> for FormVisitor {
         let mut form = form_urlencoded::Serializer::new(String::new());
         while let Some((name, value)) = members.next_entry::<String, Value>()? {
             let text = match value {
-                Value::Null => String::new(),
                 Value::String(text) => text,
                 Value::Bool(_) | Value::Number(_) => value.to_string(),
-                Value::Array(_) | Value::Object(_) => {
+                // A client that is null by mistake must not come to mean all clients.
+                Value::Null | Value::Array(_) | Value::Object(_) => {
                     let message = format!("{name:.100} must be a string, a number or a boolean");
                     return Err(A::Error::custom(message));
                 }
@@ -76,9 +76,9 @@ mod tests {
 
     #[test]
     fn an_object_reads_like_a_form() {
-        let body = "\u{feff} {\"name\":\"a&b=c\",\"exact\":true,\"limit\":5,\"client\":null}\n";
+        let body = "\u{feff} {\"name\":\"a&b=c\",\"exact\":true,\"limit\":5}\n";
         let form = form_of(&request(body)).unwrap();
-        assert_eq!(form, "group=kids&name=a%26b%3Dc&exact=true&limit=5&client=");
+        assert_eq!(form, "group=kids&name=a%26b%3Dc&exact=true&limit=5");
     }
 
     #[test]
@@ -86,6 +86,7 @@ mod tests {
         for body in [
             r#"{"name":"a""#,
             r#"["name"]"#,
+            r#"{"client":null}"#,
             r#"{"name":["a"]}"#,
             r#"{"name":"a"} x"#,
             r#"{"name":"a","name":"b"}"#,
