@@ -53,6 +53,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time allowed for background tasks to end after the drain.
 const TASK_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The longest time for which a shutdown waits until the settings are on the disk.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The interval at which an admin port that is in use is retried.
 const ADMIN_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -502,7 +505,13 @@ impl Supervisor {
         if code != ExitCode::FAILURE {
             crashes::note_stop(&self.services.state_directory);
         }
-        self.services.plugins.shut_down().await;
+        let saving = tokio::time::timeout(SAVE_TIMEOUT, self.services.settings.save_before_exit());
+        if tokio::join!(saving, self.services.plugins.shut_down())
+            .0
+            .is_err()
+        {
+            tracing::warn!("the settings were not saved within {SAVE_TIMEOUT:?}");
+        }
         if let Some(path) = pidfile {
             drop(fs::remove_file(path));
         }

@@ -219,7 +219,7 @@ fn start_settings(
         stays_in_doubt: Some(portolan_household::stays_in_doubt),
     };
     let settings = SharedSettings::with_policy(directory.clone(), policy);
-    tasks.spawn_to_end(settings.clone().maintain(tasks.clone()));
+    tasks.spawn(settings.clone().maintain());
     settings
 }
 

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_runtime::Tasks;
 use portolan_runtime::clock::{corrections, now};
 use tokio::sync::{Mutex, watch};
 
@@ -171,9 +170,8 @@ impl SharedSettings {
         &self.0.directory
     }
 
-    /// Keeps the file in place, makes the automatic backups and follows corrections of the clock, until
-    /// `tasks` are cancelled. It then makes a last backup.
-    pub async fn maintain(self, tasks: Tasks) {
+    /// Keeps the file in place, makes the automatic backups and follows corrections of the clock.
+    pub async fn maintain(self) {
         let (mut changes, mut corrections, mut opened) =
             (self.subscribe(), corrections(), self.opened());
         // No channel can close, and settings that are not open need no work.
@@ -197,10 +195,11 @@ impl SharedSettings {
                 drop(self.with_store(SettingsStore::check_file).await);
             }
         };
-        tasks
-            .token()
-            .run_until_cancelled(async { tokio::join!(backups, clock, file) })
-            .await;
+        tokio::join!(backups, clock, file);
+    }
+
+    /// Writes the file again if it has been deleted or overwritten, and makes a last backup.
+    pub async fn save_before_exit(&self) {
         drop(self.with_store(SettingsStore::check_file).await);
         drop(self.with_store(|store| store.back_up()).await);
     }
