@@ -34,11 +34,30 @@ const REQUESTS: [(&str, &str); 9] = [
 
 const PASSWORD: &str = "correct horse";
 
-/// The number of different names that each member has just been asked for.
-const RECENT_NAMES: u32 = 2_000;
+/// For a busy home and for the limits, the number of client addresses in the statistics, and of
+/// different names that each member has just been asked for.
+const SIZES: [(u32, u32); 2] = [(100, 300), (2_000, 2_000)];
 
 pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
+    SIZES
+        .into_iter()
+        .try_for_each(|(clients, names)| measure_size(build, options, clients, names))
+}
+
+fn measure_size(
+    build: &PortolanBuild,
+    options: &Options,
+    clients: u32,
+    names: u32,
+) -> anyhow::Result<()> {
     let (seed, states) = (free_port(), [TempDir::new()?, TempDir::new()?]);
+    for state in &states {
+        fs::create_dir(state.path().join("querylog"))?;
+        fs::write(
+            state.path().join("querylog/statistics"),
+            statistics_file(clients)?,
+        )?;
+    }
     let members = [
         start(build, &states[0], seed, seed)?,
         start(build, &states[1], free_port(), seed)?,
@@ -59,11 +78,13 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
     let added: Value = serde_json::from_str(&added)?;
     for member in &members {
         let socket = member.connect()?;
-        (0..RECENT_NAMES).try_for_each(|number| ask(&socket, &format!("n{number}.ads.test")))?;
+        (0..names).try_for_each(|number| ask(&socket, &format!("n{number}.ads.test")))?;
     }
 
     let mut table = Table::new(
-        "a round of Home Assistant's requests",
+        &format!(
+            "a round of Home Assistant's requests, with {clients} clients and {names} recent names"
+        ),
         "requests | credentials | ms of processor time on both members | 90th percentile | files changed",
     );
     let token = added["token"].as_str().context("no token")?;
@@ -90,8 +111,6 @@ fn start(
     port: u16,
     seed: u16,
 ) -> anyhow::Result<MeasuredServer> {
-    fs::create_dir(state.path().join("querylog"))?;
-    fs::write(state.path().join("querylog/statistics"), statistics_file()?)?;
     let directives = format!(
         "health $HTTP\n console {{\n token_file token\n}}\n blocklist ads.txt\n querylog {{\n max_age 2160h\n}}\n \
          docker-cluster {{\n docker_socket off\n host_ip 192.0.2.5\n fallthrough\n cluster_enabled true\n \

@@ -66,7 +66,10 @@ const QUERIES: u32 = 150;
 pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
     let state = TempDir::new()?;
     std::fs::create_dir(state.path().join("querylog"))?;
-    std::fs::write(state.path().join("querylog/statistics"), statistics_file()?)?;
+    std::fs::write(
+        state.path().join("querylog/statistics"),
+        statistics_file(CLIENTS)?,
+    )?;
     let directives = format!(
         "health $HTTP\n console {{\n token_file token\n}}\n custom-records\n blocklist\n \
          querylog {{\n max_age {HOURS}h\n}}\n forward . 127.0.0.1:{}",
@@ -271,7 +274,7 @@ fn backup() -> Value {
 }
 
 /// Builds full statistics in version 1 of their format, because a static binary's clock cannot be set.
-pub(super) fn statistics_file() -> anyhow::Result<Vec<u8>> {
+pub(super) fn statistics_file(clients: u32) -> anyhow::Result<Vec<u8>> {
     let now = unix_time().as_secs() / 3_600;
     let mut body = leb128(&[0, HOURS]);
     for age in 0..HOURS {
@@ -290,8 +293,8 @@ pub(super) fn statistics_file() -> anyhow::Result<Vec<u8>> {
         let names = names.collect::<anyhow::Result<Vec<_>>>()?;
         let first = u32::try_from(age)? * 83;
         let clients = Vec::from_iter(
-            (first..first + 200)
-                .map(|number| [&[4][..], &address(number % CLIENTS).octets(), &[0, 0]].concat()),
+            (first..first + clients.min(200))
+                .map(|number| [&[4][..], &address(number % clients).octets(), &[0, 0]].concat()),
         );
         body.extend(leb128(&[now - age, time_ms]));
         for values in [&names, &names, &clients] {
