@@ -151,7 +151,7 @@ fn the_api_matches_its_description() -> anyhow::Result<()> {
         &[],
         &" ".repeat(20 << 20),
     )?;
-    ensure!(remote.stderr.contains("needs the token"), "{remote:?}");
+    ensure!(remote.stderr.contains("needs a token"), "{remote:?}");
 
     api.check(
         "post",

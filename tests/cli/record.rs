@@ -74,7 +74,7 @@ fn errors_say_what_is_wrong() -> anyhow::Result<()> {
     ];
     let ended = run(&arguments, &[])?;
     ended.ensure_code(1)?;
-    ensure!(ended.stderr.contains("needs the token"), "{ended:?}");
+    ensure!(ended.stderr.contains("needs a token"), "{ended:?}");
     fixture.ensure_values("a", "A", &[])
 }
 

@@ -85,6 +85,8 @@ fn responses_match_the_openapi_description() -> anyhow::Result<()> {
             "/backup" | "/restore" => continue,
             // This needs the token; see `clients::console`.
             "/clients" => continue,
+            // These need the token; see `querylog::dashboards::tokens`.
+            path if path.starts_with("/tokens") => continue,
             // These need a query log; see `querylog::searching`.
             path if path.starts_with("/queries") => continue,
             // The event stream never ends.

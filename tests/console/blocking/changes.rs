@@ -134,7 +134,7 @@ fn readers_without_rights_see_lists_but_no_clients() -> anyhow::Result<()> {
     ensure!(listed.stdout.contains("ads.txt") && !listed.stdout.contains("/25"));
     let refused = run(&["block", "--at", &at, "resume"], &[])?;
     refused.ensure_code(1)?;
-    ensure!(refused.stderr.contains("needs the token"), "{refused:?}");
+    ensure!(refused.stderr.contains("needs a token"), "{refused:?}");
     for path in [
         "/block",
         "/api/v1/block/rules",
@@ -184,11 +184,11 @@ fn the_api_matches_its_description() -> anyhow::Result<()> {
 }
 
 #[test]
-fn parameters_may_be_in_a_form_but_not_in_json() -> anyhow::Result<()> {
+fn parameters_may_be_in_a_form_or_in_json() -> anyhow::Result<()> {
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
     let path = "/api/v1/block/pause?duration=1h";
     let post = |body: &str| http::post_form(fixture.port(), path, &[BEARER], body);
-    ensure!(post(&json!({"client": "192.0.2.7"}).to_string())?.status == 400);
+    ensure!(post(&json!({"client": "192.0.2.7"}).to_string())?.status == 200);
     ensure!(post("client=192.0.2.7")?.status == 200);
     let (_, pauses) = fixture.api("GET", "/block/pauses")?;
     ensure!(pauses["total"] == 1 && pauses["items"][0]["client"] == "192.0.2.7");

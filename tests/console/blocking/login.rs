@@ -96,7 +96,12 @@ fn without_a_token_the_console_shows_commands_instead_of_buttons() -> anyhow::Re
         let refused = http::post_form(fixture.port(), path, &[BEARER], form)?;
         let body = String::from_utf8(refused.body)?;
         ensure!(refused.status == 401, "{path}: {body}");
-        ensure!(body.contains("token_file"), "{path}: {body}");
+        let hint = if path == ALLOW_PATH {
+            "portolan token add"
+        } else {
+            "portolan password"
+        };
+        ensure!(body.contains(hint), "{path}: {body}");
     }
     ensure!(fixture.is_blocked("ads.example.org")?);
     fixture.output("block allow ads.example.org")?;

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::{ADS, BLOCKLIST, basic, bearer, ensure_error};
 use crate::console::browser::BrowserSession;
+use crate::console::schema::OpenApiDocument;
 use crate::querylog::fixture::{BEARER, QueryLogFixture, TABLET, TOKEN, api, command};
 
 /// The routes that neither the API's description nor a link of the console names.
@@ -330,5 +331,26 @@ fn a_token_is_added_shown_once_and_removed_on_a_phone() -> anyhow::Result<()> {
     });
     ensure!(seen == expected, "{seen:#}");
     ensure!(site.control(secret, "GET status", "")?.status == 401);
+    Ok(())
+}
+
+#[test]
+fn responses_match_the_openapi_description() -> anyhow::Result<()> {
+    let site = QueryLogFixture::start(BLOCKLIST)?;
+    let document = OpenApiDocument(api(&site.server, "GET", "openapi.json")?);
+    for (method, path, query) in [
+        ("post", "tokens/add", "?name=a"),
+        ("get", "tokens", ""),
+        ("post", "tokens/remove", "?name=a"),
+        ("get", "block/state", ""),
+        ("get", "queries/state", ""),
+    ] {
+        let body = api(
+            &site.server,
+            &method.to_uppercase(),
+            &format!("{path}{query}"),
+        )?;
+        document.check(method, &format!("/{path}"), &body)?;
+    }
     Ok(())
 }

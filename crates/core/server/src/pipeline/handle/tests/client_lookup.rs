@@ -52,11 +52,11 @@ impl ClientLookup for SingleLookup {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_query_waits_once_for_at_most_200_ms_and_fails_if_there_is_no_room() {
+async fn a_query_waits_once_for_at_most_3_s_and_fails_if_there_is_no_room() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[]));
     let message = query("x.example.net", Rtype::A);
-    for (has_ended, expected) in [(true, 0..=0), (false, 150..=200)] {
+    for (has_ended, expected) in [(true, 0..=0), (false, 3_000..=3_010)] {
         let (sender, end) = watch::channel(());
         let _running = (!has_ended).then_some(sender);
         let routing = routing(ServerBlockComponents {
