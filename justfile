@@ -213,13 +213,13 @@ bench-profile := "--config profile.dev.package.portolan.opt-level=2 --config pro
 bench *arguments:
     @cargo test --workspace --locked {{ bench-profile }} --bench scenarios -- "$@"
 
-# Install the other DNS servers, measure beside them and write internals/peers.md. Needs root.
+# Install the other DNS servers, measure beside them and write target/peers/peers.md. Needs root.
 [group('benchmarks')]
 bench-peers *arguments: dist
     scripts/setup peers
     @# A file that was just written is cached in pieces of 2 MiB, which count as resident as a whole.
     sync dist/portolan && dd if=dist/portolan iflag=nocache count=0 status=none
-    {{ quote(just_executable()) }} bench queries --write internals {{ arguments }}
+    {{ quote(just_executable()) }} bench queries --write target/peers {{ arguments }}
 
 # Compare the cost of a query with each release of tests/releases.txt. Needs `scripts/setup peers`.
 [group('benchmarks')]

@@ -52,7 +52,7 @@ pub(crate) fn parts() -> Vec<&'static str> {
     [&parts[..], &RESOURCE_PARTS.map(|(name, _)| name)].concat()
 }
 
-/// Runs the selected parts, prints their results, and writes the comparison page if that is wanted.
+/// Runs the selected parts, prints their results, and writes the report if that is wanted.
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let (settings, load_before) = (describe(options), machine::load("before"));
     println!("{}", settings.join("\n"));
@@ -80,6 +80,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         }));
         facts.extend(settings.into_iter().chain([load_before, load_after]));
         let page = report::page(&facts, &targets, &all, &resources);
+        fs::create_dir_all(directory)?;
         fs::write(directory.join("peers.md"), page)?;
         fs::write(directory.join("peers.svg"), plot::svg(&all))?;
     }

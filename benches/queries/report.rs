@@ -1,4 +1,4 @@
-//! The tables of the CPU time and latency of queries, and the comparison page.
+//! The tables of the CPU time and latency of queries, and the report.
 
 use super::resources::ResourceResults;
 use super::rounds::{PartResults, ServerResults};
@@ -21,7 +21,7 @@ MiB        Resident memory at the end, summed over the server's processes. Share
            for each process.
 echo       A server that returns each packet unchanged, 32 at a time, to show the kernel's cost.";
 
-/// Renders the comparison page, which begins with a list of `facts` about the run.
+/// Renders the report, which begins with a list of `facts` about the run.
 pub(crate) fn page(
     facts: &[String],
     targets: &Table,
@@ -31,7 +31,7 @@ pub(crate) fn page(
     let tables = all.iter().map(table);
     let tables = tables.chain(resources.iter().map(ResourceResults::table));
     format!(
-        "# Peers\n\nWritten by `just bench-peers`; see the [benchmark method](benchmarks.md).\n\n\
+        "# Peers\n\nWritten by `just bench-peers`; `internals/benchmarks.md` has the method.\n\n\
          - {}\n{targets}\n![Peers](peers.svg)\n{}\n```text{NOTES}\n```\n",
         facts.join("\n- "),
         tables.map(|table| table.to_string()).collect::<String>(),
