@@ -7,9 +7,11 @@
 #                                                  as scripts/release-image does
 #
 # Each base image is a build argument, so that you can use a mirror or build without a
-# registry. See internals/configuration.md.
+# registry. This file must also work with Docker's classic builder.
 ARG BUSYBOX_IMAGE=docker.io/library/busybox:1.37-musl
 ARG CERTIFICATES_IMAGE=docker.io/library/alpine:3.22
+# This image needs Cargo, cc, and a static musl or glibc 2.36 or later. With the default,
+# the binary is linked statically with glibc, whereas that of a release has musl.
 # Rust's Alpine images do not exist for 32-bit Arm.
 ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-bookworm
 

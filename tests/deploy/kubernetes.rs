@@ -1,4 +1,7 @@
 //! Tests of the Kubernetes manifests as built by kustomize.
+//!
+//! They check the manifests against the strict Kubernetes schema and the Pod Security Standard, and
+//! start no pods.
 
 use std::fs;
 use std::path::Path;

@@ -336,8 +336,8 @@ impl ComparisonSetup {
     }
 
     /// Returns the answer that this server must give if the resolver answers `theirs`. `ours` is
-    /// used to fill in the permitted differences (internals/forwarding-and-sources.md, "Changes to
-    /// responses").
+    /// used to fill in the permitted differences which `pipeline::relay` in the crate `server`
+    /// describes.
     fn expected(
         &self,
         case: &QueryCase,

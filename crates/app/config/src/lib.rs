@@ -11,6 +11,43 @@
 //!
 //! The crate reads imported files and files with secrets, and checks that referenced files exist.
 //! It opens no sockets and resolves no names, and the environment is passed in as an argument.
+//!
+//! # Input that CoreDNS accepts and this crate refuses
+//!
+//! Doubtful input is an error only if going on could open access or give wrong answers. This input
+//! could open access:
+//!
+//! - `grpc://`, `https3://`, and `tls://` without `tls` would serve queries unencrypted, and `tls`
+//!   in `prometheus` would do so with the metrics.
+//! - `client_auth require` accepts any certificate, and ignoring it would admit clients without
+//!   one.
+//! - A second `tls` in a block, or one with its own `client_auth` on a shared port, would be
+//!   ignored together with its client authentication.
+//! - `udp_session_tracking` in `proxyproto` would give datagrams without a header the proxy's
+//!   address and its rights.
+//! - An invalid zone in `acl`, `tsig`, `transfer` or `except`, and `require none TYPE`, would leave
+//!   a restriction without effect.
+//!
+//! This input could cause wrong or missing answers:
+//!
+//! - An empty file, a block without a key or an extra `}` suggests that the file is damaged.
+//! - With an invalid key, the intended zone would not be served. With an invalid zone in a
+//!   directive that answers, or in `fallthrough`, another directive would answer those names.
+//! - If only some blocks of a port have `bind`, the kernel would send the queries for the bound
+//!   address to the wrong blocks.
+//! - An upstream or a transfer peer with port 0, an empty port or a service name could not be
+//!   reached as intended.
+//! - The zones of a `catalog` in `secondary` would never be transferred.
+//! - With `acme` in `tls`, or `dnssec` with keys but no zone or with `fallthrough` in a signed
+//!   zone, clients would not get the certificate or the signatures that they expect.
+//! - A `tsig` secret that is not base64, or a key file without a key, would fail every signed
+//!   message.
+//! - `{2}` in a `rewrite` whose expression has no such group would become part of the name.
+//! - Metadata in `rewrite edns0`, and `var` and `expr` in `template`, are not supported, so an
+//!   option or a record would be missing. A `template` record that is a single word would be
+//!   invalid, and a character constant would become its number.
+//! - A `view` with metadata, arithmetic, an unknown function, an invalid range or a condition that
+//!   is not true or false would give clients the answers of another view.
 
 #![forbid(unsafe_code)]
 

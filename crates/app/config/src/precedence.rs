@@ -1,4 +1,7 @@
 //! Warns of repeatable directives that an earlier one for the same zone hides.
+//!
+//! Two `auto` directories that hold the same zone get no warning, because their files are not known
+//! when the configuration is loaded.
 
 use std::collections::BTreeMap;
 

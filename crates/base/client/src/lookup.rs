@@ -4,6 +4,9 @@
 //! future is dropped. It therefore works on any runtime and sees changes to the files at once. It
 //! also never remembers a failure, which matters if the host's resolver is this server and has not
 //! loaded its names yet.
+//!
+//! Of `resolv.conf`, a lookup uses the first three `nameserver` lines, `search` and `domain`, and
+//! the options `ndots`, `timeout`, `edns0` and `use-vc`. It ignores everything else.
 
 mod hosts;
 mod name_server;

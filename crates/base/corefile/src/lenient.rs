@@ -1,5 +1,8 @@
 //! Lenient parsing of input that CoreDNS accepts but that is probably wrong. Each case produces a
 //! warning.
+//!
+//! Blocks, properties and arguments that CoreDNS skips are skipped here too. A number that CoreDNS
+//! uses unchecked, such as a negative duration, becomes zero or the limit.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

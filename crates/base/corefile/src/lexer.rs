@@ -2,6 +2,9 @@
 //!
 //! A token is a run of characters without whitespace, or any text between double quotes. `#` starts
 //! a comment. Braces are ordinary tokens here; the parser gives them their meaning.
+//!
+//! After a `#` inside a word, the rest of the line is a comment, whereas CoreDNS resumes reading
+//! after the next space.
 
 use std::net::IpAddr;
 use std::str::Chars;

@@ -94,6 +94,7 @@ impl DirectiveParseContext<'_> {
     ///
     /// If a property with a [single value](crate::form::PropertySyntax::is_single) is repeated,
     /// `read` must keep the last value. Each earlier one that differs causes a warning.
+    /// Values are compared as text, so `1m` and `60s` differ.
     pub fn properties(
         &mut self,
         directive: &RawDirective,

@@ -101,6 +101,7 @@ pub fn read_address(words: &mut ArgumentCursor<'_>) -> Result<Option<ListenAddre
 }
 
 /// The service names, and the empty string, that are accepted in place of a port number.
+/// `/etc/services` is not read, so any other name is an error.
 const SERVICES: [(&str, u16); 4] = [("", 0), ("http", 80), ("https", 443), ("http-alt", 8080)];
 
 /// Reads a directive that has neither arguments nor properties, such as `debug`.

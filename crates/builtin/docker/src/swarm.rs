@@ -1,6 +1,9 @@
 //! Joins a Swarm manager's responses to `/services`, `/tasks` and `/nodes`.
 //!
 //! The environment variables of services are never kept, because they hold passwords.
+//!
+//! Only a running task shows that a service uses the `host` network. Until such a service has run
+//! one, its names point to `host_ip`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -8,6 +8,9 @@
 //! `inventory` resolves conflicts between objects and applies timers. These modules and `retry` do
 //! no I/O. Directives share their watchers through a [`KubernetesClient`], which sends only GET
 //! requests.
+//!
+//! Endpoint slices, listener sets, namespaces and the nodes of a `NodePort` service are watched
+//! only while an object needs them.
 
 #![forbid(unsafe_code)]
 

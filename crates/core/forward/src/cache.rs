@@ -6,6 +6,10 @@
 //!
 //! The cache does no I/O and reads no clock: the question, the response and the time are arguments.
 //! The [`crate::Resolver`] refreshes entries.
+//!
+//! A response to a query with the CD bit may not have been validated. Unless it has the AD bit, it
+//! is therefore served only as a stale answer. A validator's verdict replaces any entry, whereas
+//! other failures never replace one that is still valid or may be served stale.
 
 mod config;
 mod entry;

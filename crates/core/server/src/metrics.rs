@@ -69,6 +69,8 @@ metrics! {
             "portolan_pending_rejected_total",
             "Queries answered SERVFAIL because too many queries were waiting for upstreams.",
         ),
+        // Unlike in CoreDNS, the rate limit counters have no `client_ip` label, because forged
+        // addresses would create an unlimited number of time series.
         pub(crate) responses_exceeded: IntCounter =
             ("coredns_rrl_responses_exceeded_total", "Responses that exceeded a rate limit."),
         pub(crate) requests_exceeded: IntCounter = (

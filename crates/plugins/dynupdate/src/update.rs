@@ -3,6 +3,15 @@
 //! [`prescan`] makes the checks that need no records. [`BatchPlanner`] then takes the requests in
 //! order. It checks each against the records as the earlier ones have left them, and collects the
 //! changes of those that succeed into one commit.
+//!
+//! The response codes and the resulting records are those of BIND 9.18, apart from the serial, the
+//! permissions, the limits and these differences:
+//!
+//! - DNSSEC records cannot be updated.
+//! - Host names are not checked, and neither is whether the targets of NS and MX records have
+//!   addresses.
+//! - A value that is listed twice in the prerequisites counts once. In BIND, the prerequisite
+//!   fails.
 
 mod draft;
 mod prerequisites;

@@ -9,6 +9,9 @@
 //!   have values that are not ours, because another writer came first.
 //!
 //! A write is never repeated after a lost response: the next cycle lists the zone.
+//!
+//! If the listing after a write fails, and the publisher restarts or moves to another member before
+//! the next one, a wrong ownership record remains. The other writer's record then counts as ours.
 
 mod apply;
 mod client;

@@ -5,6 +5,12 @@
 //! provides therefore takes its serial from the clock, and [`super::served_serials`] guards against a
 //! clock that is wrong. If several hosts share its dynamic records, their store issues the serials
 //! instead: see [`super::shared`].
+//!
+//! Without a state directory, a restart lowers the serial until the clock has caught up in two
+//! cases. One is that the clock was set back. The other is that all members of a cluster restart
+//! together, less than two minutes after one of them started or after the zone has changed more
+//! than once every two minutes on average. A member that restarts alone adopts the serial of the
+//! others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -3,6 +3,9 @@
 //! The hosts may differ in their configuration, their containers and their signatures, so none of
 //! them can choose a serial alone. Each version waits until the store has issued its serial.
 //! Secondaries get the previous version meanwhile, and queries the current records.
+//!
+//! Each host makes its own signatures, so the hosts of a signed zone have different serials. If the
+//! host with the highest serial stops, its secondaries follow another host from the next change on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,23 @@
-//! Stores secondary zones on disk. The format is described in internals/directives.md.
+//! Stores secondary zones on disk.
+//!
+//! Each zone is a standard zone file, which `file` and other DNS servers can read:
+//!
+//! ```text
+//! ; portolan zone copy, version 1
+//! ; confirmed 00000000001766464200
+//! ; records 3
+//! example.org. 300 IN SOA ns.example.org. admin.example.org. 7 3600 600 86400 60
+//! example.org. 300 IN NS ns.example.org.
+//! ns.example.org. 300 IN A 192.0.2.53
+//! ; crc32 556d5f72
+//! ```
+//!
+//! Line 2 has the Unix time at which a primary last confirmed the copy. It always has 20 digits, so
+//! that it can be updated in place. The last line has the checksum of the text from line 3 on, and
+//! earlier releases neither write nor read it. If the checksum is wrong, or a record or the final
+//! newline is missing, the file is set aside and the zone is transferred again.
+//!
+//! Later releases must still read version 1.
 
 pub(super) mod separate;
 

@@ -2,6 +2,8 @@
 //!
 //! A secondary acknowledges NOTIFY before it transfers the zone (RFC 1996 §4.7), and the transfer
 //! may fail without ever reaching this server. Only the secondary's SOA shows that.
+//!
+//! A secondary that refuses or ignores SOA queries cannot be checked.
 
 use std::collections::BTreeMap;
 use std::future::pending;

@@ -1,4 +1,15 @@
 //! Writing of upstream responses for clients.
+//!
+//! The client gets the upstream's response code, flags and records, including those of unknown
+//! types. Only the following changes:
+//!
+//! - A response that is too long for UDP is compressed, and then truncated. A signed answer loses
+//!   whole RRsets. Any other loses single records, so that a client without TCP gets as many
+//!   addresses as possible.
+//! - The OPT record is this server's own, with at most one of the upstream's extended errors.
+//! - AD is passed only to clients that set DO or AD (RFC 6840 §5.8). RA is set even if the upstream
+//!   answers authoritatively.
+//! - The cache limits the TTLs and counts them down.
 
 use portolan_forward::CacheHit;
 use portolan_proto::{

@@ -1,4 +1,21 @@
 //! Looks one name up in the copy, by the rules of SkyDNS.
+//!
+//! A name in `host` makes an alias for all types, unless the key has `port` or `mail`, or another
+//! key with no more labels has an address. The apex and reverse names are never aliases.
+//!
+//! These answers differ from those of CoreDNS 1.8.4:
+//!
+//! | Case | CoreDNS | Here |
+//! |---|---|---|
+//! | A key and keys below it | Only the keys below it answer. | All of them answer. |
+//! | A key below a wildcard | Unknown names get NXDOMAIN. | The key answers for them. |
+//! | An alias that also has `text` | The answer is empty. | The name is an alias. |
+//! | A CNAME or TXT query for a name with keys below it | NXDOMAIN | Their records |
+//! | An address that also has `text` | There is no TXT record. | There are both records. |
+//! | Two aliases at one name | Two CNAME records | That of the first key, and a warning |
+//! | An alias of a missing name | The answer is empty. | The CNAME record, with NXDOMAIN |
+//! | Invalid JSON beside a valid key | SERVFAIL | The valid key answers. |
+//! | A port above 65535 | The number wraps around. | The key is skipped. |
 
 use std::collections::BTreeSet;
 

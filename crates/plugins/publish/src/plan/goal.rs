@@ -289,6 +289,7 @@ impl MergedDesiredRecords {
             match value {
                 Rdata::Cname(name) => drop(targets.insert(name)),
                 // One PTR record per address is enough, and a host may have thousands of names.
+                // Names sort by their wire form, so the one with the shortest first label wins.
                 Rdata::Ptr(_) if sets.contains_key(&Rtype::PTR) => {}
                 address => {
                     let set = sets.entry(address.rtype()).or_insert_with(|| empty.clone());

@@ -1,4 +1,8 @@
 //! Leader election: in a cluster, one member publishes for all and the others stand by.
+//!
+//! While a member is missing or has not listed its containers, new names are published but none is
+//! deleted. During a partition both sides publish, and a name that both have gets the addresses of
+//! the side that wrote last.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Applies changes in batches, so that a name that the provider refuses does not block other names.
+//!
+//! A webhook deletes all old records of a request before it creates the new ones, and stops at the
+//! first error. Each name whose records are replaced therefore gets a request of its own, so that
+//! one refused name cannot cost another its records. New names and deletions are sent in batches.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! The most frequent names and clients of one hour or day, in bounded memory.
+//!
+//! Only the leading values of each hour or day are kept, so the sums of rarer ones can be too low.
 
 use std::cmp::Reverse;
 

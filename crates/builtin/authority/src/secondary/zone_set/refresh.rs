@@ -1,4 +1,9 @@
 //! Transfers one secondary zone from its primaries and keeps it up to date (RFC 1034 §4.3.5).
+//!
+//! A primary confirms the copy only if its serial is not lower than the copy's. After the copy has
+//! expired, the whole zone is transferred regardless of the serial. A reload keeps the copy and its
+//! expiry time. If it changes the address or the key of every primary, the serials cannot be
+//! compared, and a full transfer replaces the copy.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
