@@ -336,7 +336,7 @@ impl ComparisonSetup {
     }
 
     /// Returns the answer that this server must give if the resolver answers `theirs`. `ours` is
-    /// used to fill in the permitted differences which `pipeline::relay` in the crate `server`
+    /// used to fill in the permitted differences, which `pipeline::relay` in the crate `server`
     /// describes.
     fn expected(
         &self,

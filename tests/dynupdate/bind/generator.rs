@@ -1,8 +1,9 @@
 //! Generates random updates, valid and invalid.
 //!
 //! There are few names and values, so that updates often affect the records of earlier ones. Updates
-//! avoid the differences from BIND that the manual lists: they contain no DNSSEC types and
-//! no name servers within the zone, and an invalid update has only one fault.
+//! avoid the differences from BIND that the module `update` of the crate `dynupdate` lists: they
+//! contain no DNSSEC types and no name servers within the zone, and an invalid update has only one
+//! fault.
 
 use std::collections::BTreeSet;
 

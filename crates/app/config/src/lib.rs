@@ -12,10 +12,10 @@
 //! The crate reads imported files and files with secrets, and checks that referenced files exist.
 //! It opens no sockets and resolves no names, and the environment is passed in as an argument.
 //!
-//! # Input that CoreDNS accepts and this crate refuses
+//! # Input that CoreDNS accepts and Portolan refuses
 //!
-//! Doubtful input is an error only if going on could open access or give wrong answers. This input
-//! could open access:
+//! Doubtful input is an error, here or in the directive's own parser, if going on could open access or
+//! give wrong answers. This input could open access:
 //!
 //! - `grpc://`, `https3://`, and `tls://` without `tls` would serve queries unencrypted, and `tls`
 //!   in `prometheus` would do so with the metrics.
@@ -36,7 +36,7 @@
 //! - If only some blocks of a port have `bind`, the kernel would send the queries for the bound
 //!   address to the wrong blocks.
 //! - An upstream or a transfer peer with port 0, an empty port or a service name could not be
-//!   reached as intended.
+//!   reached as intended, and neither could the upstreams of a file that has a scheme before it.
 //! - The zones of a `catalog` in `secondary` would never be transferred.
 //! - With `acme` in `tls`, or `dnssec` with keys but no zone or with `fallthrough` in a signed
 //!   zone, clients would not get the certificate or the signatures that they expect.
@@ -48,6 +48,7 @@
 //!   invalid, and a character constant would become its number.
 //! - A `view` with metadata, arithmetic, an unknown function, an invalid range or a condition that
 //!   is not true or false would give clients the answers of another view.
+//! - A regular expression cannot be compiled if a group name is repeated or begins with a digit.
 
 #![forbid(unsafe_code)]
 

@@ -6,11 +6,12 @@
 //! clock that is wrong. If several hosts share its dynamic records, their store issues the serials
 //! instead: see [`super::shared`].
 //!
-//! Without a state directory, a restart lowers the serial until the clock has caught up in two
-//! cases. One is that the clock was set back. The other is that all members of a cluster restart
-//! together, less than two minutes after one of them started or after the zone has changed more
-//! than once every two minutes on average. A member that restarts alone adopts the serial of the
-//! others.
+//! If the stored serials are missing, a restart lowers a clock-based serial that is ahead of the
+//! clock, until the clock has caught up. A serial is ahead if the clock was set back, or if it had to
+//! pass the serial of a secondary. In a cluster it can also be ahead for the first two minutes after
+//! a member has started, or if the zone has changed more than once every two minutes on average since
+//! then. That matters only if all members restart together, because a member that restarts alone
+//! learns the serial from the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | A key and keys below it | Only the keys below it answer. | All of them answer. |
 //! | A key below a wildcard | Unknown names get NXDOMAIN. | The key answers for them. |
-//! | An alias that also has `text` | The answer is empty. | The name is an alias. |
+//! | An alias that also has `text` | An A query gets no records. | The name is an alias. |
 //! | A CNAME or TXT query for a name with keys below it | NXDOMAIN | Their records |
 //! | An address that also has `text` | There is no TXT record. | There are both records. |
 //! | Two aliases at one name | Two CNAME records | That of the first key, and a warning |

@@ -1,8 +1,9 @@
 //! Leader election: in a cluster, one member publishes for all and the others stand by.
 //!
-//! While a member is missing or has not listed its containers, new names are published but none is
-//! deleted. During a partition both sides publish, and a name that both have gets the addresses of
-//! the side that wrote last.
+//! For an hour after a member has failed, and while a member has not listed its containers, new names
+//! are published but none is deleted. During a partition both sides publish, and a name that both
+//! have gets the addresses of the side that wrote last. After the hour, each side deletes the names
+//! that only the other has.
 
 use std::sync::Arc;
 use std::time::Duration;

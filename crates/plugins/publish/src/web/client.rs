@@ -1,5 +1,7 @@
 //! A JSON client for provider APIs that sends one request at a time, limits response sizes and
 //! respects rate limits.
+//!
+//! A redirect is an error, so that the token is never sent to another address.
 
 use std::io;
 use std::sync::Arc;
