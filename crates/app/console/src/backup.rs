@@ -23,7 +23,7 @@ pub use self::file::{Backup, BackupError, BackupSetting, BackupZone, MAX_FILE_BY
 pub use self::part::{BackupPart, ConvertedBackup, RestoreStep};
 pub use self::report::{RestoreChange, RestoreReport};
 pub use self::restore::unfinished_restore;
-use crate::http::error::RequestError;
+use crate::http::error::{RequestError, failure};
 use crate::text::format_timestamp;
 use crate::{Console, scan};
 
@@ -121,11 +121,6 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, RequestError> + Send + 'static,
 ) -> Result<T, RequestError> {
     scan::run(work).await.map_err(|error| failure(500, error))?
-}
-
-fn failure(status: u16, detail: impl ToString) -> RequestError {
-    let detail = detail.to_string();
-    RequestError::Server { status, detail }
 }
 
 impl From<BackupError> for RequestError {

@@ -12,7 +12,7 @@ use portolan_telemetry::admin::{AdminCredentials, NamedToken, RequestIdentity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::http::error::RequestError;
+use crate::http::error::{RequestError, failure};
 use crate::http::fields::{Parsed, Switch};
 use crate::http::json;
 use crate::{ChangedSetting, Console};
@@ -108,10 +108,10 @@ impl Console {
             let key = format!("{KEY_PREFIX}{}", token.name);
             if current.get(&key, now()).is_some() {
                 let detail = format!("there is a token {}: remove it first", token.name);
-                return Err(conflict(detail));
+                return Err(failure(409, detail));
             } else if current.below(KEY_PREFIX, now()).count() >= MAX_TOKENS {
                 let detail = format!("there can be {MAX_TOKENS} tokens: remove one first");
-                return Err(conflict(detail));
+                return Err(failure(409, detail));
             }
             edits.set(key, encode(token), None);
             Ok(())
@@ -231,13 +231,6 @@ fn decode(name: &str, value: &str) -> Option<NamedToken> {
         digest: stored.sha256,
         is_read_only: stored.read_only,
     })
-}
-
-fn conflict(detail: String) -> RequestError {
-    RequestError::Server {
-        status: 409,
-        detail,
-    }
 }
 
 #[cfg(test)]

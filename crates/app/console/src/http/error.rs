@@ -1,5 +1,7 @@
 //! The errors of requests to the API.
 
+use std::fmt::Display;
+
 use portolan_state::SettingsError;
 use portolan_telemetry::admin::AdminResponse;
 
@@ -48,6 +50,12 @@ impl RequestError {
             Self::Server { status, detail } => (status, detail),
         }
     }
+}
+
+/// Returns the error for a request that the server cannot carry out.
+pub(crate) fn failure(status: u16, detail: impl Display) -> RequestError {
+    let detail = detail.to_string();
+    RequestError::Server { status, detail }
 }
 
 impl From<UrlParameterError> for RequestError {

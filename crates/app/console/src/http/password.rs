@@ -4,7 +4,7 @@ use askama::Template;
 use portolan_telemetry::admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
 use serde::Deserialize;
 
-use super::error::RequestError;
+use super::error::{RequestError, failure};
 use super::fields::read_or_default;
 use super::login::{NOT_LOGGED_IN, describe_rejection, redirect};
 use crate::page::notice::Notice;
@@ -95,7 +95,7 @@ impl Console {
     ) -> Result<Option<String>, RequestError> {
         self.check_sender(form, request).await?;
         if form.password != form.repeated {
-            return Err(refusal(400, "The two new passwords differ."));
+            return Err(failure(400, "The two new passwords differ."));
         }
         let author = request.identity.author();
         let name = author
@@ -141,18 +141,13 @@ impl Console {
                 (identity.check_setup_code(&form.code), "code".to_owned())
             }
             None if !form.code.is_empty() && password::is_set(&self.0.settings) => {
-                return Err(refusal(409, password::ALREADY_SET));
+                return Err(failure(409, password::ALREADY_SET));
             }
-            None => return Err(refusal(401, NOT_LOGGED_IN)),
+            None => return Err(failure(401, NOT_LOGGED_IN)),
         };
         checked.map_err(|rejection| {
             let (status, detail) = describe_rejection(rejection, &kind);
-            refusal(status, &detail)
+            failure(status, detail)
         })
     }
-}
-
-fn refusal(status: u16, detail: &str) -> RequestError {
-    let detail = detail.to_owned();
-    RequestError::Server { status, detail }
 }
