@@ -130,6 +130,7 @@ impl QueryHistory {
         segments: Vec<HistorySegment>,
         next_number: u64,
         statistics: Option<Statistics>,
+        now_ms: u64,
     ) {
         let is_empty = segments.is_empty() && statistics.is_none();
         self.restore_segments(segments, next_number);
@@ -149,8 +150,9 @@ impl QueryHistory {
                     self.statistics.add(entry);
                 }
             });
-            self.statistics
-                .expire(chunk.header.newest_ms, self.limits.max_age_ms);
+            // This bounds the memory. A clock that was ahead may have stamped the entries.
+            let reached_ms = chunk.header.newest_ms.min(now_ms);
+            self.statistics.expire(reached_ms, self.limits.max_age_ms);
         }
         self.drop_unwanted_entries();
     }

@@ -163,7 +163,7 @@ fn restored_entries_come_before_the_current_ones_and_are_not_duplicated() {
     record(&mut stored, 0, 1, "old.example");
     record(&mut current, 0, 1, "old.example");
     record(&mut current, 5, 1, "new.example");
-    current.restore(stored.snapshot(), 1, None);
+    current.restore(stored.snapshot(), 1, None, START_MS);
     record(&mut current, 9, 1, "newest.example");
     let items = find(&current.snapshot(), HistoryFilter::default()).items;
     assert!(items.is_sorted_by(|a, b| a.id > b.id));
@@ -185,10 +185,10 @@ proptest! {
         }
         if let Some(chunk) = SealedChunk::from_bytes(&bytes, crc32fast::hash(&bytes)) {
             let chunks = vec![Arc::new(chunk)];
-            history.restore(vec![HistorySegment { number: 0, chunks }], 1, None);
+            history.restore(vec![HistorySegment { number: 0, chunks }], 1, None, START_MS);
             find(&history.snapshot(), HistoryFilter::default());
             history.seal(u64::MAX / 2);
-    history.expire(u64::MAX / 2);
+            history.expire(u64::MAX / 2);
             history.remove_clients(|_| true);
             record(&mut history, 9, 1, "new.example");
             prop_assert_eq!(&names(&history.snapshot())[0], "new.example.");

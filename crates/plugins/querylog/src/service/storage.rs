@@ -182,8 +182,12 @@ impl QueryHistoryService {
         let skipped = loaded.skipped.len() as u64;
         self.0.skipped_files.store(skipped, Ordering::Relaxed);
         let restoring = self.collector()?.run(move |it| {
-            it.history
-                .restore(loaded.segments, loaded.next_number, loaded.statistics);
+            it.history.restore(
+                loaded.segments,
+                loaded.next_number,
+                loaded.statistics,
+                expiry_ms(),
+            );
         });
         restoring.await.map(|()| store)
     }

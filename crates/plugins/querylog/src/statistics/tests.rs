@@ -117,8 +117,22 @@ fn each_query_counts_once_after_a_restart_with_or_without_the_file() {
     for file in [Some(Statistics::decode(SAMPLE).unwrap()), None] {
         let mut restarted = history(1 << 20);
         record(&mut restarted, 2 * HOUR_MS, 1, "early.example");
-        restarted.restore(stored.snapshot(), 2, file);
+        restarted.restore(stored.snapshot(), 2, file, START_MS + 2 * HOUR_MS);
         assert_eq!(totals(&report(&restarted, 3, 2)), [2, 1, 1]);
+    }
+}
+
+#[test]
+fn entries_from_a_clock_that_was_ahead_erase_no_ranking_at_a_restart() {
+    let (mut stored, now_ms) = (sample(), START_MS + HOUR_MS);
+    for repeat in 0..2 {
+        record(&mut stored, 9_000 * HOUR_MS + repeat, 1, "future.example");
+    }
+    for file in [Some(stored.statistics(now_ms)), None] {
+        let mut restarted = history(1 << 20);
+        restarted.restore(stored.snapshot(), 2, file, now_ms);
+        let report = report(&restarted, 2, 1);
+        assert_eq!((report.names.len(), report.blocked_names.len()), (1, 1));
     }
 }
 
@@ -129,10 +143,11 @@ fn without_entries_early_queries_count_once_and_an_unknown_client_clears_nothing
         ..HistoryLimits::new(1 << 20, Duration::MAX)
     });
     record(&mut history, 2 * HOUR_MS, 1, "early.example");
-    history.measure(START_MS + 2 * HOUR_MS, 1_000, true);
-    history.restore(Vec::new(), 0, Statistics::decode(SAMPLE).ok());
-    let saved = history.statistics(START_MS + 2 * HOUR_MS);
-    history.restore(Vec::new(), 0, Some(saved));
+    let now_ms = START_MS + 2 * HOUR_MS;
+    history.measure(now_ms, 1_000, true);
+    history.restore(Vec::new(), 0, Statistics::decode(SAMPLE).ok(), now_ms);
+    let saved = history.statistics(now_ms);
+    history.restore(Vec::new(), 0, Some(saved), now_ms);
     history.remove_clients(|_| false);
     let report = report(&history, 3, 2);
     assert_eq!(totals(&report), [2, 1, 1]);
