@@ -143,7 +143,7 @@ test-long *filter:
 # Test the promised times exactly, one test at a time. Needs root and an idle machine.
 [group('long tests')]
 strict-timing:
-    PORTOLAN_STRICT_TIMING=1 cargo nextest run --workspace --locked -j 1 -E 'binary(integration)'
+    PORTOLAN_STRICT_TIMING=1 cargo nextest run --workspace --locked -j 1 -E 'binary(integration) & test(timing)'
 
 # These tests run without nextest, which would end them after five minutes.
 # Test a subject for an hour, with faults: all, zones, serials, dnssec, publish, pools or kubernetes. Needs root.

@@ -15,7 +15,8 @@ const WITH_ROUTER: &str = "clients\n cache\n forward . 10.99.0.2";
 const PHONE_RECORD: &str = "--host-record=Pixel.lan,10.99.0.3,3600";
 
 #[test]
-fn a_temporary_ipv6_address_belongs_to_the_same_client_within_a_second() -> anyhow::Result<()> {
+fn timing_a_temporary_ipv6_address_belongs_to_the_same_client_within_a_second() -> anyhow::Result<()>
+{
     let lan = HomeLan::start(WITH_ROUTER)?;
     let _router = lan.start_router(&[PHONE_RECORD])?;
     lan.query(Phone, PHONE)?;

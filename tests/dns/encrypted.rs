@@ -104,7 +104,7 @@ fn an_upstream_is_queried_at_the_path_of_its_url() -> anyhow::Result<()> {
 }
 
 #[test]
-fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> {
+fn timing_upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> {
     let trust = TestCa::new()?;
     for identity in [
         trust.identity("other.example", CertificateValidity::Current)?,
@@ -134,7 +134,7 @@ fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> 
 }
 
 #[test]
-fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
+fn timing_an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
     let trust = TestCa::new()?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let behind = ScriptedUpstream::answering(0)?;

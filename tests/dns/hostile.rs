@@ -67,7 +67,7 @@ fn forged(query: &ReceivedQuery) -> UpstreamAction {
 }
 
 #[test]
-fn forged_responses_do_not_hide_the_real_answer() -> anyhow::Result<()> {
+fn timing_forged_responses_do_not_hide_the_real_answer() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::start(|query| {
         let mut all = vec![forged(query); FORGED_RESPONSES];
         all.push(after(

@@ -344,7 +344,7 @@ fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
 }
 
 #[test]
-fn cancel_limits_how_long_a_client_waits() -> anyhow::Result<()> {
+fn timing_cancel_limits_how_long_a_client_waits() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::silent()?;
     let server = server(&upstream, "cancel 300ms")?;
     for (client, transport) in server.both().into_iter().zip(["udp", "tcp"]) {

@@ -48,7 +48,7 @@ fn upstream_packets(
 }
 
 #[test]
-fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result<()> {
+fn timing_query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result<()> {
     require_root()?;
     require(&["ip"])?;
     let namespace = NetworkNamespace::new()?;

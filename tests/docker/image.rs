@@ -188,7 +188,7 @@ const MAX_RESIDENT: u64 = 50 * 1024;
 const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
-fn image_defaults_behave_like_joyride() -> anyhow::Result<()> {
+fn timing_image_defaults_behave_like_joyride() -> anyhow::Result<()> {
     let (engine, image) = ready()?;
     let prefix = format!("image-{}", std::process::id());
     let name = |label: &str| format!("{label}.{prefix}.example.com");
@@ -238,7 +238,7 @@ fn image_defaults_behave_like_joyride() -> anyhow::Result<()> {
 }
 
 #[test]
-fn hardened_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()> {
+fn timing_hardened_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()> {
     let (engine, image) = ready()?;
     let name = format!("brief.image-{}.example.com", std::process::id());
     let _app = engine.run_labelled(&[("joyride.host.name", &name)])?;
@@ -269,7 +269,7 @@ fn hardened_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()>
 }
 
 #[test]
-fn in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Result<()> {
+fn timing_in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Result<()> {
     let (engine, image) = ready()?;
     let name = format!("host.image-{}.example.com", std::process::id());
     let _app = engine.run_labelled(&[("joyride.host.name", &name)])?;

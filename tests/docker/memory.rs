@@ -83,7 +83,8 @@ fn a_thousand_names_stay_small() -> anyhow::Result<()> {
 }
 
 #[test]
-fn variables_of_a_thousand_containers_are_read_soon_and_secrets_not_kept() -> anyhow::Result<()> {
+fn timing_variables_of_a_thousand_containers_are_read_soon_and_secrets_not_kept()
+-> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     for number in 0..NAMES {

@@ -133,7 +133,7 @@ fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::R
 }
 
 #[test]
-fn without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> anyhow::Result<()> {
+fn timing_without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let socket = directory.path().join("docker.sock");
     let upstream = PublicUpstream::start()?;

@@ -33,7 +33,8 @@ struct Lease {
 }
 
 #[test]
-fn kea_registers_devices_keeps_names_with_their_owners_and_removes_them() -> anyhow::Result<()> {
+fn timing_kea_registers_devices_keeps_names_with_their_owners_and_removes_them()
+-> anyhow::Result<()> {
     let fixture = DhcpFixture::start(&["kea-dhcp4", "kea-dhcp-ddns", "busybox"])?;
     let timeout = time_limit(Duration::from_millis(500)).as_millis();
     let configuration = block(GUIDE, "DhcpDdns")?.replace(": 500,", &format!(": {timeout},"));

@@ -10,7 +10,7 @@ use super::fixture::{Site, corefile, host, key};
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
-fn changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow::Result<()> {
+fn timing_changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow::Result<()> {
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
     let (ports, limit) = (site.server.ports, time_limit(Duration::from_secs(1)));
     let lease = site.etcd.grant_lease(600)?;

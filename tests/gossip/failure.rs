@@ -30,7 +30,7 @@ fn await_return(cluster: &TestCluster, what: &str) -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_node_that_leaves_with_a_short_leave_hold_is_withdrawn_at_once() -> anyhow::Result<()> {
+fn timing_a_node_that_leaves_with_a_short_leave_hold_is_withdrawn_at_once() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
     cluster
         .node_mut(2)

@@ -144,7 +144,7 @@ fn unless_clustering_is_enabled_nodes_share_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_node_that_is_alone_does_not_wait_for_others() -> anyhow::Result<()> {
+fn timing_a_node_that_is_alone_does_not_wait_for_others() -> anyhow::Result<()> {
     let mut cluster = on_hosts(1)?;
     let mut series = DurationSeries::default();
     cluster.node_mut(0).settings.corefile = Some(ENABLED.to_owned());

@@ -27,8 +27,8 @@ const SHOP: &str = "shop.example.org";
 const SEVERAL_COMPARISONS: Duration = Duration::from_millis(1_500);
 
 #[test]
-fn a_rule_applies_on_the_other_member_within_a_second_and_outlives_its_author() -> anyhow::Result<()>
-{
+fn timing_a_rule_applies_on_the_other_member_within_a_second_and_outlives_its_author()
+-> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_loopback(2)?)?;
     site.cluster.start()?;
     site.block(0, &format!("deny {ADS}"))?;
@@ -43,7 +43,7 @@ fn a_rule_applies_on_the_other_member_within_a_second_and_outlives_its_author() 
 }
 
 #[test]
-fn a_returning_member_catches_up_within_two_seconds_and_revives_no_deleted_rule()
+fn timing_a_returning_member_catches_up_within_two_seconds_and_revives_no_deleted_rule()
 -> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_loopback(2)?)?;
     site.cluster.start()?;

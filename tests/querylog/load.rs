@@ -46,7 +46,7 @@ fn one_name_asked_29_000_times_makes_an_entry_a_minute_with_exact_counts() -> an
 }
 
 #[test]
-fn a_flood_of_names_spares_other_clients_and_a_full_history_is_searched_promptly()
+fn timing_a_flood_of_names_spares_other_clients_and_a_full_history_is_searched_promptly()
 -> anyhow::Result<()> {
     let mut fixture = QueryLogFixture::start("querylog {\n max_size 256KiB\n}")?;
     let server = &fixture.server;

@@ -200,7 +200,7 @@ fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> 
 }
 
 #[test]
-fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Result<()> {
+fn timing_host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Result<()> {
     let (site, image) = super::machines(2)?;
     let files = JoyrideFiles::new(&image, HOST)?;
     let mut apps = Vec::new();

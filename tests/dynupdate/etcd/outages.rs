@@ -64,7 +64,7 @@ fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
 }
 
 #[test]
-fn without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()> {
+fn timing_without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(3)?;
     let host = start_host(&etcd)?;
     add_at_each(std::slice::from_ref(&host), &mut Vec::new())?;

@@ -177,7 +177,7 @@ fn without_querylog_the_counts_are_zero_and_without_blocklist_there_is_no_api() 
 }
 
 #[test]
-fn a_silent_member_delays_a_response_by_a_second() -> anyhow::Result<()> {
+fn timing_a_silent_member_delays_a_response_by_a_second() -> anyhow::Result<()> {
     let [site, silent] = QueryLogFixture::start_pair(BLOCKLIST)?;
     silent.server.process.signal(Signal::SIGSTOP)?;
     for (request, body) in [

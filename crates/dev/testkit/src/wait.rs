@@ -3,10 +3,11 @@
 //! A test waits for a condition with [`eventually`]. It uses a fixed pause only to show that
 //! something does not happen, or to pace a load. An upper bound on a measured time goes through
 //! [`time_limit`] or [`median_limit`], which enforce the exact figure only if
-//! `PORTOLAN_STRICT_TIMING` is set. Set it on an idle machine, and run one test at a time.
+//! `PORTOLAN_STRICT_TIMING` is set. `just strict-timing` sets it for the tests that have `timing` in
+//! their names, so those two functions panic in any other test.
 
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, thread};
 
 /// The time that a test waits for a condition before it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_mins(1);
@@ -85,7 +86,13 @@ pub fn clock() -> Instant {
 }
 
 fn relaxed(promised: Duration, on_a_busy_machine: Duration) -> Duration {
-    match std::env::var_os("PORTOLAN_STRICT_TIMING") {
+    if let Ok(test) = env::var("NEXTEST_TEST_NAME") {
+        assert!(
+            test.contains("timing"),
+            "begin this test's name with `timing_`, so that `just strict-timing` runs it"
+        );
+    }
+    match env::var_os("PORTOLAN_STRICT_TIMING") {
         Some(_) => promised,
         None => on_a_busy_machine,
     }
