@@ -13,7 +13,7 @@ concurrency:
   group: test-${{ github.ref }}
   cancel-in-progress: true
 
-# The steps of .ci/run, side by side.
+# The steps of .ci/run and the tests of the image and the packages, side by side.
 jobs:
   check:
     name: ${{ matrix.name }}
