@@ -1,4 +1,4 @@
-# The project's checks and chores. .ci/run runs those that every change must pass.
+# The project's checks and chores. CONTRIBUTING.md says which of them a change must pass.
 
 export RUSTDOCFLAGS := "-D warnings"
 export PATH := justfile_directory() / "target/tools/bin:" + env("PATH")
