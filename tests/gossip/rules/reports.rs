@@ -139,7 +139,7 @@ fn a_change_names_the_member_that_lacks_its_list_or_is_away() -> anyhow::Result<
         &format!("block list add {}", lists.url("missing#.txt")),
         "no effect on node2, which cannot download it",
     )?;
-    await_output(&site, 0, "status", "The same applies to node2.")?;
+    await_output(&site, 0, "status", "This is also reported by node2.")?;
 
     site.node(1).stop()?;
     await_reply(

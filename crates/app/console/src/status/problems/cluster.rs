@@ -90,7 +90,7 @@ fn merge(
         match problem.remote {
             true => problem.title = format!("On {members}: {}", problem.title),
             false => {
-                problem.text = format!("{} The same applies to {members}.", problem.text)
+                problem.text = format!("{} This is also reported by {members}.", problem.text)
                     .trim_start()
                     .to_owned();
             }
@@ -199,7 +199,7 @@ mod tests {
                     .map(|problem| format!("{} {}", problem.title, problem.text))
             ),
             [
-                "list ads. The same applies to b and c.",
+                "list ads. This is also reported by b and c.",
                 "differs b. ",
                 "On b and c: disk x. ",
                 "On c: differs a. "
