@@ -133,7 +133,11 @@ impl ProcessBuilder {
         let mut binary = self.binary.clone();
         if self.unconfined {
             binary = directory.path().join("program");
-            fs::copy(&self.binary, &binary)?;
+            // Linux does not run a file that is open for writing. If this process opened it, a
+            // child that another thread is starting would inherit the descriptor for a moment.
+            let mut copy = program::command("cp");
+            let status = copy.args([&self.binary, &binary]).status()?;
+            ensure!(status.success(), "cannot copy {}", self.binary.display());
         }
         let mut child = Command::new(&binary)
             .args(&self.arguments)
@@ -336,4 +340,23 @@ pub fn allow_open_files(count: u64) -> anyhow::Result<()> {
         setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn threads_can_start_copies_of_a_program_at_the_same_time() {
+        let launch = ProcessBuilder::program("true").unwrap().unconfined();
+        thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| {
+                    for _ in 0..20 {
+                        launch.clone().start().unwrap();
+                    }
+                });
+            }
+        });
+    }
 }
