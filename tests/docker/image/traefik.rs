@@ -12,8 +12,10 @@ use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
+use super::build::BuiltImage;
 use super::project::write_world_readable;
-use crate::docker::engine::IMAGE;
+use crate::cli::fixture::BINARY;
+use crate::docker::engine::{DockerEngine, IMAGE};
 use crate::docker::machine::SimulatedLan;
 
 const GUIDE: &str = include_str!("../../../docs/guides/encrypted.md");
@@ -58,8 +60,11 @@ const PEBBLE_CONFIGURATION: &str = r#"{"pebble": {
 #[ignore = "needs Traefik: just test-long"]
 fn traefik_proxies_https_and_its_certificate_serves_tls() -> anyhow::Result<()> {
     program::require(&["traefik", "pebble", "kdig", "curl"])?;
-    let (site, image) = super::machines(1)?;
+    // `just test-long` does not build the static binary.
+    let image = BuiltImage::with_binary(&DockerEngine::connect()?, Path::new(BINARY), "traefik")?;
+    let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
+    image.copy_to(&machine.engine())?;
     let checkout = TempDir::new()?;
     let project = checkout.path().join("deploy/compose");
     write_project(&project)?;
