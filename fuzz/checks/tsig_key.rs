@@ -22,7 +22,7 @@ pub(crate) fn check(directory: &Path, input: &[u8]) -> bool {
             true
         }
         // This error shows the name of a key, which is no secret.
-        Err(message) if message.contains("has another secret or algorithm") => false,
+        Err(message) if message.contains("has a different secret or algorithm") => false,
         Err(message) => {
             assert!(message.contains("tsig.keys"), "{message}");
             let is_control = |c: char| c.is_control() && c != '\n';
