@@ -17,6 +17,7 @@ use anyhow::{Context as _, ensure};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 pub use nix::sys::signal::Signal;
 use nix::sys::signal::kill;
+use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use tempfile::TempDir;
@@ -203,14 +204,20 @@ impl TestProcess {
             .with_context(|| format!("no line with {text:?} in:\n{}", self.lines().join("\n")))
     }
 
-    /// Sends a signal.
+    /// Sends a signal. After SIGSTOP, waits until all threads have stopped.
     ///
     /// # Errors
     ///
     /// If the process is gone.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
-        let pid = i32::try_from(self.child.id()).context("process id")?;
-        kill(Pid::from_raw(pid), signal).context("cannot signal")
+        let pid = Pid::from_raw(i32::try_from(self.child.id()).context("process id")?);
+        kill(pid, signal).context("cannot signal")?;
+        if signal == Signal::SIGSTOP {
+            // The other threads keep running until the one that receives the signal is scheduled.
+            let flags = WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+            waitid(Id::Pid(pid), flags).context("cannot wait for the process to stop")?;
+        }
+        Ok(())
     }
 
     /// Waits for the process to exit.
@@ -345,6 +352,18 @@ pub fn allow_open_files(count: u64) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_process_has_stopped_when_sigstop_returns() {
+        let launch = ProcessBuilder::program("sleep").unwrap().args(["600"]);
+        let process = launch.start().unwrap();
+        for _ in 0..100 {
+            process.signal(Signal::SIGSTOP).unwrap();
+            let status = fs::read_to_string(format!("/proc/{}/status", process.pid())).unwrap();
+            assert!(status.contains("T (stopped)"), "{status}");
+            process.signal(Signal::SIGCONT).unwrap();
+        }
+    }
 
     #[test]
     fn threads_can_start_copies_of_a_program_at_the_same_time() {
