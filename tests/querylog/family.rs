@@ -161,3 +161,21 @@ fn timing_the_page_of_a_device_waits_only_once_for_a_silent_member() -> anyhow::
     ensure!(html.contains("The queries of attic are missing"), "{html}");
     Ok(())
 }
+
+#[test]
+fn the_page_of_a_device_names_a_member_without_a_history_once() -> anyhow::Result<()> {
+    let [nas, attic] = QueryLogFixture::start_pair("")?;
+    nas.ask(TABLET, "www.example.com")?;
+    nas.await_entries("", 1)?;
+    for (directive, reason) in [
+        ("querylog {\n history off\n }", "it keeps no history"),
+        ("", "it has no querylog"),
+    ] {
+        let corefile = attic.corefile.replace("querylog", directive);
+        attic.server.reload(&corefile)?;
+        let html = nas.await_page("/client?client=kids-tablet", &[reason])?;
+        let notes = html.matches("The queries of attic are missing").count();
+        ensure!(notes == 1, "{html}");
+    }
+    Ok(())
+}

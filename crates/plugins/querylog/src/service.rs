@@ -72,8 +72,7 @@ struct QueryHistoryShared {
     /// The number of stored files that could not be read completely.
     skipped_files: AtomicU64,
     searches: Arc<Semaphore>,
-    /// The IDs of the other members, if one was silent at the last request for statistics.
-    responsive_members: parking_lot::Mutex<Option<Vec<String>>>,
+    last_participation: parking_lot::Mutex<statistics::Participation>,
     /// The ID of the newest entry.
     last_id: watch::Sender<u64>,
     save_interval: Duration,
@@ -114,7 +113,7 @@ impl QueryHistoryService {
             storage: Mutex::default(),
             skipped_files: AtomicU64::new(0),
             searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
-            responsive_members: parking_lot::Mutex::default(),
+            last_participation: parking_lot::Mutex::default(),
             last_id: watch::Sender::new(0),
             save_interval,
         }))

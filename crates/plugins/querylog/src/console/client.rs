@@ -14,6 +14,7 @@ use portolan_server::QueryTraceRequest;
 
 use super::QueryLogConsole;
 use super::line::LookupLine;
+use super::text::missing_member_notes;
 use super::top::{TOP_LINES, TopTable};
 use crate::{
     HistoryFilter, HistorySearch, HistorySearchError, LoggedQuery, QueryCount, RecordedOutcome,
@@ -66,12 +67,18 @@ impl QueryLogConsole {
             skips_silent_members: true,
             ..HistorySearch::default()
         };
-        section.top_names = self.service.search(&search).await?.top_names;
+        let all = self.service.search(&search).await?;
+        section.top_names = all.top_names;
         search.filter.outcome = Some(RecordedOutcome::Blocked);
         search.filter.skips_offline = true;
         search.limit = SEARCHED_ENTRIES;
         search.top_names = 0;
-        let mut lines = self.lines(self.service.search(&search).await?.items);
+        let blocked = self.service.search(&search).await?;
+        let mut missing = [all.missing_members, blocked.missing_members].concat();
+        missing.sort_by(|a, b| a.member.cmp(&b.member));
+        missing.dedup_by(|a, b| a.member == b.member);
+        section.notes = missing_member_notes(&missing);
+        let mut lines = self.lines(blocked.items);
         let mut seen = BTreeSet::new();
         // A member of an earlier release also returns what offline time has blocked.
         lines.retain(|line| {

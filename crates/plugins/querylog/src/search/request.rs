@@ -23,7 +23,7 @@ pub struct HistorySearch {
     /// The number of most frequent clients to return.
     pub top_clients: usize,
     /// Whether to leave out the members that did not reply to the last request for statistics. The
-    /// result does not name them.
+    /// result then names no member that those statistics have already reported as missing.
     #[serde(skip)]
     pub skips_silent_members: bool,
 }

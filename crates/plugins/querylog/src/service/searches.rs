@@ -9,6 +9,7 @@ use portolan_state::{MEMBER_REPLY_TIMEOUT, MemberFailure, MemberReplies, MemberR
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::QueryHistoryService;
+use super::statistics::Participation;
 use crate::clock::{expiry_ms, now_ms};
 use crate::limits::milliseconds;
 use crate::search::cursor::LOCAL_MEMBER;
@@ -91,8 +92,11 @@ impl QueryHistoryService {
             None => (SEARCH_TOPIC, MissingMember::from),
             Some(_) => (RANGE_TOPIC, MissingMember::of_later_topic),
         };
-        let responsive = self.0.responsive_members.lock().clone();
-        let only = responsive.filter(|_| search.skips_silent_members);
+        let earlier = match search.skips_silent_members {
+            true => self.0.last_participation.lock().clone(),
+            false => Participation::default(),
+        };
+        let only = earlier.responsive_ids;
         let (local, others) = tokio::join!(
             self.search_locally(request, 0..end, Some(permit)),
             members.send_to(only.as_deref(), topic, &body, MEMBER_REPLY_TIMEOUT),
@@ -102,7 +106,8 @@ impl QueryHistoryService {
             name: members.local_member().map(|member| member.name),
             result: local.ok_or(HistorySearchError::Disabled)?,
         }];
-        let missing_members = add_replies(others, &mut pages, describe);
+        let mut missing_members = add_replies(others, &mut pages, describe);
+        missing_members.retain(|missing| !earlier.missing_names.contains(&missing.member));
         Ok(HistorySearchResult {
             missing_members,
             ..merge(search, pages)

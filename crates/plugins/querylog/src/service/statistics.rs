@@ -14,6 +14,15 @@ use crate::{HistorySearchError, MissingMember};
 /// The topic of a request for a number of hours, whose reply is a [`StatisticsReport`].
 const TOPIC: &str = "querylog.statistics";
 
+/// How the other members took part in a request for statistics.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Participation {
+    /// The IDs of those that did not make the request wait, or `None` if that is all of them.
+    pub(super) responsive_ids: Option<Vec<String>>,
+    /// The names of those that sent no statistics.
+    pub(super) missing_names: Vec<String>,
+}
+
 impl QueryHistoryService {
     /// Returns the statistics of all members for the last `hours`.
     pub(crate) async fn statistics(
@@ -31,7 +40,7 @@ impl QueryHistoryService {
                 .members
                 .send(TOPIC, body.as_bytes(), MEMBER_REPLY_TIMEOUT),
         );
-        *self.0.responsive_members.lock() = responsive_members(&others);
+        *self.0.last_participation.lock() = Participation::of(&others);
         let mut report = local.ok_or(HistorySearchError::Disabled)?;
         report.missing_members = others
             .failures
@@ -90,12 +99,20 @@ impl QueryHistoryService {
     }
 }
 
-/// Returns the IDs of the members that did not make a request wait, or `None` if that is all of them.
-fn responsive_members(others: &MemberReplies) -> Option<Vec<String>> {
-    let failures = others.failures.iter();
-    let (silent, failed): (Vec<_>, _) =
-        failures.partition(|failure| failure.reason == MemberFailureReason::Timeout);
-    let replied = others.replies.iter().map(|reply| &reply.member);
-    let members = replied.chain(failed.into_iter().map(|failure| &failure.member));
-    (!silent.is_empty()).then(|| members.map(|member| member.id.clone()).collect())
+impl Participation {
+    fn of(others: &MemberReplies) -> Self {
+        let failures = others.failures.iter();
+        let (silent, failed): (Vec<_>, _) = failures
+            .clone()
+            .partition(|failure| failure.reason == MemberFailureReason::Timeout);
+        let replied = others.replies.iter().map(|reply| &reply.member);
+        let members = replied.chain(failed.into_iter().map(|failure| &failure.member));
+        let ids = members.map(|member| member.id.clone());
+        Self {
+            responsive_ids: (!silent.is_empty()).then(|| ids.collect()),
+            missing_names: failures
+                .map(|failure| failure.member.name.clone())
+                .collect(),
+        }
+    }
 }
