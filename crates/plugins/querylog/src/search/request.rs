@@ -22,8 +22,8 @@ pub struct HistorySearch {
     pub top_names: usize,
     /// The number of most frequent clients to return.
     pub top_clients: usize,
-    /// Whether to leave out the members that did not reply to the last request for statistics. The
-    /// result then names no member that those statistics have already reported as missing.
+    /// Whether to leave out the members that did not reply to the last request for statistics.
+    /// Members that the statistics have reported as missing are not reported again.
     #[serde(skip)]
     pub skips_silent_members: bool,
 }

@@ -17,9 +17,9 @@ const TOPIC: &str = "querylog.statistics";
 /// How the other members took part in a request for statistics.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Participation {
-    /// The IDs of those that did not make the request wait, or `None` if that is all of them.
+    /// The IDs of the members that did not time out, or `None` if none timed out.
     pub(super) responsive_ids: Option<Vec<String>>,
-    /// The names of those that sent no statistics.
+    /// The names of the members that sent no statistics.
     pub(super) missing_names: Vec<String>,
 }
 
