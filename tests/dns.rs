@@ -28,6 +28,7 @@ mod local_address;
 mod malformed;
 mod named;
 mod niceness;
+mod other_types;
 mod pipeline;
 
 mod rewrite;

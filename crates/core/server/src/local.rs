@@ -27,8 +27,8 @@ pub struct LocalRecordLayer {
     /// The unknown names that fall through to the next query handler; `None` without a
     /// `fallthrough` property.
     pub fallthrough: Option<Fallthrough>,
-    /// Whether queries for a known name also fall through if their type is not A, AAAA or PTR.
-    /// HTTPS and SVCB queries do so only in the `hosts` layer.
+    /// Whether queries for a known name also fall through if their type is not A, AAAA, PTR, HTTPS
+    /// or SVCB.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name that does not fall through.
     pub unknown: UnknownNameAction,
@@ -168,31 +168,22 @@ impl LocalRecordLayer {
         is_covered(self.fallthrough.as_ref(), qname) || self.is_hosts && qtype == Rtype::PTR
     }
 
-    /// Returns whether this is the layer of custom records, and the result `found` is for one of its
-    /// names with a type that it leaves to the upstreams.
+    /// Returns whether `found` is the result for a name of this layer with a type that it leaves to
+    /// the next stage.
     fn forwards_other_type(
         &self,
         found: &LayerLookupResult<'_>,
         qname: &Qname,
         qtype: Rtype,
     ) -> bool {
-        self.custom.is_some()
-            && matches!(found, LayerLookupResult::NoData)
-            && self.missing_type_falls_through(qname, qtype)
+        matches!(found, LayerLookupResult::NoData) && self.missing_type_falls_through(qname, qtype)
     }
 
     /// Returns whether a known name without records of type `qtype` falls through to the next
     /// stage.
-    fn missing_type_falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
-        let stays = match qtype {
-            Rtype::A | Rtype::AAAA | Rtype::PTR => true,
-            // Service records from elsewhere would describe the addresses that this layer
-            // overrides.
-            Rtype::HTTPS | Rtype::SVCB => !self.is_hosts,
-            _ => false,
-        };
+    pub fn missing_type_falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.fallthrough_unsupported
-            && !stays
+            && !describes_addresses(qtype)
             && is_covered(self.fallthrough.as_ref(), qname)
             && self
                 .custom
@@ -271,18 +262,28 @@ pub(crate) fn look_up<'a>(
     }
 }
 
-/// Returns whether a forwarded question is about a name that has custom records of another type.
-pub(crate) fn is_custom_name(
-    layers: &[LocalRecordLayer],
+/// Returns whether records of this type from elsewhere would contradict a local address. Service
+/// records do, with their address hints and ECH keys (RFC 9460 §7.3).
+#[inline]
+pub(crate) fn describes_addresses(qtype: Rtype) -> bool {
+    matches!(
+        qtype,
+        Rtype::A | Rtype::AAAA | Rtype::PTR | Rtype::HTTPS | Rtype::SVCB
+    )
+}
+
+/// Returns the layer that has records of other types for the name of a forwarded question.
+pub(crate) fn layer_with_other_types<'a>(
+    layers: &'a [LocalRecordLayer],
     snapshot: &TableSnapshot,
     qname: &Qname,
     qtype: Rtype,
-) -> bool {
+) -> Option<&'a LocalRecordLayer> {
     let name = qname.as_wire();
     layers
         .iter()
-        .filter(|layer| layer.custom.is_some() && layer.fallthrough_unsupported)
-        .any(|layer| {
+        .filter(|layer| layer.fallthrough_unsupported && layer.serves(qname, qtype))
+        .find(|layer| {
             let found = layer.find(snapshot, snapshot.find(name), name, qtype);
             layer.forwards_other_type(&found, qname, qtype)
         })
@@ -333,8 +334,7 @@ pub(crate) fn unhandled_fallthrough<'a>(
 
 /// Returns the layer that contains the host of a port-prefixed service name such as
 /// `_8123._https.nas.example`, which browsers query (RFC 9460 §2.3, §9.1). The host's address is
-/// served locally, so no other source may answer for its services, unless the layer lets that type
-/// fall through.
+/// served locally, so no other source may answer for its services.
 fn service_host_layer<'a>(
     layers: &'a [LocalRecordLayer],
     snapshot: &TableSnapshot,
@@ -350,7 +350,7 @@ fn service_host_layer<'a>(
     }
     layers.iter().find(|layer| {
         let knows = || !is_unknown(&layer.find(snapshot, snapshot.find(name), name, qtype));
-        layer.serves(qname, qtype) && !layer.missing_type_falls_through(qname, qtype) && knows()
+        layer.serves(qname, qtype) && knows()
     })
 }
 

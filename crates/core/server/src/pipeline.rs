@@ -25,10 +25,10 @@ use crate::{
 
 pub(crate) mod aliases;
 mod blocked;
-mod custom_names;
 mod follow_up;
 pub(crate) mod handle;
 pub(crate) mod limiter;
+mod other_types;
 pub(crate) mod outcome;
 pub(crate) mod pending;
 pub(crate) mod pending_update;

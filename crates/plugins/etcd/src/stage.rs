@@ -127,8 +127,6 @@ impl EtcdStage {
         layers.iter().any(|layer| {
             let is_searched = layer.zones.iter().any(|zone| qname.is_within(zone))
                 || layer.is_hosts && qtype == Rtype::PTR;
-            let passes_type = layer.fallthrough_unsupported
-                && !matches!(qtype, Rtype::A | Rtype::AAAA | Rtype::PTR);
             is_searched
                 && match self
                     .table
@@ -136,7 +134,7 @@ impl EtcdStage {
                     .lookup(layer.layer, qname.as_wire(), qtype)
                 {
                     LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal => false,
-                    LayerLookupResult::NoData => !passes_type,
+                    LayerLookupResult::NoData => !layer.missing_type_falls_through(qname, qtype),
                     _ => true,
                 }
         })

@@ -316,35 +316,21 @@ fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
         is_hosts: true,
         ..layer.clone()
     };
-    for (qname, qtype, of_containers, of_hosts) in [
-        ("_acme-challenge.home.test", Rtype::TXT, "next", "next"),
-        ("nas.home.test", Rtype::MX, "next", "next"),
-        ("nas.home.test", Rtype::HTTPS, "0: 0 cnames, nodata", "next"),
-        (
-            "_8123._https.nas.home.test",
-            Rtype::HTTPS,
-            "0: 0 cnames, nodata",
-            "next",
-        ),
-        (
-            "nas.home.test",
-            Rtype::AAAA,
-            "0: 0 cnames, nodata",
-            "0: 0 cnames, nodata",
-        ),
+    let no_data = "0: 0 cnames, nodata";
+    for (qname, qtype, expected) in [
+        ("_acme-challenge.home.test", Rtype::TXT, "next"),
+        ("nas.home.test", Rtype::MX, "next"),
+        ("nas.home.test", Rtype::HTTPS, no_data),
+        ("_8123._https.nas.home.test", Rtype::HTTPS, no_data),
+        ("nas.home.test", Rtype::AAAA, no_data),
     ] {
-        let layers = [layer.clone()];
-        assert_eq!(
-            describe_lookup(&layers, &rows, qname, qtype),
-            of_containers,
-            "{qname}"
-        );
-        let layers = [hosts.clone()];
-        assert_eq!(
-            describe_lookup(&layers, &rows, qname, qtype),
-            of_hosts,
-            "{qname}"
-        );
+        for layers in [[layer.clone()], [hosts.clone()]] {
+            assert_eq!(
+                describe_lookup(&layers, &rows, qname, qtype),
+                expected,
+                "{qname}"
+            );
+        }
     }
 }
 

@@ -1,33 +1,86 @@
-//! Keeps forwarded and blocked responses from denying a name that has custom records.
+//! Keeps forwarded and blocked responses from contradicting the address of a local name.
+//!
+//! With `fallthrough_unsupported`, the upstreams answer for the other types of a local name. A cache
+//! would apply some parts of their responses to the name's address too.
 
-use portolan_proto::{Flags, Rcode};
+use portolan_proto::{Flags, Message, Qname, Query, Rcode, Rrset, Rtype, Section};
+use portolan_table::TableSnapshot;
 
 use super::outcome::QueryOutcome;
-use super::writer::write_flags;
+use super::relay;
+use super::writer::{self, NegativeSoaParams, ResponseParams, write_flags};
+use crate::local::{LocalRecordLayer, layer_with_other_types};
+
+/// A query that was passed to the resolver, and whose name may have local records of other types.
+pub(super) struct ForwardedQuery<'a> {
+    pub(super) layers: &'a [LocalRecordLayer],
+    pub(super) snapshot: &'a TableSnapshot,
+    pub(super) query: &'a Query<'a>,
+    pub(super) params: &'a ResponseParams<'a>,
+    /// The local CNAME records that lead to the name that the upstreams were asked about.
+    pub(super) chain: &'a [Rrset],
+}
 
 /// The bits of the flags that hold the response code (RFC 1035 §4.1.1).
 const RCODE_BITS: u16 = 0xf;
 
-/// Turns NXDOMAIN in `out` into NODATA if it is about a name that `is_custom`, because a cache would
-/// apply NXDOMAIN to that name's local records too (RFC 8020 §2).
-///
-/// `aliases` is the number of local CNAME records that lead to the name. With further ones from the
-/// upstream, the response code is about another name (RFC 6604 §3).
-#[inline]
-pub(super) fn deny_only_type(
-    outcome: &mut QueryOutcome,
-    aliases: usize,
-    is_custom: impl FnOnce() -> bool,
-    out: &mut [u8],
-) {
-    if outcome.rcode == Some(Rcode::NXDOMAIN)
-        && let [_, _, f0, f1, _, _, a0, a1, ..] = *out
-        && usize::from(u16::from_be_bytes([a0, a1])) == aliases
-        && is_custom()
-    {
-        // The upstream has not validated this response.
-        let flags = u16::from_be_bytes([f0, f1]) & !(RCODE_BITS | Flags::AUTHENTIC_DATA);
-        write_flags(out, Flags(flags));
-        outcome.rcode = Some(Rcode::NOERROR);
+impl ForwardedQuery<'_> {
+    /// Removes from the response in `out` what contradicts the local records of the name.
+    #[inline(never)]
+    pub(super) fn remove_contradictions(&self, outcome: &mut QueryOutcome, out: &mut Vec<u8>) {
+        let Self {
+            query,
+            params,
+            snapshot,
+            ..
+        } = *self;
+        let target = self
+            .chain
+            .last()
+            .and_then(|alias| alias.borrowed().target());
+        let name = target.unwrap_or(query.qname);
+        let Some(layer) = layer_with_other_types(self.layers, snapshot, &name, query.qtype) else {
+            return;
+        };
+        let Ok(mut response) = Message::parse(out.clone()) else {
+            return;
+        };
+        let answers = response
+            .records()
+            .filter(|record| record.section == Section::Answer);
+        let public_types: Vec<Rtype> = answers
+            .skip(self.chain.len())
+            .map(|record| record.rtype)
+            .collect();
+
+        if public_types.contains(&Rtype::CNAME) && !self.may_be_alias(&name, layer) {
+            // RFC 1034 §3.6.2: an alias stands for all types of its name.
+            let chain: Vec<_> = self.chain.iter().map(Rrset::borrowed).collect();
+            let soa = NegativeSoaParams::for_name(&name, layer, snapshot.serial());
+            writer::negative(out, query, params, Rcode::NOERROR, &chain, soa);
+            outcome.rcode = Some(Rcode::NOERROR);
+        } else if public_types.is_empty() && response.rcode() == Rcode::NXDOMAIN {
+            // RFC 8020 §2: NXDOMAIN denies all types. The upstream has not validated the new code.
+            write_flags(
+                out,
+                Flags(response.flags().0 & !(RCODE_BITS | Flags::AUTHENTIC_DATA)),
+            );
+            outcome.rcode = Some(Rcode::NOERROR);
+        } else if !public_types.is_empty()
+            && response
+                .records()
+                .any(|record| record.section == Section::Additional)
+        {
+            // The public address of a mail or name server may be that of a local name.
+            response.keep_answers();
+            relay::write(out, query, params, &response, response.ede());
+        }
+    }
+
+    /// Returns whether `name` is only matched by a wildcard, and is not that of a host (RFC 8552).
+    /// ACME challenges and DKIM keys are often delegated with an alias.
+    fn may_be_alias(&self, name: &Qname, layer: &LocalRecordLayer) -> bool {
+        !self.snapshot.find(name.as_wire()).has(layer.layer)
+            && name.to_name().labels().any(|label| label.starts_with(b"_"))
     }
 }

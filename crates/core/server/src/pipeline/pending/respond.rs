@@ -10,16 +10,17 @@ use tokio::time::sleep;
 
 use super::PendingQuery;
 use crate::clock::now;
-use crate::local::is_custom_name;
+use crate::local::describes_addresses;
 use crate::local::ttl_limit::ttl_limit;
 use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline::handle::MessageDisposition;
+use crate::pipeline::other_types::ForwardedQuery;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
-use crate::pipeline::{blocked, custom_names, handle, outcome, received, relay, writer};
+use crate::pipeline::{blocked, handle, outcome, received, relay, writer};
 use crate::{
     ForwardPolicy, QueryEvent, QueryVerdict, ResponseVerdict, RuntimeServerBlock, pipeline,
 };
@@ -195,8 +196,16 @@ impl PendingQuery {
             Ok(mut answer) => {
                 self.limit_ttls(shared, query, &mut answer.message);
                 let mut outcome = self.write_answer(query, &params, &mut answer, out);
-                let is_custom = || self.is_for_custom_name(shared, query);
-                custom_names::deny_only_type(&mut outcome, self.chain.len(), is_custom, out);
+                if !describes_addresses(query.qtype) && self.delayed.is_none() {
+                    let forwarded = ForwardedQuery {
+                        layers: self.block.local(),
+                        snapshot: &shared.table.load(),
+                        query,
+                        params: &params,
+                        chain: &self.chain,
+                    };
+                    forwarded.remove_contradictions(&mut outcome, out);
+                }
                 self.block.startup().shorten_ttls(out);
                 let summary = ResponseSummary {
                     outcome,
@@ -239,17 +248,6 @@ impl PendingQuery {
             response,
         );
         response.map_ttls(|ttl| ttl.min(max_ttl));
-    }
-
-    /// Returns whether the upstreams were asked about a name that has custom records of another type.
-    fn is_for_custom_name(&self, shared: &ServerState, query: &Query<'_>) -> bool {
-        let qname = self.target.as_ref().map_or(query.qname, Into::into);
-        is_custom_name(
-            self.block.local(),
-            &shared.table.load(),
-            &qname,
-            query.qtype,
-        )
     }
 
     /// Returns the client's address and the local address that it queried.

@@ -6,12 +6,13 @@ use portolan_forward::{
 use portolan_proto::{ExtendedDnsError, Message, Query, Rcode};
 
 use super::QueryStageRunner;
-use crate::local::is_custom_name;
+use crate::local::describes_addresses;
 use crate::local::ttl_limit::ttl_limit;
 use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::other_types::ForwardedQuery;
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::wait_condition::QueryWaitCondition;
-use crate::pipeline::{QueryProgress, blocked, custom_names, relay, writer};
+use crate::pipeline::{QueryProgress, blocked, relay, writer};
 use crate::{
     ClientLookup, DnsRequest, ForwardPolicy, QueryVerdict, ResponseVerdict, RuntimeServerBlock,
     Transport,
@@ -27,10 +28,17 @@ impl QueryStageRunner<'_> {
         missed: &mut Option<Question>,
     ) -> QueryProgress {
         let mut progress = self.consult_resolver(resolver, out, missed);
-        if let Done(outcome) = &mut progress {
-            let Query { qname, qtype, .. } = self.query;
-            let is_custom = || is_custom_name(self.block.local(), self.snapshot, qname, *qtype);
-            custom_names::deny_only_type(outcome, 0, is_custom, out);
+        if let Done(outcome) = &mut progress
+            && !describes_addresses(self.query.qtype)
+        {
+            let forwarded = ForwardedQuery {
+                layers: self.block.local(),
+                snapshot: self.snapshot,
+                query: self.query,
+                params: &self.params,
+                chain: &[],
+            };
+            forwarded.remove_contradictions(outcome, out);
         }
         progress
     }
