@@ -42,7 +42,8 @@ const RESTARTING: &str = "restarting";
 const TASKS: &str = "/tasks?filters=%7B%22desired-state%22%3A%5B%22running%22%5D%7D";
 
 /// The container events to subscribe to, under their Docker and Podman names.
-const EVENTS: [&str; 11] = [
+const EVENTS: [&str; 12] = [
+    "create",
     "start",
     "restart",
     "die",
@@ -141,15 +142,15 @@ impl EngineClient {
         Arc::clone(&self.subscribed)
     }
 
-    /// Lists the running, paused and restarting containers, and also the stopped ones if
+    /// Lists the created, running, paused and restarting containers, and also the stopped ones if
     /// `with_stopped` is set.
     pub(crate) async fn list(
         &self,
         with_stopped: bool,
     ) -> Result<Vec<ObservedContainer>, EngineError> {
-        let mut states = vec!["running", "paused", RESTARTING];
+        let mut states = vec!["running", "paused", RESTARTING, "created"];
         if with_stopped {
-            states.extend(["exited", "created"]);
+            states.push("exited");
         }
         let in_states = |states: &[&str]| ListContainersOptions {
             filters: Some(HashMap::from([filter("status", states)])),
@@ -288,9 +289,7 @@ fn event_filters(config: &DockerConfig) -> HashMap<String, Vec<String>> {
     }
     if config.settings.swarm {
         types.extend(["service", "node"]);
-        events.extend(["create", "update"]);
-    } else if config.settings.keeps_stopped {
-        events.push("create");
+        events.push("update");
     }
     HashMap::from([filter("type", &types), filter("event", &events)])
 }

@@ -70,6 +70,8 @@ pub struct DockerSettings {
     pub unknown_action: UnknownNameAction,
     /// The time for which the names of a stopped container are still served. Default 5 s.
     pub linger: Duration,
+    /// Whether `linger` is written as a time, which a replacement container then does not extend.
+    pub is_linger_fixed: bool,
     /// Whether the names of a stopped container are served beyond `linger`, until it is removed.
     /// Default no.
     pub keeps_stopped: bool,
@@ -114,6 +116,7 @@ impl Default for DockerSettings {
             fallthrough_unsupported: false,
             unknown_action: UnknownNameAction::Drop,
             linger: DEFAULT_LINGER,
+            is_linger_fixed: false,
             keeps_stopped: false,
             healthy_only: false,
             checks_anywhere: false,
@@ -337,6 +340,7 @@ fn read_property(
         "linger" => {
             let is_until_removed = |token: &&Token| token.text == UNTIL_REMOVED;
             docker.keeps_stopped = words.peek().filter(is_until_removed).is_some();
+            docker.is_linger_fixed = !docker.keeps_stopped;
             docker.linger = match docker.keeps_stopped {
                 true => words.expect().map(|_| DEFAULT_LINGER)?,
                 false => read_linger(words)?,

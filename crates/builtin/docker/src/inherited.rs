@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use portolan_table::{RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{HoldReason, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
 
 use crate::config::DockerConfig;
+use crate::inventory::ContainerInventory;
 use crate::model::{ContainerId, ObservedContainer};
 
 /// The rows that a watcher has served, for the watcher that replaces it.
@@ -48,7 +49,7 @@ impl InheritedRows {
         self.rows.is_empty()
     }
 
-    /// Returns the time at which [`InheritedRows::expire`] must be called, if any.
+    /// Returns the time at which [`InheritedRows::settle`] must be called, if any.
     pub(crate) fn due(&self) -> Option<Instant> {
         self.until
     }
@@ -72,42 +73,54 @@ impl InheritedRows {
         }
     }
 
-    /// Notes which of the containers are missing from the engine's list.
+    /// Notes which of the containers do not run according to the engine's first list.
     pub(crate) fn handle_list(&mut self, list: &[ObservedContainer]) {
+        if self.until.is_some() {
+            return;
+        }
         self.stopped = self
             .rows
             .keys()
             .filter_map(|(_, source)| container_id(source))
             .cloned()
             .collect();
-        for observed in list {
+        for observed in list.iter().filter(|observed| observed.is_alive()) {
             self.stopped.remove(&observed.id);
         }
     }
 
-    /// Returns the changes that end the first sync. The rows of stopped containers stay on standby
-    /// until `until`, and the new configuration has no use for the others.
+    /// Returns the changes that end the first sync, or a linger time after it. The rows of a container
+    /// are held for one linger time if it has stopped, and while its replacement is pending.
     pub(crate) fn settle(
         &mut self,
-        until: Option<Instant>,
+        inventory: &ContainerInventory,
         config: &DockerConfig,
+        now: Instant,
     ) -> Vec<SourceRecordsUpdate> {
-        let stopped = std::mem::take(&mut self.stopped);
+        let (stopped, linger) = (std::mem::take(&mut self.stopped), inventory.linger());
         for ((_, source), rows) in &mut self.rows {
-            let lingers =
-                until.is_some() && container_id(source).is_some_and(|id| stopped.contains(id));
-            let kept = std::mem::take(rows).into_iter().filter(|_| lingers);
-            *rows = kept.map(RecordRow::standby).collect();
+            let names = rows.iter().map(|row| row.owner.clone());
+            let reason = match source {
+                _ if linger.is_zero() => None,
+                RecordSource::Container { id, .. } if stopped.contains(id) => {
+                    Some(HoldReason::Stopped)
+                }
+                RecordSource::Container { name, .. }
+                    if inventory.replacements.has_one_for(name, names, now) =>
+                {
+                    Some(HoldReason::Replacement)
+                }
+                _ => None,
+            };
+            *rows = rows
+                .drain(..)
+                .filter_map(|row| Some(row.held(reason?)))
+                .collect();
         }
         let changes = self.serve(config);
         self.rows.retain(|_, rows| !rows.is_empty());
-        self.until = until.filter(|_| !self.rows.is_empty());
+        self.until = (!self.rows.is_empty()).then(|| now + linger);
         changes
-    }
-
-    /// Returns the changes that withdraw the remaining rows.
-    pub(crate) fn expire(&mut self, config: &DockerConfig) -> Vec<SourceRecordsUpdate> {
-        self.settle(None, config)
     }
 }
 

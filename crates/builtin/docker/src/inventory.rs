@@ -7,7 +7,8 @@
 //! Two facts about a container are kept apart: whether it *should* be served (it is running or
 //! restarting, is healthy enough and has names) and whether it *is* (its rows are in the table).
 //! [`ContainerInventory::reconcile`] reconciles the second with the first, with one delay: rows
-//! outlive their container by the [`linger`] time.
+//! outlive their container by the [`linger`] time, or until one of the [`replacements`] starts.
+//! Meanwhile they are [held](portolan_table::RecordRow::held).
 //!
 //! ```text
 //!            start                       stop, die, destroy,
@@ -37,6 +38,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::Name;
+use portolan_table::HoldReason;
 
 use self::clashes::NameClashDetector;
 use self::container::{ContainerInspectState, TrackedContainer};
@@ -46,6 +48,7 @@ use self::placement::SecondAddresses;
 use self::recent_exits::RecentContainerExits;
 use self::refusals::RefusedInspectionBackoff;
 use self::released_addresses::ReleasedAddresses;
+use self::replacements::PendingReplacements;
 use self::services::ServiceInventory;
 use self::unused_networks::UnusedNetworks;
 use crate::config::DockerConfig;
@@ -73,6 +76,7 @@ mod placement;
 mod recent_exits;
 mod refusals;
 mod released_addresses;
+mod replacements;
 mod services;
 mod serving;
 mod timers;
@@ -103,6 +107,7 @@ pub(crate) struct ContainerInventory {
     touched: Option<BTreeSet<ContainerId>>,
     /// Containers that have just ended.
     ended: RecentContainerExits,
+    pub(crate) replacements: PendingReplacements,
     /// Containers that had a problem when their records were last reconciled with their state.
     faulty: BTreeSet<ContainerId>,
     /// Containers that are served with the addresses of this host.
@@ -143,6 +148,7 @@ impl ContainerInventory {
             overdue: BTreeSet::new(),
             touched: None,
             ended: RecentContainerExits::default(),
+            replacements: PendingReplacements::default(),
             faulty: BTreeSet::new(),
             host_users: BTreeSet::new(),
             first_ignored: None,
@@ -249,7 +255,12 @@ impl ContainerInventory {
     /// if no withdrawal is scheduled.
     pub(crate) fn lingers_until(&self, id: &str) -> Option<Instant> {
         match self.containers.get(id) {
-            Some(container) => container.served.as_ref()?.until,
+            Some(container) => {
+                let served = container.served.as_ref()?;
+                served
+                    .until
+                    .filter(|_| served.hold != Some(HoldReason::Replacement))
+            }
             None => self.services.lingers_until(id),
         }
     }

@@ -85,6 +85,8 @@ pub(crate) enum ContainerEventAction {
 /// The state of a container's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProcessState {
+    /// The container has never been started.
+    Created,
     /// The container is running or paused.
     Running,
     /// The process exited, and it is not yet known whether the engine will restart it.
@@ -219,15 +221,17 @@ impl ContainerEvent {
     /// engine omitted the labels and sent only event attributes.
     pub(crate) fn facts(&self) -> Option<ContainerNamingInputs<'_>> {
         let is_label = |key: &String| !EVENT_ATTRIBUTES.contains(&key.as_str());
-        self.labels
-            .keys()
-            .any(is_label)
-            .then(|| ContainerNamingInputs {
-                labels: &self.labels,
-                name: self.name.as_deref().unwrap_or_default(),
-                image: self.labels.get("image").map_or("", String::as_str),
-                details: None,
-            })
+        self.labels.keys().any(is_label).then(|| self.known_facts())
+    }
+
+    /// Returns the same properties, with as many labels as the engine has sent.
+    pub(crate) fn known_facts(&self) -> ContainerNamingInputs<'_> {
+        ContainerNamingInputs {
+            labels: &self.labels,
+            name: self.name.as_deref().unwrap_or_default(),
+            image: self.labels.get("image").map_or("", String::as_str),
+            details: None,
+        }
     }
 }
 
@@ -256,6 +260,7 @@ impl ProcessState {
     pub(crate) fn parse(state: &str) -> Option<Self> {
         match state {
             "running" | "paused" | "stopping" => Some(Self::Running),
+            "created" => Some(Self::Created),
             "restarting" => Some(Self::Restarting),
             "" => None,
             _ => Some(Self::Stopped),

@@ -96,10 +96,10 @@ impl EngineWatcher {
                 }
                 () = sleep_until(lists.overdue) => {
                     lists.overdue = None;
-                    self.report_failure(&EngineError::Timeout);
+                    self.report_failure(&EngineError::Timeout).await?;
                 }
                 () = sleep_until(self.inherited.due().filter(|_| self.synced_at.is_some())) => {
-                    let changes = self.inherited.expire(&self.config);
+                    let changes = self.inherited.settle(&self.inventory, &self.config, now());
                     self.send_checked(changes).await?;
                 }
                 changes = self.checks.changed() => self.send_checked(changes).await?,
@@ -132,7 +132,7 @@ impl EngineWatcher {
         if let Ok(answer) = self.drive(timeout(UNRESPONSIVE_TIMEOUT, &mut ping)).await? {
             return Ok(answer?);
         }
-        self.report_failure(&EngineError::Timeout);
+        self.report_failure(&EngineError::Timeout).await?;
         Ok(self.drive(ping).await??)
     }
 
@@ -177,7 +177,9 @@ impl EngineWatcher {
         }
         let actions = self.inventory.handle_event(event, now());
         self.apply_actions(actions, lists, inspections).await?;
-        self.sink.count_event(action);
+        if action != ContainerEventAction::Create {
+            self.sink.count_event(action);
+        }
         Ok(())
     }
 
@@ -261,6 +263,7 @@ impl EngineWatcher {
             }
         }
         self.inventory.handle_list_response(now(), &mut actions);
+        self.set_holding(false).await?;
         if actions.relist {
             return self.apply_actions(actions, lists, inspections).await;
         }

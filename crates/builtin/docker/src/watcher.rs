@@ -1,7 +1,7 @@
 //! The reconnect loop for one engine.
 //!
 //! A failed connection is retried after 1 s, doubling up to 10 s, or as soon as the engine's socket
-//! is recreated. Meanwhile all records stay, also those of stopped containers.
+//! is recreated. Meanwhile all records are held, also those of stopped containers.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_runtime::clock::{now, sleep_until};
 use portolan_runtime::{Backoff, Tasks};
-use portolan_table::SourceRecordsUpdate;
+use portolan_table::{HoldReason, SourceRecordsUpdate};
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
 
@@ -65,6 +65,8 @@ pub(crate) struct EngineWatcher {
     pub(crate) synced_at: Option<Instant>,
     /// The gap since the engine stopped responding, until it sends a list again.
     pub(crate) absence: Option<EngineAbsence>,
+    /// Whether all rows are held because of that gap.
+    is_holding: bool,
     /// Whether the containers have been synchronized with the engine at least once, on any
     /// connection.
     pub(crate) was_synced: bool,
@@ -124,6 +126,7 @@ impl EngineWatcher {
             tasks,
             synced_at: None,
             absence: None,
+            is_holding: false,
             was_synced: false,
             awaits_inspections: false,
             version: None,
@@ -152,7 +155,9 @@ impl EngineWatcher {
                 Err(EngineDisconnectReason::Stopped) => return,
                 Ok(never) => match never {},
             };
-            self.on_connection_lost(&error);
+            if self.on_connection_lost(&error).await.is_err() {
+                return;
+            }
             if let (None, Some(path)) = (&watch, config.endpoint.socket_path()) {
                 let Ok(started) = self.drive(SocketWatch::new(path)).await else {
                     return;
@@ -166,7 +171,10 @@ impl EngineWatcher {
     }
 
     /// Handles a lost connection or a failed attempt to connect.
-    fn on_connection_lost(&mut self, error: &EngineError) {
+    async fn on_connection_lost(
+        &mut self,
+        error: &EngineError,
+    ) -> Result<(), EngineDisconnectReason> {
         self.note_absence(self.synced_at.is_none());
         let mut was_stable = false;
         if let Some(since) = self.synced_at.take() {
@@ -181,7 +189,7 @@ impl EngineWatcher {
         if was_stable {
             self.sink.count_error();
         } else {
-            self.report_failure(error);
+            self.report_failure(error).await?;
         }
         for kind in [
             INSPECTION_FAILS,
@@ -190,6 +198,7 @@ impl EngineWatcher {
         ] {
             self.reporter.retain(kind, |_| false);
         }
+        Ok(())
     }
 
     /// Records that the engine is not responding. `has_failed` is set if a request has failed.
@@ -201,14 +210,39 @@ impl EngineWatcher {
         absence.has_failed |= has_failed;
     }
 
-    /// Counts a failure, and reports it unless it is already reported.
-    pub(crate) fn report_failure(&mut self, error: &EngineError) {
+    /// Counts a failure, and reports it unless it is already reported. Holds all rows, unless a proxy
+    /// may only have closed an idle connection.
+    pub(crate) async fn report_failure(
+        &mut self,
+        error: &EngineError,
+    ) -> Result<(), EngineDisconnectReason> {
         self.note_absence(false);
+        if matches!(error, EngineError::Timeout)
+            || self.absence.is_some_and(|absence| absence.has_failed)
+        {
+            self.set_holding(true).await?;
+        }
         self.sink.count_error();
         let has_records = self.was_synced || !self.inherited.is_empty();
         self.outage
             .failed(error, &self.config.endpoint, has_records, now());
         self.sink.first_attempt_failed();
+        Ok(())
+    }
+
+    /// Begins or ends the hold of all rows.
+    pub(crate) async fn set_holding(
+        &mut self,
+        is_holding: bool,
+    ) -> Result<(), EngineDisconnectReason> {
+        if std::mem::replace(&mut self.is_holding, is_holding) == is_holding {
+            return Ok(());
+        }
+        if is_holding {
+            self.send_checked(self.inherited.serve(&self.config))
+                .await?;
+        }
+        self.send(self.inventory.rows()).await
     }
 
     /// Waits until the next attempt to connect to the engine is due.
@@ -294,11 +328,7 @@ impl EngineWatcher {
         let mut changes = std::mem::take(&mut actions.changes);
         self.inherited.forget(&changes, &self.config);
         self.checks.apply(&mut changes, &self.inventory);
-        let linger = Some(self.inventory.linger()).filter(|linger| !linger.is_zero());
-        changes.extend(
-            self.inherited
-                .settle(linger.map(|it| now() + it), &self.config),
-        );
+        changes.extend(self.inherited.settle(&self.inventory, &self.config, now()));
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
@@ -309,8 +339,13 @@ impl EngineWatcher {
     /// Sends `changes` to the record table. They must already reflect the results of health checks.
     pub(crate) async fn send_checked(
         &self,
-        changes: Vec<SourceRecordsUpdate>,
+        mut changes: Vec<SourceRecordsUpdate>,
     ) -> Result<(), EngineDisconnectReason> {
+        if self.is_holding {
+            for change in &mut changes {
+                change.hold(HoldReason::EngineAway);
+            }
+        }
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),

@@ -83,11 +83,13 @@ async fn a_restart_withdraws_nothing() {
     let batches = fixture.batches();
     fixture.control.stop("c1");
     tokio::time::sleep(Duration::from_millis(200)).await;
+    assert_eq!(fixture.names(), ["web.example. c1"]);
     fixture.control.start("c1");
     fixture.control.restart("c1");
     tokio::time::sleep(Duration::from_millis(700)).await;
     assert_eq!(fixture.names(), ["web.example. c1"]);
-    assert_eq!(fixture.batches(), batches);
+    // Each stop begins a hold, and each start ends it.
+    assert_eq!(fixture.batches(), batches + 4);
 }
 
 #[tokio::test]

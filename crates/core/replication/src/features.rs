@@ -37,6 +37,9 @@ pub struct ProtocolFeatures {
     pub fragments: bool,
     /// Support for messages that pass on the held records of a member whose server is down.
     pub held_sets: bool,
+    /// Support for records that their owner marks as held. Members without this feature would take the
+    /// mark for a part of the TTL.
+    pub held_rows: bool,
 }
 
 /// The metadata octet for [`ProtocolFeatures::standby`].
@@ -66,6 +69,9 @@ const FRAGMENTS: u8 = 8;
 /// The metadata octet for [`ProtocolFeatures::held_sets`].
 const HELD_SETS: u8 = 9;
 
+/// The metadata octet for [`ProtocolFeatures::held_rows`].
+const HELD_ROWS: u8 = 10;
+
 /// The bit in a source key that marks a source of derived names. Members number their sources from
 /// one, so it is otherwise unused.
 pub const DERIVED_KEY_BIT: u64 = 1 << 40;
@@ -82,6 +88,7 @@ impl ProtocolFeatures {
         messages: true,
         fragments: true,
         held_sets: true,
+        held_rows: true,
     };
 
     /// Parses the features from a member's metadata.
@@ -96,6 +103,7 @@ impl ProtocolFeatures {
             messages: metadata.contains(&MESSAGES),
             fragments: metadata.contains(&FRAGMENTS),
             held_sets: metadata.contains(&HELD_SETS),
+            held_rows: metadata.contains(&HELD_ROWS),
         }
     }
 
@@ -111,6 +119,7 @@ impl ProtocolFeatures {
             (self.messages, MESSAGES),
             (self.fragments, FRAGMENTS),
             (self.held_sets, HELD_SETS),
+            (self.held_rows, HELD_ROWS),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
@@ -126,6 +135,7 @@ impl ProtocolFeatures {
             && (self.checks || !other.checks)
             && (self.properties || !other.properties)
             && (self.messages || !other.messages)
+            && (self.held_rows || !other.held_rows)
     }
 
     /// Returns the features that both sets contain.
@@ -140,6 +150,7 @@ impl ProtocolFeatures {
             messages: self.messages && other.messages,
             fragments: self.fragments && other.fragments,
             held_sets: self.held_sets && other.held_sets,
+            held_rows: self.held_rows && other.held_rows,
         }
     }
 
@@ -150,6 +161,7 @@ impl ProtocolFeatures {
             standby: self.standby || source.rows.iter().any(is_standby),
             derived: self.derived || is_derived(key),
             checks: self.checks || source.rows.iter().any(RecordRow::is_down),
+            held_rows: self.held_rows || source.rows.iter().any(|row| row.hold_reason().is_some()),
             ..self
         }
     }
@@ -173,17 +185,28 @@ impl ProtocolFeatures {
         }
         let mut chosen = sources.clone();
         chosen.retain(|key, source| {
-            for row in source
-                .rows
-                .iter_mut()
-                .filter(|row| !self.checks && row.is_down())
-            {
-                *row = row.clone().unmarked();
+            for row in &mut source.rows {
+                *row = self.downgrade_row(row.clone());
             }
             source.rows.retain(|row| self.standby || !is_standby(row));
             !source.rows.is_empty() && (self.derived || !is_derived(*key))
         });
         Cow::Owned(chosen)
+    }
+
+    /// Replaces the marks of a record that a member with these features does not know.
+    fn downgrade_row(self, mut row: RecordRow) -> RecordRow {
+        if !self.held_rows && row.hold_reason().is_some() {
+            row = row.without_hold();
+            // On standby, it still yields to a running container.
+            if self.standby && !row.is_standby() {
+                row = row.standby();
+            }
+        }
+        match !self.checks && row.is_down() {
+            true => row.unmarked(),
+            false => row,
+        }
     }
 }
 
@@ -226,6 +249,35 @@ mod tests {
             [row]
         );
         assert_eq!(*ProtocolFeatures::OURS.downgrade(&sources), sources);
+    }
+
+    #[test]
+    fn older_members_get_a_held_record_with_its_short_ttl_and_the_marks_that_they_know() {
+        let row = |ttl| RecordRow {
+            owner: "app.lan".parse().unwrap(),
+            rdata: std::net::IpAddr::from([192, 0, 2, 1]).into(),
+            ttl,
+        };
+        let held =
+            [row(60), row(60).down()].map(|row| row.held(portolan_table::HoldReason::EngineAway));
+        let sources = BTreeMap::from([(
+            1,
+            SourceRecords {
+                origin: "app".into(),
+                rows: held.to_vec(),
+            },
+        )]);
+        let previous = ProtocolFeatures {
+            held_rows: false,
+            ..ProtocolFeatures::OURS
+        };
+        for (features, expected) in [
+            (ProtocolFeatures::OURS, held),
+            (previous, [row(5).standby(), row(5).down()]),
+            (ProtocolFeatures::default(), [row(5), row(5)]),
+        ] {
+            assert_eq!(features.downgrade(&sources)[&1].rows, expected);
+        }
     }
 
     #[test]

@@ -26,9 +26,9 @@ use crate::listing::explain;
 use crate::packed::PackedRows;
 use crate::snapshot::LayerLookupParams;
 use crate::{
-    NameChange, NameCounts, RecordServingStatus, RecordSource, RecordTable, SourceRecordsUpdate,
-    TableLayerId, TableLayerOptions, TableLayerStats, TableRecordListing, TableSnapshot,
-    TableStats,
+    EarlierNames, NameChange, NameCounts, RecordServingStatus, RecordSource, RecordTable,
+    SourceRecordsUpdate, TableLayerId, TableLayerOptions, TableLayerStats, TableRecordListing,
+    TableSnapshot, TableStats,
 };
 
 /// The single writer of a [`RecordTable`], which applies changes from sources and publishes
@@ -78,6 +78,13 @@ impl TableBuilder {
             .entry(id)
             .and_modify(|layer| layer.options = options)
             .or_insert_with(|| TableLayerState::new(options));
+    }
+
+    /// Tells the history of a layer which names it had before this process started.
+    pub fn recall(&mut self, id: TableLayerId, names: &EarlierNames) {
+        if let Some(layer) = self.layers.get(&id) {
+            layer.history.recall(names);
+        }
     }
 
     /// Removes a layer and all its records from the table.

@@ -23,7 +23,7 @@ pub(crate) struct SourcedRecord<'a> {
     pub(crate) value: &'a [u8],
     /// The source's number in the `RecordSourceRegistry`.
     pub(crate) source: u32,
-    /// The TTL from the source, with the standby, down and held flags in its three highest bits.
+    /// The TTL from the source, with the standby, down and held flags in its highest bits.
     pub(crate) ttl: u32,
 }
 

@@ -7,6 +7,20 @@ use crate::shard::{ShardEntry, ShardEntryKind, ShardView};
 use crate::{NameEntries, TableLayerId, TableSnapshot};
 
 impl TableSnapshot {
+    /// Iterates over the names that have records in one of `layers`, in lower-case wire form and in no
+    /// particular order.
+    pub fn names_in(&self, layers: &[TableLayerId]) -> impl Iterator<Item = &[u8]> {
+        self.shards().flat_map(move |shard| {
+            shard.owners().filter_map(move |(at, owner)| {
+                let entries = NameEntries(shard.entries_at(at));
+                layers
+                    .iter()
+                    .any(|layer| entries.has(*layer))
+                    .then_some(owner)
+            })
+        })
+    }
+
     /// Calls `visit` with each name whose own records differ from those in `before`, an earlier
     /// snapshot of the same table; `None` compares with an empty table. Names are in lower-case
     /// wire form and in no particular order.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use portolan_proto::Rdata;
 
-use crate::{RecordSource, TableLayerId};
+use crate::{HoldReason, RecordSource, TableLayerId};
 
 /// One row of a name, with its source and whether it is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +17,8 @@ pub struct RecordServingStatus {
     pub rdata: Rdata,
     /// The TTL from the source, in seconds.
     pub ttl: u32,
+    /// The reason why the record is held, if it is.
+    pub held: Option<HoldReason>,
     /// The reason that the record is not served, or `None` if it is. Shadowing by an earlier table
     /// layer is not reported here, because the caller determines the order of layers.
     pub hidden: Option<HiddenRecordReason>,

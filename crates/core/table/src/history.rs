@@ -6,7 +6,7 @@
 
 use std::hash::BuildHasher as _;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use foldhash::quality::RandomState;
 use portolan_proto::Name;
@@ -34,6 +34,16 @@ pub struct NameHistory {
     removed_wildcards: RecentNameSet<MAX_DOMAINS>,
     /// The parents of current and removed names.
     parents: RecentNameSet<MAX_DOMAINS>,
+    is_incomplete: AtomicBool,
+}
+
+/// The names that a layer had before this process started.
+#[derive(Debug)]
+pub enum EarlierNames {
+    /// These names, and no others.
+    Known(Vec<Name>),
+    /// Any name may have been among them.
+    Unknown,
 }
 
 /// A set of about `N` names that forgets the oldest. It allocates when the first name is added.
@@ -62,6 +72,22 @@ impl NameHistory {
     pub fn is_next_to_local(&self, name: &[u8]) -> bool {
         wire::parent(name).is_some_and(|parent| self.parents.contains(parent))
             || self.parents.contains(name)
+    }
+
+    /// Returns whether the layer may have had names that this history lacks.
+    #[inline]
+    pub fn is_incomplete(&self) -> bool {
+        self.is_incomplete.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn recall(&self, names: &EarlierNames) {
+        if let EarlierNames::Known(names) = names {
+            for name in names {
+                self.record_removed(name);
+            }
+        }
+        self.is_incomplete
+            .store(matches!(names, EarlierNames::Unknown), Ordering::Release);
     }
 
     pub(crate) fn record_added(&self, owner: &Name) {

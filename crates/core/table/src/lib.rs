@@ -46,13 +46,13 @@ pub use desired::{
 pub use election::{PeerPublishState, PublishJobLeader, PublishJobOffers, PublisherElection};
 pub use explain::{HiddenRecordReason, RecordServingStatus};
 pub use feed::{RecordChangeFeed, RecordFeedSubscription};
-pub use history::NameHistory;
+pub use history::{EarlierNames, NameHistory};
 pub use listing::{ListedNameRecords, TableRecordListing};
 pub use lookup::{LayerLookupResult, MAX_CHAIN};
 pub use merge::MAX_VALUES;
 pub use row::{
-    RecordChangeBatch, RecordRow, RecordSource, RemoteSourceDescription, SourceRecordsUpdate,
-    TableLayerId, TableLayerOptions, WildcardDepth,
+    HoldReason, RecordChangeBatch, RecordRow, RecordSource, RemoteSourceDescription,
+    SourceRecordsUpdate, TableLayerId, TableLayerOptions, WildcardDepth,
 };
 pub use snapshot::{NameEntries, TableSnapshot};
 pub use stats::{TableLayerStats, TableStats};

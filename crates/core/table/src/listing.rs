@@ -7,6 +7,7 @@ use portolan_proto::Rdata;
 
 use crate::claim::{SourcedRecords, claims_at};
 use crate::merge::hidden_reasons;
+use crate::row::hold_reason;
 use crate::{RecordServingStatus, RecordSource, TableLayerId, TableSnapshot};
 
 /// The table layer and description of each record source, indexed by source number. Unused numbers
@@ -107,6 +108,7 @@ pub(crate) fn explain<'s>(
                 source: source.clone(),
                 rdata,
                 ttl: claim.seconds(),
+                held: hold_reason(claim.ttl),
                 hidden,
             });
         }

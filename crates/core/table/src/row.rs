@@ -19,6 +19,19 @@ pub struct RecordRow {
     pub ttl: u32,
 }
 
+/// The reason why a record is [held](RecordRow::held). The numbers are part of the cluster protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HoldReason {
+    /// The container has just stopped, or has just failed its health check.
+    Stopped = 1,
+    /// The container's replacement has been created, but has not started.
+    Replacement = 2,
+    /// The container's engine does not respond.
+    EngineAway = 3,
+    /// The server on the container's host is down.
+    MemberDown = 4,
+}
+
 /// The ID of a record table layer. A layer holds the records of one directive, such as `hosts`,
 /// `docker-cluster` or `traefik-externals`, and answers for its names before the next layer is
 /// consulted.
@@ -126,7 +139,7 @@ impl RecordRow {
     /// an active record for the same name.
     #[must_use]
     pub fn standby(self) -> Self {
-        let ttl = seconds(self.ttl).min(HELD - 1) | STANDBY;
+        let ttl = seconds(self.ttl).min(SECONDS) | STANDBY;
         Self { ttl, ..self }
     }
 
@@ -141,17 +154,32 @@ impl RecordRow {
         }
     }
 
-    /// Marks the record as the last known one of a source that is away, and limits its TTL to
-    /// `max_ttl`. It then yields to active records, but not to those that are on standby or down. A
+    /// Marks the record as the last known one of a source that is in doubt, and limits its TTL to
+    /// 5 s. It then yields to active records, but not to those that are on standby or down. A
     /// record that is on standby or down itself stays so.
     #[must_use]
-    pub fn held(self, max_ttl: u32) -> Self {
+    pub fn held(self, reason: HoldReason) -> Self {
         let flags = match self.is_standby() {
-            true => self.ttl & !(HELD - 1),
+            true => self.ttl & (STANDBY | DOWN | HELD),
             false => STANDBY | HELD,
         };
-        let ttl = seconds(self.ttl).min(max_ttl).min(HELD - 1) | flags;
+        let ttl = seconds(self.ttl).min(HELD_TTL) | flags | (reason as u32) << REASON_SHIFT;
         Self { ttl, ..self }
+    }
+
+    /// Returns the record as it was before it was held, apart from its short TTL.
+    #[must_use]
+    pub fn without_hold(self) -> Self {
+        let ttl = match self.ttl & (STANDBY | HELD) {
+            STANDBY => self.ttl & (STANDBY | DOWN | SECONDS),
+            _ => seconds(self.ttl),
+        };
+        Self { ttl, ..self }
+    }
+
+    /// Returns why the record is held, if it is.
+    pub fn hold_reason(&self) -> Option<HoldReason> {
+        hold_reason(self.ttl)
     }
 
     /// Removes the standby, down and held flags.
@@ -188,6 +216,14 @@ impl RecordRow {
     /// Returns whether the row is a [placeholder](Self::placeholder).
     pub fn is_placeholder(&self) -> bool {
         self.is_standby() && self.rdata == Rdata::A(Ipv4Addr::UNSPECIFIED)
+    }
+}
+
+impl SourceRecordsUpdate {
+    /// Marks all rows as [held](RecordRow::held).
+    pub fn hold(&mut self, reason: HoldReason) {
+        let rows = std::mem::take(&mut self.rows).into_iter();
+        self.rows = rows.map(|row| row.held(reason)).collect();
     }
 }
 
@@ -254,15 +290,36 @@ pub(crate) const STANDBY: u32 = 1 << 31;
 /// The TTL bit that, together with [`STANDBY`], marks a row that fails its health check.
 pub(crate) const DOWN: u32 = 1 << 30;
 
-/// The TTL bit that, together with [`STANDBY`], marks a held row. It is never sent to other members.
+/// The TTL bit that, together with [`STANDBY`], marks a row that was active until it was held.
 pub(crate) const HELD: u32 = 1 << 29;
+
+/// The position of the three TTL bits that contain the [`HoldReason`] of a standby row, or zero.
+const REASON_SHIFT: u32 = 26;
+
+/// The TTL bits that a standby row has left for the time.
+const SECONDS: u32 = (1 << REASON_SHIFT) - 1;
+
+/// The maximum TTL of a held record, in seconds.
+const HELD_TTL: u32 = 5;
+
+/// Reads the reason for a hold from the flags in a TTL.
+pub(crate) fn hold_reason(ttl: u32) -> Option<HoldReason> {
+    match (ttl >> REASON_SHIFT) & 0b111 {
+        _ if ttl & STANDBY == 0 => None,
+        1 => Some(HoldReason::Stopped),
+        2 => Some(HoldReason::Replacement),
+        3 => Some(HoldReason::EngineAway),
+        4 => Some(HoldReason::MemberDown),
+        _ => None,
+    }
+}
 
 /// Strips the standby, down and held flags from a TTL.
 pub(crate) fn seconds(ttl: u32) -> u32 {
     if ttl & STANDBY == 0 {
         ttl
     } else {
-        ttl & (HELD - 1)
+        ttl & SECONDS
     }
 }
 

@@ -15,8 +15,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::change_history::NameChangeLog;
 use crate::{
-    NameCounts, RecordChangeBatch, RecordChangeFeed, RecordServingStatus, TableBuilder,
-    TableLayerId, TableLayerOptions, TableRecordListing, TableStats,
+    EarlierNames, NameCounts, RecordChangeBatch, RecordChangeFeed, RecordServingStatus,
+    TableBuilder, TableLayerId, TableLayerOptions, TableRecordListing, TableStats,
 };
 
 /// The time for which changes are collected after a snapshot is published. A burst of changes
@@ -35,6 +35,8 @@ const MAX_QUEUED_COMMANDS: usize = 16;
 /// A command for the task that builds the record table, with the channel for its reply.
 #[derive(Debug)]
 enum TableBuilderCommand {
+    /// Tells the history of a layer about the time before this process.
+    Recall(TableLayerId, EarlierNames, oneshot::Sender<()>),
     /// Adds a layer to the record table, with a change feed if its records have subscribers.
     Add(
         TableLayerId,
@@ -194,6 +196,13 @@ impl TableBuilderHandle {
             .await;
     }
 
+    /// Tells the history of a layer which names it had before this process started. Queries see them
+    /// once this returns.
+    pub async fn recall(&self, layer: TableLayerId, names: EarlierNames) {
+        self.request(|done| TableBuilderCommand::Recall(layer, names, done))
+            .await;
+    }
+
     /// Registers an observer, which is notified of every snapshot that is published after this
     /// returns. It must then read the current table itself.
     pub async fn add_observer(&self, observer: Weak<dyn TableObserver>) {
@@ -301,6 +310,12 @@ impl TableBuilderTask {
                     let _ = done.send(());
                 }));
                 self.publish();
+            }
+            TableBuilderCommand::Recall(layer, names, done) => {
+                self.builder.recall(layer, &names);
+                // A layer that has had no rows yet is in no snapshot.
+                self.publish();
+                let _ = done.send(());
             }
             TableBuilderCommand::Observe(observer, done) => {
                 self.observers.push(observer);
@@ -576,6 +591,7 @@ mod tests {
         tokio::time::sleep(COALESCE_INTERVAL * 2).await;
         assert_eq!(published.load(Ordering::Relaxed), 2);
         let explained = |layer| RecordServingStatus {
+            held: None,
             layer,
             source: RecordSource::HostsFile("a.test".into()),
             rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),

@@ -1,10 +1,9 @@
 //! Determines the cause of an answer and describes it in sentences.
 
+mod hold;
 mod special;
 mod split;
 mod zone;
-
-use portolan_cluster::HOLD_LIMIT;
 
 use super::facts::{
     ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence, QueryFacts,
@@ -174,10 +173,9 @@ impl QueryFacts {
             }
             None => QueryDiagnosis::new("known", title, self.attribution("")),
         };
-        match &self.held_host {
-            Some(host) => QueryDiagnosis::new("held", found.title, found.text).with_remedy(
-                format!("Check that Portolan is running on {host}, and that it reaches Docker."),
-            ),
+        match &self.hold {
+            Some((reason, host)) => QueryDiagnosis::new("held", found.title, found.text)
+                .with_remedy(hold::remedy(*reason, host)),
             None => found,
         }
     }
@@ -622,13 +620,11 @@ impl QueryFacts {
                 age(*left)
             )
         }));
-        sentences.extend(self.held_host.iter().map(|host| {
-            let minutes = HOLD_LIMIT.as_secs() / 60;
-            format!(
-                "Portolan on {host} cannot be reached, or has not listed its containers since it \
-                 restarted. Its last names are held for at most {minutes} minutes."
-            )
-        }));
+        sentences.extend(
+            self.hold
+                .iter()
+                .map(|(reason, host)| hold::describe(*reason, host)),
+        );
         sentences.join(" ")
     }
 }

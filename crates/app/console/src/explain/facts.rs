@@ -8,6 +8,8 @@ mod split;
 
 use std::time::Duration;
 
+use portolan_table::HoldReason;
+
 use crate::api::RecordProvenance;
 use crate::text::capitalize;
 
@@ -52,8 +54,8 @@ pub struct QueryFacts {
     /// The Kubernetes objects that have lost the addresses in the answer, each with the time for
     /// which those addresses are still served.
     pub(crate) held: Vec<(RecordProvenance, Duration)>,
-    /// The host of a cluster member whose server is down, if its held records are in the answer.
-    pub(crate) held_host: Option<String>,
+    /// The reason why records in the answer are held, if they are, and the host that they come from.
+    pub(crate) hold: Option<(HoldReason, String)>,
     /// The sources that mention the queried name but do not provide it, such as a stopped
     /// container, most likely cause first.
     pub(crate) near_misses: Vec<UnservedNameSource>,

@@ -44,15 +44,6 @@ impl Console {
     }
 }
 
-/// Returns whether `source` belongs to a cluster member whose records are held.
-pub(crate) fn is_member_held(handles: &ConsoleHandles, source: &RecordSource) -> bool {
-    let RecordSource::Remote { member, .. } = source else {
-        return false;
-    };
-    let members = handles.clusters.members();
-    members.iter().any(|it| *it.id == **member && it.held)
-}
-
 /// Returns whether `source` belongs to a cluster member that is not alive.
 pub(crate) fn is_member_unreachable(handles: &ConsoleHandles, source: &RecordSource) -> bool {
     let RecordSource::Remote { member, .. } = source else {

@@ -62,7 +62,8 @@ impl ContainerInventory {
                 .with_placement(
                     self.second
                         .placement(container.ports.as_ref(), &self.host_ips),
-                );
+                )
+                .with_hold(served.hold);
             for former in &served.former {
                 emitter.emit_former(former, actions);
             }

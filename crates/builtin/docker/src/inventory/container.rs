@@ -4,6 +4,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use portolan_table::HoldReason;
+
 use super::actions::{ContainerInspectRequest, ContainerInventoryActions};
 use super::faults::{ContainerAddressProblem, ContainerProblem};
 use super::pending_check::PendingHealthCheck;
@@ -72,6 +74,8 @@ pub(super) struct ServedContainer {
     /// Whether the records are on standby, that is, served only while no other source provides the
     /// name.
     pub(super) is_standby: bool,
+    /// The reason why the records are held, if they are.
+    pub(super) hold: Option<HoldReason>,
     /// Whether the container's records must be sent to the record table again.
     pub(super) is_outdated: bool,
     /// The time to withdraw the container's records, or `None` until the container is gone.
@@ -268,7 +272,9 @@ impl TrackedContainer {
                         || matches!(self.health, HealthStatus::Healthy | HealthStatus::Unchecked)
                 }
                 ProcessState::Restarting => self.is_kept_restarting(config),
-                ProcessState::Ended | ProcessState::Stopped => self.is_kept_stopped(config),
+                ProcessState::Created | ProcessState::Ended | ProcessState::Stopped => {
+                    self.is_kept_stopped(config)
+                }
                 ProcessState::Removed => false,
             }
     }
@@ -287,9 +293,9 @@ impl TrackedContainer {
             && self.details.is_none()
     }
 
-    /// Returns whether the names stay while the engine restarts the container. They do not if
+    /// Returns whether the names stay while the container is restarted or replaced. They do not if
     /// `healthy_only` applies to it or the linger time is zero.
-    fn is_kept_restarting(&self, config: &DockerConfig) -> bool {
+    pub(super) fn is_kept_restarting(&self, config: &DockerConfig) -> bool {
         let may_be_unhealthy =
             !config.settings.healthy_only || self.health == HealthStatus::Unchecked;
         may_be_unhealthy && !config.settings.linger.is_zero()
@@ -319,7 +325,10 @@ impl TrackedContainer {
                     || config.settings.healthy_only && lacks_health
             }
             ProcessState::Ended => self.is_kept_restarting(config) && !self.is_kept_stopped(config),
-            ProcessState::Restarting | ProcessState::Stopped | ProcessState::Removed => false,
+            ProcessState::Created
+            | ProcessState::Restarting
+            | ProcessState::Stopped
+            | ProcessState::Removed => false,
         };
         if !is_wanted && !is_overdue && !self.lacks_kept_names(config) {
             self.inspection = ContainerInspectState::Idle;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{HoldReason, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
 
 use super::actions::ContainerInventoryActions;
 use super::container::FormerContainerName;
@@ -31,6 +31,8 @@ pub(super) struct ContainerRecordEmitter<'a> {
     /// The addresses that names point to unless they have an explicit target.
     pub(super) host_ips: &'a [IpAddr],
     pub(super) placement: Placement<'a>,
+    /// The reason why the rows are held, if they are.
+    pub(super) hold: Option<HoldReason>,
     pub(super) kind: WorkloadKind,
     pub(super) id: &'a ContainerId,
 }
@@ -45,6 +47,7 @@ impl<'a> ContainerRecordEmitter<'a> {
             config,
             host_ips,
             placement: Placement::Usual,
+            hold: None,
             kind: WorkloadKind::Container,
             id,
         }
@@ -52,6 +55,10 @@ impl<'a> ContainerRecordEmitter<'a> {
 
     pub(super) fn with_placement(self, placement: Placement<'a>) -> Self {
         Self { placement, ..self }
+    }
+
+    pub(super) fn with_hold(self, hold: Option<HoldReason>) -> Self {
+        Self { hold, ..self }
     }
 
     /// Adds `records` to the pending changes for the record table and for external publishers,
@@ -182,11 +189,15 @@ impl<'a> ContainerRecordEmitter<'a> {
         actions: &mut ContainerInventoryActions,
     ) {
         let source = self.source(name);
-        actions.changes.push(SourceRecordsUpdate {
+        let mut change = SourceRecordsUpdate {
             layer,
             source,
             rows,
-        });
+        };
+        if let Some(reason) = self.hold {
+            change.hold(reason);
+        }
+        actions.changes.push(change);
     }
 }
 

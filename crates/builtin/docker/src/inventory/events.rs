@@ -71,6 +71,11 @@ impl ContainerInventory {
             ContainerEventAction::Stop => self.on_gone(&id, ProcessState::Stopped),
             ContainerEventAction::Destroy => self.on_gone(&id, ProcessState::Removed),
             ContainerEventAction::Rename => {
+                if self.replacements.contains(&id) {
+                    self.replacements
+                        .note(&id, event.known_facts(), &self.config, now);
+                }
+
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.rename(name.as_deref());
                     let is_served = container.process == ProcessState::Running
@@ -93,6 +98,11 @@ impl ContainerInventory {
                 self.refresh_shared_addresses(&id, now, &mut actions);
             }
             ContainerEventAction::Create => {
+                self.replacements
+                    .note(&id, event.known_facts(), &self.config, now);
+
+                // A list that is in flight may lack the container.
+                self.touch(&id);
                 actions.relist = self.config.settings.keeps_stopped
                     && labels::has_names(labels, self.config.label_options());
                 return actions;
@@ -159,6 +169,7 @@ impl ContainerInventory {
 
     /// Handles an event that reports the end of a container's process.
     fn on_gone(&mut self, id: &ContainerId, process: ProcessState) {
+        self.replacements.forget(id);
         if let Some(container) = self.containers.get_mut(id) {
             container.process = process;
         }

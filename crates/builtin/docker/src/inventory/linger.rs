@@ -8,6 +8,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use portolan_table::HoldReason;
+
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::limits::MAX_LINGER;
@@ -53,23 +55,34 @@ impl ContainerInventory {
         self.services.postpone(postpone);
     }
 
-    /// Starts the linger time of a stopped container if necessary. Returns whether its names stay.
-    pub(super) fn lingers(&mut self, id: &ContainerId, now: Instant) -> bool {
+    /// Starts the linger time of a stopped container if necessary, and starts it again while a
+    /// replacement is pending. Returns why its names stay, or `None` if they do not.
+    pub(super) fn hold_reason(&mut self, id: &ContainerId, now: Instant) -> Option<HoldReason> {
         let linger = self.linger();
-        let container = self.containers.get_mut(id);
-        let Some(served) = container.and_then(|container| container.served.as_mut()) else {
-            return false;
-        };
-        let until = *served.until.get_or_insert(now + linger);
+        let container = self.containers.get_mut(id)?;
+        let may_be_replaced = container.is_kept_restarting(&self.config);
+        let served = container.served.as_mut()?;
+        let mut until = *served.until.get_or_insert(now + linger);
+        let mut reason = served.hold.unwrap_or(HoldReason::Stopped);
+        let names = container
+            .records
+            .iter()
+            .flat_map(|records| records.names().iter());
+        if until <= now
+            && may_be_replaced
+            && self.replacements.has_one_for(&container.name, names, now)
+        {
+            (until, reason) = (now + linger, HoldReason::Replacement);
+            served.until = Some(until);
+        }
         if until > now {
             self.deadlines.insert((until, Arc::clone(id)));
-            return true;
+        } else if linger.is_zero() || self.responded_at.is_some_and(|at| at >= until) {
+            return None;
+        } else {
+            self.overdue.insert(Arc::clone(id));
         }
-        if linger.is_zero() || self.responded_at.is_some_and(|at| at >= until) {
-            return false;
-        }
-        self.overdue.insert(Arc::clone(id));
-        true
+        Some(reason)
     }
 
     pub(crate) fn linger(&self) -> Duration {

@@ -1,5 +1,6 @@
 //! Applies container and service lists to the inventory.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -16,7 +17,7 @@ impl ContainerInventory {
         self.touched = Some(self.ended.recent(now));
     }
 
-    /// Applies a list of all running and restarting containers, which includes stopped ones if
+    /// Applies a list of all created, running and restarting containers, which includes stopped ones if
     /// `keeps_stopped` is set.
     pub(crate) fn handle_list(
         &mut self,
@@ -45,6 +46,16 @@ impl ContainerInventory {
                 self.mislabeled.set_running(&observed.id, runs);
             }
         }
+        let mut created = BTreeSet::new();
+        for observed in &list {
+            if observed.process == ProcessState::Created && !touched.contains(&observed.id) {
+                self.replacements
+                    .note(&observed.id, observed.facts(), &self.config, now);
+                created.insert(&observed.id);
+            }
+        }
+        self.replacements
+            .retain(|id| created.contains(id) || touched.contains(id));
         drop(list);
         let untouched = self.containers.iter_mut();
         let untouched = untouched.filter(|(id, _)| !touched.contains(*id));

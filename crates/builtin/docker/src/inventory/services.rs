@@ -10,6 +10,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use portolan_table::HoldReason;
+
 use super::actions::{ContainerInventoryActions, NameChangeNotice};
 use super::emitter::ContainerRecordEmitter;
 use super::faults::{ContainerProblem, LabelDiagnostics, MislabeledWorkload};
@@ -256,6 +258,7 @@ impl ServedService {
             config,
             host_ips,
             placement: Placement::Usual,
+            hold: self.until.map(|_| HoldReason::Stopped),
             kind: WorkloadKind::Service,
             id,
         }

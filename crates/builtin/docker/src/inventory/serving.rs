@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use portolan_table::HoldReason;
+
 use super::ContainerInventory;
 use super::actions::{ContainerInventoryActions, NameChangeNotice};
 use super::container::ServedContainer;
@@ -34,12 +36,18 @@ impl ContainerInventory {
         let change_count = actions.changes.len();
         let was_active = container.served.as_ref().is_some_and(|it| !it.is_standby);
         let goes_on_standby = was_active && container.process != ProcessState::Running;
-        if !container.is_eligible(&self.config) {
-            self.retire(id, now, actions);
-        } else if goes_on_standby && self.lingers(id, now) {
-            self.put_on_standby(id, actions);
-        } else {
+        let is_eligible = container.is_eligible(&self.config);
+        if container.process == ProcessState::Running && (is_eligible || container.has_no_rows()) {
+            self.replacements.forget(id);
+        }
+        if (!is_eligible || goes_on_standby)
+            && let Some(reason) = self.hold_reason(id, now)
+        {
+            self.hold(id, reason, actions);
+        } else if is_eligible {
             self.serve(id, actions);
+        } else {
+            self.withdraw(id, actions);
         }
         self.expire_former_names(id, now, actions);
         self.update_claim(id, actions);
@@ -101,14 +109,19 @@ impl ContainerInventory {
         let was_standby = container.served.as_ref().is_some_and(|it| it.is_standby);
         let is_standby = container.process != ProcessState::Running
             || was_standby && container.lacks_address(&self.config);
-        let mut replaces = false;
+        let awaits_address =
+            container.process == ProcessState::Running && container.lacks_address(&self.config);
+        let (mut replaces, mut hold) = (false, None);
         match &mut container.served {
             Some(served) => {
                 if let Some(at) = served.until.take() {
                     self.deadlines.remove(&(at, Arc::clone(id)));
                 }
                 served.is_standby = is_standby;
-                replaces = std::mem::take(&mut served.is_outdated);
+                // Rows stay held until the address of a restarted container is known.
+                let was_held = served.hold.take_if(|_| !awaits_address).is_some();
+                hold = served.hold;
+                replaces = std::mem::take(&mut served.is_outdated) || was_held;
                 if served.name != name {
                     let old = std::mem::replace(&mut served.name, name);
                     // Derived names of the previous container name linger under that name.
@@ -123,6 +136,7 @@ impl ContainerInventory {
                 container.served = Some(ServedContainer {
                     name: Arc::clone(&name),
                     is_standby,
+                    hold: None,
                     is_outdated: false,
                     until: None,
                     former: Vec::new(),
@@ -138,7 +152,9 @@ impl ContainerInventory {
             }
         }
         let mut emitted = ContainerInventoryActions::default();
-        emitter.emit(&container.name, records, is_standby, &mut emitted);
+        emitter
+            .with_hold(hold)
+            .emit(&container.name, records, is_standby, &mut emitted);
         // A host without an address may get one yet.
         emitted
             .changes
@@ -147,22 +163,26 @@ impl ContainerInventory {
         actions.desired.append(&mut emitted.desired);
     }
 
-    /// Puts rows that point to a container's own address on standby as soon as it exits. The engine
-    /// may reassign the address, and a replacement container must take over the names.
-    fn put_on_standby(&mut self, id: &ContainerId, actions: &mut ContainerInventoryActions) {
+    /// Holds the rows of a container. Those that point to its own address also go on standby when it
+    /// exits, because the engine may reassign the address.
+    fn hold(
+        &mut self,
+        id: &ContainerId,
+        reason: HoldReason,
+        actions: &mut ContainerInventoryActions,
+    ) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
-        let has_gone =
+        let has_left =
             container.process != ProcessState::Running && container.has_own_target(&self.config);
-        if let (Some(served), Some(records), true) =
-            (&mut container.served, &container.records, has_gone)
-            && !std::mem::replace(&mut served.is_standby, true)
-        {
-            let own = container.addresses.as_deref();
-            let addresses = default_addresses(records, own, &self.config, &self.host_ips);
-            let emitter = ContainerRecordEmitter::for_container(id, &self.config, addresses);
-            emitter.emit(&served.name, records, true, actions);
+        let Some(served) = &mut container.served else {
+            return;
+        };
+        let marks = (served.is_standby || has_left, Some(reason));
+        if marks != (served.is_standby, served.hold) {
+            (served.is_standby, served.hold) = marks;
+            self.emit_again(id, &self.containers[id], actions);
         }
     }
 
@@ -191,16 +211,6 @@ impl ContainerInventory {
             }
             stays
         });
-    }
-
-    /// Keeps a stopped container's records on standby during the grace period (`linger`), and
-    /// withdraws them when it is over.
-    fn retire(&mut self, id: &ContainerId, now: Instant, actions: &mut ContainerInventoryActions) {
-        if self.lingers(id, now) {
-            self.put_on_standby(id, actions);
-        } else {
-            self.withdraw(id, actions);
-        }
     }
 
     /// Withdraws all records of a container.

@@ -22,6 +22,7 @@ mod outages;
 mod patterns;
 mod ports;
 mod refusals;
+mod replacements;
 
 #[test]
 fn a_one_off_container_yields_to_the_service_whose_labels_it_has() {
@@ -101,7 +102,10 @@ fn rows_outlive_their_container_by_the_linger_time() {
     ] {
         let mut world = InventoryFixture::new(|_| {});
         world.event(started("c1", "web.example"));
-        assert!(world.event(event("c1", end)).changes.is_empty());
+        assert_eq!(
+            holds(&world.event(event("c1", end))),
+            [Some(HoldReason::Stopped)]
+        );
         world.advance(4_999);
         assert_eq!(world.served(), ["c1 web.example."], "{end:?}");
         world.advance(1);
@@ -118,7 +122,7 @@ fn rows_outlive_their_container_by_the_linger_time() {
 }
 
 #[test]
-fn a_restart_within_the_linger_time_changes_nothing() {
+fn a_restart_within_the_linger_time_only_ends_the_hold() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
     for action in [
@@ -131,7 +135,8 @@ fn a_restart_within_the_linger_time_changes_nothing() {
     }
     let start = world.event(started("c1", "web.example"));
     let restart = world.event(event("c1", ContainerEventAction::Restart));
-    assert!(start.changes.is_empty() && start.notices.is_empty() && !restart.relist);
+    assert_eq!(holds(&start), [None]);
+    assert!(start.notices.is_empty() && !restart.relist);
     world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
@@ -536,7 +541,7 @@ fn stopped_container_with_own_address_loses_its_names_despite_keeps_stopped() {
 }
 
 #[test]
-fn an_engine_that_restarts_a_container_at_once_changes_nothing() {
+fn an_engine_that_restarts_a_container_at_once_withdraws_nothing() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
     let mut ended = world.event(event("c1", ContainerEventAction::Die));
@@ -545,9 +550,10 @@ fn an_engine_that_restarts_a_container_at_once_changes_nothing() {
     let inspected = world.inventory.handle_inspect(&ticket, found, world.now);
     world.advance(1_000);
     let begun = world.event(started("c1", "web.example"));
-    for actions in [ended, inspected, begun] {
-        assert_eq!(actions.changes, []);
-    }
+    assert_eq!(
+        [ended, inspected, begun].each_ref().map(holds),
+        [vec![Some(HoldReason::Stopped)], vec![], vec![None]]
+    );
     world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
@@ -804,7 +810,7 @@ impl InventoryFixture {
                 );
             } else {
                 let line = |row: &RecordRow| {
-                    let is_standby = *row == row.clone().standby();
+                    let is_standby = row.clone().without_hold().is_standby();
                     format!(
                         "{}{}",
                         row.owner,
@@ -859,6 +865,15 @@ impl InventoryFixture {
     }
 }
 
+/// Returns the reason for the hold of each change, none of which may be a withdrawal.
+fn holds(actions: &ContainerInventoryActions) -> Vec<Option<HoldReason>> {
+    actions
+        .changes
+        .iter()
+        .map(|change| change.rows[0].hold_reason())
+        .collect()
+}
+
 fn event(id: &str, action: ContainerEventAction) -> ContainerEvent {
     ContainerEvent {
         id: Arc::from(id),
@@ -906,6 +921,7 @@ fn listing(containers: &[ObservedContainer]) -> Vec<ObservedContainer> {
             "State": match observed.process {
                 ProcessState::Running => "running",
                 ProcessState::Restarting => "restarting",
+                ProcessState::Created => "created",
                 ProcessState::Ended | ProcessState::Stopped | ProcessState::Removed => "exited",
             },
         })

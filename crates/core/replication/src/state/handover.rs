@@ -124,6 +124,11 @@ impl ReplicationState {
 
 fn held_set(id: &MemberId, owner: &RemoteMember, now: Instant) -> Option<HeldRecordSet> {
     let remaining = owner.hold.as_ref()?.until.saturating_duration_since(now);
+    // The recipient holds the whole set, so it needs no marks, and may not know them.
+    let features = ProtocolFeatures {
+        held_rows: false,
+        ..ProtocolFeatures::OURS
+    };
     Some(HeldRecordSet {
         address: owner.address,
         has_left: matches!(owner.presence, MemberPresence::Leaving(_)),
@@ -132,7 +137,11 @@ fn held_set(id: &MemberId, owner: &RemoteMember, now: Instant) -> Option<HeldRec
             owner: id.clone(),
             stamp: owner.set.stamp(),
             complete: owner.set.is_complete(),
-            entries: owner.set.sources().clone().into_iter().collect(),
+            entries: features
+                .downgrade(owner.set.sources())
+                .into_owned()
+                .into_iter()
+                .collect(),
         },
     })
 }

@@ -21,9 +21,6 @@ use crate::rules::HOLD_LIMIT;
 /// The interval between two probes of a host, and the time that each waits for a response.
 pub const HOST_PROBE_INTERVAL: Duration = Duration::from_millis(700);
 
-/// The maximum TTL of a held record, in seconds.
-pub(super) const HELD_TTL: u32 = 5;
-
 /// The number of failed probes that ends a hold if the host has never responded.
 const MAX_FIRST_MISSES: u8 = 2;
 

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::Name;
-use portolan_table::RecordRow;
+use portolan_table::{HoldReason, RecordRow};
 
-use super::hold::HELD_TTL;
 use super::member::{MemberPresence, RemoteMember};
 use super::{RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice};
 use crate::member::MemberId;
@@ -43,7 +42,10 @@ pub(super) fn valid_rows(source: &SourceRecords, zones: &[Name]) -> Vec<RecordRo
 /// Returns a member's rows in the form in which they are in the table.
 pub(super) fn as_served(member: &RemoteMember, rows: Vec<RecordRow>) -> Vec<RecordRow> {
     match member.is_held {
-        true => rows.into_iter().map(|row| row.held(HELD_TTL)).collect(),
+        true => rows
+            .into_iter()
+            .map(|row| row.held(HoldReason::MemberDown))
+            .collect(),
         false => rows,
     }
 }

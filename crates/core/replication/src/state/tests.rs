@@ -1,6 +1,6 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use portolan_table::RecordRow;
+use portolan_table::{HoldReason, RecordRow};
 
 use super::*;
 use crate::features::ProtocolFeatures;
@@ -136,7 +136,7 @@ impl ReplicationFixture {
 
     /// Returns the held sources as `member/key`.
     fn held(&self) -> Vec<String> {
-        let is_held = |row: &RecordRow| *row == row.clone().unmarked().held(5);
+        let is_held = |row: &RecordRow| *row == row.clone().unmarked().held(HoldReason::MemberDown);
         let held = self
             .table
             .iter()

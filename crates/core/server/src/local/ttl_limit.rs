@@ -8,6 +8,9 @@ use portolan_table::{NameHistory, TableSnapshot};
 
 use crate::LocalRecordLayer;
 
+/// The limit for all names while it is not known which of them were local, in seconds.
+const UNKNOWN_HISTORY_TTL: u32 = 30;
+
 /// Returns the largest TTL, in seconds, with which an upstream's response about `qname` may be
 /// passed on, or `u32::MAX` if there is no limit.
 ///
@@ -28,13 +31,15 @@ pub(crate) fn ttl_limit(
         history.was_local(name)
             || is_denial(response) && expects_names() && history.is_next_to_local(name)
     };
-    layers
-        .iter()
-        .filter(|layer| snapshot.history(layer.layer).is_some_and(may_return))
-        .filter(|layer| layer.serves(qname, qtype))
-        .map(|layer| layer.negative_ttl)
-        .min()
-        .unwrap_or(u32::MAX)
+    let limit = |layer: &LocalRecordLayer| {
+        let ttl = match snapshot.history(layer.layer)? {
+            history if may_return(history) => layer.negative_ttl,
+            history if history.is_incomplete() => UNKNOWN_HISTORY_TTL,
+            _ => return None,
+        };
+        layer.serves(qname, qtype).then_some(ttl)
+    };
+    layers.iter().filter_map(limit).min().unwrap_or(u32::MAX)
 }
 
 /// Returns whether a response is negative. That includes NODATA, which compact denial (RFC 9824)

@@ -6,7 +6,7 @@ use std::thread;
 use portolan_proto::{Rdata, Rtype};
 
 use super::*;
-use crate::{HiddenRecordReason, LayerLookupResult, MAX_VALUES, RecordRow};
+use crate::{HiddenRecordReason, HoldReason, LayerLookupResult, MAX_VALUES, RecordRow};
 
 #[test]
 fn the_union_of_all_sources_is_answered_under_the_smallest_ttl() {
@@ -129,10 +129,14 @@ fn a_held_record_yields_only_to_an_active_one() {
         update.rows = update.rows.into_iter().map(mark).collect();
         update
     };
-    builder.apply(marked("held", "192.0.2.1", |row| row.held(5)));
+    builder.apply(marked("held", "192.0.2.1", |row| {
+        row.held(HoldReason::MemberDown)
+    }));
     builder.apply(marked("stopped", "192.0.2.2", RecordRow::standby));
     builder.apply(marked("sick", "192.0.2.3", RecordRow::down));
-    builder.apply(marked("both", "192.0.2.4", |row| row.standby().held(5)));
+    builder.apply(marked("both", "192.0.2.4", |row| {
+        row.standby().held(HoldReason::MemberDown)
+    }));
     builder.publish();
     assert_eq!(addresses(&table, "a.example"), (vec![1], 5));
 

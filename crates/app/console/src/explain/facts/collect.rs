@@ -27,7 +27,7 @@ use crate::records::owner::owner;
 use crate::records::search::similar_names;
 use crate::records::type_and_value;
 use crate::sources::zones;
-use crate::status::members::{is_member_held, is_member_unreachable};
+use crate::status::members::is_member_unreachable;
 use crate::status::upstreams::failure;
 use crate::text::{display_name, elapsed_since};
 use crate::{ConsoleHandles, scan};
@@ -115,12 +115,10 @@ impl CollectedQueryFacts {
                 .add_history_and_similar_names(listing, &mut facts)
                 .await;
         }
-        let held = rows.iter().find(|entry| {
-            entry.row.hidden.is_none()
-                && facts.owners.contains(&entry.owner)
-                && is_member_held(handles, &entry.row.source)
-        });
-        facts.held_host = held.map(|entry| entry.owner.host.clone());
+        facts.hold = rows
+            .iter()
+            .filter(|entry| entry.row.hidden.is_none() && facts.owners.contains(&entry.owner))
+            .find_map(|entry| Some((entry.row.held?, entry.owner.host.clone())));
         if let [owner] = &facts.owners[..] {
             let of_owner = rows.iter().find(|entry| entry.owner == *owner);
             facts.lingers = match of_owner.map(|entry| &entry.row.source) {

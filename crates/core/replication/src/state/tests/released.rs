@@ -19,6 +19,7 @@ const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     messages: false,
     fragments: false,
     held_sets: false,
+    held_rows: false,
 };
 
 #[test]

@@ -1,0 +1,41 @@
+//! Explains why a name is held.
+
+use portolan_cluster::HOLD_LIMIT;
+use portolan_table::HoldReason;
+
+/// Returns the sentences that say why the names from `host` are held, and for how long.
+pub(super) fn describe(reason: HoldReason, host: &str) -> String {
+    match reason {
+        HoldReason::Stopped => {
+            "The container has stopped or is unhealthy. Its names are held for the linger time."
+                .to_owned()
+        }
+        HoldReason::Replacement => {
+            "The container's replacement has been created, but has not started yet. Its names \
+             are held for a few minutes."
+                .to_owned()
+        }
+        HoldReason::EngineAway => format!(
+            "Docker on {host} is not responding. Its last known names are held until it lists its \
+             containers."
+        ),
+        HoldReason::MemberDown => format!(
+            "Portolan on {host} cannot be reached, or has not listed its containers since it \
+             restarted. Its last names are held for at most {} minutes.",
+            HOLD_LIMIT.as_secs() / 60
+        ),
+    }
+}
+
+/// Returns the advice for a hold that lasts too long.
+pub(super) fn remedy(reason: HoldReason, host: &str) -> String {
+    match reason {
+        HoldReason::Stopped | HoldReason::Replacement => {
+            format!("If it should be running, check docker ps -a on {host}.")
+        }
+        HoldReason::EngineAway => format!("Check that Docker is running on {host}."),
+        HoldReason::MemberDown => {
+            format!("Check that Portolan is running on {host}, and that it reaches Docker.")
+        }
+    }
+}
