@@ -2,6 +2,7 @@
 //! keeps on a disk, and `rows` has the faults that each goes through.
 
 pub(crate) mod clock;
+mod containers;
 mod disk;
 mod host;
 mod memory;

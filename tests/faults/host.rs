@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::Signal;
+use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::wait::eventually;
 
 use super::clock::ShiftedClock;
@@ -39,7 +39,7 @@ impl Host {
             upstream.addr()
         );
         Ok(Self {
-            server: launch(&disk, &clock, &corefile)?,
+            server: TestServer::launch(command(&disk, &clock)?, &corefile)?,
             disk,
             clock,
             corefile,
@@ -48,8 +48,12 @@ impl Host {
     }
 
     pub(super) fn start_again(&mut self) -> anyhow::Result<()> {
-        self.server = launch(&self.disk, &self.clock, &self.corefile)?;
-        Ok(())
+        self.server = TestServer::spawn(
+            command(&self.disk, &self.clock)?,
+            self.server.ports,
+            &self.corefile,
+        )?;
+        self.server.process.wait_for_line("Portolan-").map(drop)
     }
 
     pub(super) fn restart(&mut self) -> anyhow::Result<()> {
@@ -116,9 +120,9 @@ impl Host {
     }
 }
 
-fn launch(disk: &SmallDisk, clock: &ShiftedClock, corefile: &str) -> anyhow::Result<TestServer> {
+fn command(disk: &SmallDisk, clock: &ShiftedClock) -> anyhow::Result<ProcessBuilder> {
     let command = portolan()
         .file("token", TOKEN)
         .env("STATE_DIRECTORY", &disk.path().to_string_lossy());
-    TestServer::launch(clock.apply(command)?, corefile)
+    clock.apply(command)
 }

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
+use super::containers::ContainerNames;
 use super::host::Host;
 use crate::blocklist::nginx::ListServer;
 use crate::console::lists::api_get;
@@ -44,6 +45,7 @@ stores! {
     statistics => Statistics,
     dynamic_zones => DynamicZones,
     secondary_zones => SecondaryZones,
+    container_names => ContainerNames,
 }
 
 /// Something that the server keeps on a disk.
@@ -60,7 +62,7 @@ pub(super) trait Store: Sized {
     /// Checks that the server has the data.
     fn ensure_served(host: &Host) -> anyhow::Result<()>;
 
-    /// Makes the server write, which must fail and be reported.
+    /// Makes the server write, which must fail. That must be reported if the user loses data.
     fn fail_to_write(&mut self, host: &Host) -> anyhow::Result<()>;
 
     /// Makes the server write, which must succeed.

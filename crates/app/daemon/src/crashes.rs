@@ -7,6 +7,7 @@ use std::fs;
 use std::time::Duration;
 
 use portolan_problems::{Problem, ProblemKind};
+use portolan_runtime::clock;
 use portolan_state::{RecoveryFile, StateDirectory};
 use serde::{Deserialize, Serialize};
 
@@ -32,8 +33,7 @@ const PERIOD: Duration = Duration::from_hours(1);
 /// Records that the server runs, and returns the problem if its last runs have crashed. This blocks.
 pub(crate) fn note_start(directory: &StateDirectory) -> Option<Problem> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    let uptime = fs::read_to_string("/proc/uptime").ok()?;
-    let uptime = uptime.split('.').next()?.parse().ok()?;
+    let uptime = clock::uptime()?.as_secs();
     let file = file(directory);
     let crashes = RecentCrashes::at_start(file.read(), boot.trim(), uptime);
     // A file that cannot be replaced could not be removed by the last stop either.

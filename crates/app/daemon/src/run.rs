@@ -413,7 +413,11 @@ impl Supervisor {
         let blocks = config.blocks.iter();
         let sources = blocks.flat_map(|block| self.services.directives.sources(&block.value));
         let sockets: Vec<PathBuf> = sources.flat_map(|source| source.sockets()).collect();
-        if state::uses_directory(config) {
+        let has_containers = config
+            .blocks
+            .iter()
+            .any(|block| block.docker_cluster.is_some());
+        if has_containers || state::uses_directory(config) {
             self.services.state_directory.create_system_default();
         }
         let directory = self.services.state_directory.path();

@@ -167,6 +167,8 @@ impl SharedServices {
                 .collect(),
             sources: RecordSourceServices {
                 builder,
+                table: Arc::clone(&table),
+                state_directory: state_directory.clone(),
                 wan,
                 prober,
                 pools,

@@ -27,6 +27,16 @@ pub fn unix_time() -> Duration {
     wall_time().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
+/// Returns the time since the host has booted, in whole seconds, or `None` without `/proc`.
+pub fn uptime() -> Option<Duration> {
+    let text = std::fs::read_to_string("/proc/uptime").ok()?;
+    text.split('.')
+        .next()?
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+}
+
 /// Returns the seconds since 1970 modulo 2^32, as serials (RFC 1982) and signatures (RFC 4034
 /// §3.1.5) count them.
 #[inline]

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::directory::create_private;
+use crate::directory::{create_private, create_writable};
 use crate::{FileReplacement, StateDirectory, set_aside};
 
 /// A file in [`RECOVERY_DIRECTORY`] that holds one value. All methods block.
@@ -54,25 +54,35 @@ impl<T: Serialize + DeserializeOwned> RecoveryFile<T> {
         read(&self.path()?).ok()
     }
 
+    /// Returns whether files can be created in this one's directory. Call it as the final user.
+    pub fn is_writable(&self) -> bool {
+        self.directory.create_system_default();
+        self.path()
+            .is_some_and(|path| create_writable(path.parent().unwrap_or(&path)).is_ok())
+    }
+
     /// Stores a value durably. A damaged file is set aside.
     ///
     /// # Errors
     ///
     /// Fails if there is no state directory, or if that [is held](StateDirectory::is_held) or not writable.
+    /// Also fails for a value that would be too large to read.
     pub fn write(&self, value: &T) -> io::Result<()> {
         let path = self
             .path()
             .filter(|_| !self.directory.is_held())
             .ok_or(ErrorKind::NotFound)?;
+        let content = encode(&serde_json::to_vec(value)?);
+        if content.len() as u64 > MAX_FILE_BYTES {
+            return Err(ErrorKind::FileTooLarge.into());
+        }
         self.directory.create_system_default();
         create_private(path.parent().unwrap_or(&path))?;
         if read::<T>(&path).is_err_and(|error| error.kind() == ErrorKind::InvalidData) {
             set_aside(&path)?;
         }
         let replacement = FileReplacement::create(path.with_added_extension("new"), 0o600)?;
-        replacement
-            .file()
-            .write_all(&encode(&serde_json::to_vec(value)?))?;
+        replacement.file().write_all(&content)?;
         replacement.commit(&path)
     }
 

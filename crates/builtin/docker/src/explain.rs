@@ -18,9 +18,10 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
 use crate::client::EngineClient;
 use crate::config::DockerConfig;
-use crate::inherited::InheritedRows;
+use crate::inherited::{InheritedRows, RowsBySource};
 use crate::model::{HealthStatus, ObservedContainer, WorkloadKind};
 use crate::pattern::is_task;
+use crate::sink::RecordTableClosed;
 use crate::swarm::SwarmService;
 use crate::watcher::EngineWatcher;
 
@@ -60,6 +61,8 @@ pub(crate) enum ContainerExplainRequest {
     Rejected(Name, oneshot::Sender<Vec<ContainerNameMatch>>),
     /// Requests all rows that are served.
     Rows(oneshot::Sender<InheritedRows>),
+    /// Passes stored rows, and requests a reply when queries see them.
+    Restore(RowsBySource, oneshot::Sender<()>),
 }
 
 /// The watcher task's end of the channels of a `DockerExplainer`.
@@ -141,10 +144,20 @@ impl DockerExplainer {
     }
 
     /// Returns the rows that are served for the engine, for a watcher that replaces this one.
-    pub async fn rows(&self) -> InheritedRows {
-        self.call(ContainerExplainRequest::Rows)
-            .await
-            .unwrap_or_default()
+    /// Returns `None` if the watcher has ended.
+    pub async fn rows(&self) -> Option<InheritedRows> {
+        self.call(ContainerExplainRequest::Rows).await
+    }
+
+    /// Serves stored rows until the engine lists its containers.
+    pub(crate) async fn restore(&self, stored: RowsBySource) {
+        self.call(|done| ContainerExplainRequest::Restore(stored, done))
+            .await;
+    }
+
+    /// Returns the configuration of the engine's watcher.
+    pub fn config(&self) -> &DockerConfig {
+        &self.0.config
     }
 
     async fn call<T>(
@@ -195,11 +208,15 @@ impl DockerExplainer {
 impl ContainerExplainRequest {
     /// Looks up the reply in `watcher` and sends it to the requester, which may have stopped
     /// waiting.
-    pub(crate) fn answer(self, watcher: &EngineWatcher) {
+    pub(crate) async fn answer(self, watcher: &mut EngineWatcher) -> Result<(), RecordTableClosed> {
         let inventory = &watcher.inventory;
         match self {
             Self::Rows(reply_tx) => {
                 let _ = reply_tx.send(watcher.inherited.with(inventory.rows(), &watcher.config));
+            }
+            Self::Restore(stored, done) => {
+                watcher.restore(stored).await?;
+                let _ = done.send(());
             }
             Self::Lingers(id, reply_tx) => {
                 // No linger time runs while the engine is away.
@@ -215,6 +232,7 @@ impl ContainerExplainRequest {
                 );
             }
         }
+        Ok(())
     }
 }
 

@@ -1,12 +1,14 @@
-//! Keeps an engine's names across a reload that replaces its watcher.
+//! Keeps an engine's names across a reload that replaces its watcher, and across a restart.
 //!
 //! The new watcher knows no container until the engine sends a list, which an engine that is away
-//! does not. Meanwhile it serves the rows of the previous watcher.
+//! does not. Meanwhile it serves the rows of the previous watcher, or those from the
+//! [store](crate::store).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use portolan_table::{HoldReason, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
+use serde::{Deserialize, Serialize};
 
 use crate::config::DockerConfig;
 use crate::inventory::ContainerInventory;
@@ -15,16 +17,23 @@ use crate::model::{ContainerId, ObservedContainer};
 /// The rows that a watcher has served, for the watcher that replaces it.
 #[derive(Clone, Debug, Default)]
 pub struct InheritedRows {
-    rows: BTreeMap<(RowKind, RecordSource), Vec<RecordRow>>,
+    pub(crate) rows: RowsBySource,
+    /// Whether the rows come from the store. Their containers may have stopped long ago, so they do
+    /// not linger.
+    is_stored: bool,
     /// The containers that the engine no longer lists, whose rows linger.
     stopped: BTreeSet<ContainerId>,
     /// The time at which the remaining rows end, once the engine has sent its list.
     until: Option<Instant>,
 }
 
+/// The rows of each container or service in each layer.
+pub(crate) type RowsBySource = BTreeMap<(RowKind, RecordSource), Vec<RecordRow>>;
+
 /// The layer of a row, in terms that stay the same across a reload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum RowKind {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RowKind {
     Explicit,
     Derived,
 }
@@ -43,6 +52,13 @@ impl InheritedRows {
             rows,
             ..Self::default()
         }
+    }
+
+    /// Replaces the rows with `stored` ones. The sources that are left out get withdrawn.
+    pub(crate) fn restore(&mut self, stored: RowsBySource) {
+        self.rows.values_mut().for_each(Vec::clear);
+        self.rows.extend(stored);
+        self.is_stored = true;
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -75,7 +91,7 @@ impl InheritedRows {
 
     /// Notes which of the containers do not run according to the engine's first list.
     pub(crate) fn handle_list(&mut self, list: &[ObservedContainer]) {
-        if self.until.is_some() {
+        if self.is_stored || self.until.is_some() {
             return;
         }
         self.stopped = self

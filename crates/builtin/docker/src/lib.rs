@@ -4,7 +4,7 @@
 //! [`RecordChangeBatch`](portolan_table::RecordChangeBatch) whenever their names change. It
 //! subscribes to events before it lists the containers, so that nothing is missed in between, and
 //! lists again every minute and after each reconnect. While the engine is unreachable, the last
-//! known records stay.
+//! known records are held, and [`store`] keeps them across a restart.
 //!
 //! [`inventory`] makes the decisions and does no I/O. [`labels`] and [`records`] turn labels into
 //! rows, [`pattern`] derives names from other container properties, and [`screening`] drops names
@@ -12,7 +12,7 @@
 //! sends requests with bollard, which reaches the engine through [`relay`] and [`connection`].
 //! [`events`], [`list`], [`inspection`] and [`swarm`] convert bollard's models.
 //!
-//! The crate knows nothing about zones, the cluster or other sources.
+//! The crate knows nothing about zones, the cluster protocol or other sources.
 
 #![forbid(unsafe_code)]
 
@@ -56,6 +56,7 @@ mod session;
 mod sink;
 mod socket_watch;
 mod ssh;
+mod store;
 mod swarm;
 mod task;
 mod tls;
@@ -84,4 +85,5 @@ pub use model::WorkloadKind;
 pub use pattern::NamePatternConfig;
 pub use sink::InitialSyncState;
 pub use ssh::{SshEngine, SshUrlError};
+pub use store::NameStore;
 pub use task::{DockerHandle, DockerTask};

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use portolan_table::RecordSource;
+use serde::{Deserialize, Serialize};
 
 use crate::details::ContainerDetails;
 use crate::network::ContainerNetworks;
@@ -16,7 +17,8 @@ pub(crate) type ContainerId = Arc<str>;
 pub(crate) type Labels = HashMap<String, String>;
 
 /// The kind of Docker object whose labels provide names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum WorkloadKind {
     /// A container.
     Container,

@@ -84,7 +84,8 @@ fn screen_name(
     }
 }
 
-fn is_outside(name: &Name, zones: &[Name]) -> bool {
+/// Returns whether `label_allowed_zones` is set to `zones` that do not contain `name`.
+pub(crate) fn is_outside(name: &Name, zones: &[Name]) -> bool {
     !zones.is_empty() && !zones.iter().any(|zone| name.is_within(zone))
 }
 

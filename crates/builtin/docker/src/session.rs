@@ -107,7 +107,7 @@ impl EngineWatcher {
                     let actions = self.inventory.handle_host_ips(host_ips);
                     self.apply_actions(actions, &mut lists, &mut inspections).await?;
                 }
-                request = self.explain_requests.next() => request.answer(self),
+                request = self.explain_requests.next() => request.answer(self).await?,
                 done = inspections.next() => self.on_inspected(done, &mut lists, &mut inspections).await?,
                 list = lists.next() => {
                     self.on_list(list, &mut lists, &mut inspections).await?;

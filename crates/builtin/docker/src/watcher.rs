@@ -21,7 +21,7 @@ use crate::checks::ContainerHealthChecks;
 use crate::config::DockerConfig;
 use crate::error::EngineError;
 use crate::explain::ExplainRequestReceiver;
-use crate::inherited::InheritedRows;
+use crate::inherited::{InheritedRows, RowsBySource};
 use crate::inventory::{ContainerInventory, ContainerInventoryActions, EngineAbsence};
 use crate::outage::EngineOutageReporter;
 use crate::problems::{INSPECTION_FAILS, SWARM_FAILS, remote_engine};
@@ -230,6 +230,17 @@ impl EngineWatcher {
         Ok(())
     }
 
+    /// Serves stored rows, as far as the engine has not made them obsolete.
+    pub(crate) async fn restore(&mut self, stored: RowsBySource) -> Result<(), RecordTableClosed> {
+        self.inherited.restore(stored);
+        self.inherited.forget(&self.inventory.rows(), &self.config);
+        let changes = match self.was_synced && !self.awaits_services {
+            true => self.inherited.settle(&self.inventory, &self.config, now()),
+            false => self.inherited.serve(&self.config),
+        };
+        self.sink.send_and_wait(changes).await
+    }
+
     /// Begins or ends the hold of all rows.
     pub(crate) async fn set_holding(
         &mut self,
@@ -304,7 +315,7 @@ impl EngineWatcher {
                     self.sink.send_desired(&mut actions.desired);
                     self.send(actions.changes).await?;
                 }
-                request = self.explain_requests.next() => request.answer(self),
+                request = self.explain_requests.next() => request.answer(self).await?,
                 output = &mut future => return Ok(output),
             }
         }

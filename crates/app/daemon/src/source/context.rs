@@ -1,13 +1,17 @@
 //! The services and context with which sources are started.
 
+use std::sync::Arc;
+
 use portolan_console::RecordSourceInspector;
 use portolan_docker::HostAddressContext;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
-use portolan_state::SharedSettings;
+use portolan_state::{SharedSettings, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{RecordChangeFeed, TableLayerId, TableLayerOptions, WildcardDepth};
+use portolan_table::{
+    RecordChangeFeed, RecordTable, TableLayerId, TableLayerOptions, WildcardDepth,
+};
 use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 use tokio::sync::watch;
@@ -19,6 +23,8 @@ use crate::network::NetworkMonitor;
 pub(crate) struct RecordSourceServices {
     /// The record table's writer.
     pub(crate) builder: TableBuilderHandle,
+    pub(crate) table: Arc<RecordTable>,
+    pub(crate) state_directory: StateDirectory,
     /// The network of this host.
     pub(crate) network: NetworkMonitor,
     /// The monitor of this host's public IP address.

@@ -14,7 +14,7 @@ use portolan_docker as docker;
 use portolan_docker::directive::DockerSettings;
 use portolan_docker::{HostAddressConsumer, HostAddressReporter};
 use portolan_proto::Name;
-use portolan_server::LocalRecordLayer;
+use portolan_server::{LocalRecordLayer, ServerBlockId};
 use portolan_table::{
     DesiredRecordStore, PublishedRecordSource, RecordChangeFeed, TableLayerId, TableLayerOptions,
     WildcardDepth,
@@ -41,6 +41,7 @@ pub(super) struct DockerClusterDirective {
 /// The configuration of a block's `docker-cluster` source.
 struct DockerSourceConfig {
     directive: Located<config::DockerClusterSettings>,
+    block: ServerBlockId,
     /// The host names under which this host is a name server (NS target) of the server block's
     /// zones.
     servers: Vec<Name>,
@@ -88,6 +89,7 @@ impl SingleSourceDirective for DockerClusterDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(DockerSourceConfig {
             directive: block.docker_cluster.clone()?,
+            block: ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref()),
             servers: block.zone.iter().flat_map(|it| it.own_servers()).collect(),
             publishes: block.publishes(),
             all_names: collecting_publishers(block),
@@ -163,6 +165,11 @@ impl RecordSourceConfig for DockerSourceConfig {
 }
 
 impl DockerSourceConfig {
+    fn node_name(&self) -> String {
+        let name = self.directive.cluster.node_name.clone();
+        name.unwrap_or_else(portolan_server::host_name)
+    }
+
     /// Returns whether container names generated from name patterns can exist, on this host or on
     /// other cluster members.
     fn has_derived(&self) -> bool {
@@ -179,11 +186,10 @@ impl DockerSourceConfig {
         docker: &DockerSettings,
         layer: TableLayerId,
     ) -> Option<docker::NamePatternConfig> {
-        let node = || self.directive.cluster.node_name.clone();
         (!docker.names.is_empty()).then(|| docker::NamePatternConfig {
             layer: derived(layer),
             patterns: docker.names.clone(),
-            node: node().unwrap_or_else(portolan_server::host_name).into(),
+            node: self.node_name().into(),
         })
     }
 
@@ -217,6 +223,7 @@ impl DockerSourceConfig {
         });
         let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
         let (mut loads, mut engines) = (Vec::new(), Vec::new());
+        let mut store = self.store(context);
         for (index, (settings, endpoints)) in sets.into_iter().enumerate() {
             let (host_ips, host_users) = self.follow_host(settings, index == 0, context).await;
             for (name, endpoint) in endpoints {
@@ -233,15 +240,20 @@ impl DockerSourceConfig {
                     desires_all_names: publish_input.is_some(),
                     ..docker::DockerConfig::new(context.layer, name, endpoint, Vec::new())
                 };
-                let (load, engine) = engine::start(config, &self.families, context).await;
+                let (load, engine, watcher) = engine::start(config, &self.families, context).await;
                 loads.push(load);
                 engines.push(engine);
+                store.engines.push(watcher);
             }
         }
         Ok(RecordSourceHandles {
             oversized_files: None,
             is_local: false,
-            awaited: member.map(|member| member.settled()).into_iter().collect(),
+            awaited: member
+                .map(|member| member.settled())
+                .into_iter()
+                .chain([store.spawn(&context.tasks)])
+                .collect(),
             on_served: attachment.map(|attachment| {
                 share_on_served(attachment, &loads, publish_input.as_ref(), context)
             }),
@@ -251,6 +263,20 @@ impl DockerSourceConfig {
             election: member.map(cluster::ClusterHandle::election),
             inspector: RecordSourceInspector::Engines(engines),
         })
+    }
+
+    /// Returns the store of the source's names, which has no engines yet.
+    fn store(&self, context: &RecordSourceContext<'_>) -> docker::NameStore {
+        docker::NameStore {
+            directory: context.parts.state_directory.clone(),
+            block: self.block.to_string(),
+            node: self.node_name(),
+            engines: Vec::new(),
+            is_reloaded: context.predecessor.is_some(),
+            layers: [context.layer, derived(context.layer)],
+            table: Arc::clone(&context.parts.table),
+            builder: context.parts.builder.clone(),
+        }
     }
 
     /// Follows the host addresses of one set of engines, and returns them with the number of their

@@ -1,5 +1,6 @@
 //! The identity of a server block across reloads.
 
+use std::fmt;
 use std::sync::Arc;
 
 use portolan_corefile::key::ServerBlockKey;
@@ -32,5 +33,27 @@ impl ServerBlockId {
             bind: bind.iter().map(|line| line.value.clone()).collect(),
             view: view.map(|view| (view.name.as_str().into(), view.conditions.as_slice().into())),
         }
+    }
+}
+
+impl fmt::Display for ServerBlockId {
+    /// Formats the identity for stored files, so the text must stay the same in later releases.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut words = Vec::new();
+        for key in &*self.keys {
+            words.extend(
+                key.zones
+                    .iter()
+                    .map(|zone| format!("{}://{zone}:{}", key.scheme.as_str(), key.port)),
+            );
+        }
+        for bind in &*self.bind {
+            words.extend(bind.addresses.iter().map(|target| format!("bind {target}")));
+            words.extend(bind.except.iter().map(|target| format!("except {target}")));
+        }
+        if let Some((name, conditions)) = &self.view {
+            words.push(format!("view {name} {}", conditions.join(" ")));
+        }
+        f.write_str(&words.join(" "))
     }
 }

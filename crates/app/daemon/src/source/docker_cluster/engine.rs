@@ -16,7 +16,11 @@ pub(super) async fn start(
     config: docker::DockerConfig,
     families: &docker::DockerMetrics,
     context: &RecordSourceContext<'_>,
-) -> (SourceLoadProgress, ContainerEngineHandle) {
+) -> (
+    SourceLoadProgress,
+    ContainerEngineHandle,
+    docker::DockerHandle,
+) {
     let tasks = &context.tasks;
     let (name, endpoint) = (Arc::clone(&config.member), config.endpoint.clone());
     let detects_host = config.settings.host.detect;
@@ -24,7 +28,7 @@ pub(super) async fn start(
     let failing = config.failing.subscribe();
     let addresses = docker::ContainerAddressReader::new(&config, tasks);
     let inherited = match context.predecessor.and_then(|source| source.engine(&name)) {
-        Some(previous) => previous.rows().await,
+        Some(previous) => previous.rows().await.unwrap_or_default(),
         None => docker::InheritedRows::default(),
     };
     let engine = docker::DockerTask::spawn(
@@ -42,11 +46,11 @@ pub(super) async fn start(
     }
     let (finished, is_finished) = watch::channel(false);
     let (complete, is_complete) = watch::channel(false);
-    let first = note_first_sync(engine.ready, finished, complete);
+    let first = note_first_sync(engine.ready.clone(), finished, complete);
     tasks.spawn(first);
     let handle = ContainerEngineHandle::new(
         name,
-        engine.explainer,
+        engine.explainer.clone(),
         addresses,
         failing,
         engine.connected.clone(),
@@ -55,9 +59,9 @@ pub(super) async fn start(
     let load = SourceLoadProgress {
         is_finished,
         is_complete,
-        reachable: Some(engine.connected),
+        reachable: Some(engine.connected.clone()),
     };
-    (load, handle)
+    (load, handle, engine)
 }
 
 /// Signals `finished` when the first listing of the Docker engine's containers is served or has

@@ -1,0 +1,187 @@
+//! The stored names of containers, and a host that has just booted without them.
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use hickory_proto::rr::RecordType;
+use portolan_runtime::clock::uptime;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::wait::{eventually, pause};
+
+use super::clock::DAY;
+use super::host::Host;
+use super::stores::Store;
+use crate::console::fixture::EngineFixture;
+use crate::console::lists::api_get;
+use crate::dns::upstream::ScriptedUpstream;
+use crate::server::TestServer;
+
+/// An engine that runs only while the server is to write, and the number of its later containers.
+pub(super) struct ContainerNames(EngineFixture, usize);
+
+const WIKI: &str = "wiki.example.org";
+const HOST_IP: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 10);
+
+/// A time in which the server writes a change.
+const WRITE_TIME: Duration = Duration::from_secs(3);
+
+impl Store for ContainerNames {
+    const FILES: &str = "/containers";
+
+    fn fill() -> anyhow::Result<(Self, Host)> {
+        let mut store = Self(EngineFixture::start()?, 0);
+        store.0.run("wiki", WIKI);
+        let socket = store.0.0.property();
+        let host = Host::start(&format!(
+            "custom-records;docker-cluster {{;{socket};host_ip {HOST_IP};fallthrough;}}"
+        ))?;
+        store.write(&host)?;
+        Ok((store, host))
+    }
+
+    fn ensure_served(host: &Host) -> anyhow::Result<()> {
+        // Under a clock that is far ahead, the records look old. They are kept, but not served.
+        match problems(&host.server)?.contains(&"clock_ahead".to_owned()) {
+            true => ensure!(stored_text(host)?.contains(WIKI)),
+            false => ensure!(host.address(WIKI)? == Some(HOST_IP)),
+        }
+        Ok(())
+    }
+
+    fn fail_to_write(&mut self, host: &Host) -> anyhow::Result<()> {
+        let name = self.add_container(host)?;
+        pause(WRITE_TIME);
+        ensure!(!stored_text(host)?.contains(&name));
+        Ok(())
+    }
+
+    fn write(&mut self, host: &Host) -> anyhow::Result<()> {
+        let record = format!(r#"["{}.","{HOST_IP}"]"#, self.add_container(host)?);
+        host.until(|host| {
+            ensure!(stored_text(host)?.contains(&record));
+            Ok(())
+        })?;
+        self.0.0.end();
+        Ok(())
+    }
+}
+
+impl ContainerNames {
+    /// Starts the engine with one more container, and returns its name once that is served.
+    fn add_container(&mut self, host: &Host) -> anyhow::Result<String> {
+        self.1 += 1;
+        let name = format!("n{}.example.org", self.1);
+        self.0.run(&format!("n{}", self.1), &name);
+        self.0.0.restart()?;
+        host.server.ports.await_address(&name, HOST_IP.octets())?;
+        Ok(name)
+    }
+}
+
+#[test]
+fn stored_records_are_held_until_the_engine_lists_its_containers() -> anyhow::Result<()> {
+    let (mut store, mut host) = ContainerNames::fill()?;
+    await_ttl(&host.server, WIKI, 5)?;
+    host.kill()?;
+    host.start_again()?;
+    ensure!(host.address(WIKI)? == Some(HOST_IP));
+    ensure!(ttl(&host.server, WIKI)? == 5);
+    let explanation = host.output(&format!("explain {WIKI}"))?;
+    ensure!(explanation.contains("last known names"), "{explanation}");
+
+    store.0.0.control().forget(&EngineFixture::id("wiki"));
+    store.add_container(&host)?;
+    await_ttl(&host.server, "n1.example.org", 60)?;
+    await_ttl(&host.server, WIKI, 30)?;
+    ensure!(host.address(WIKI)? != Some(HOST_IP));
+    Ok(())
+}
+
+#[test]
+fn an_old_file_only_shortens_the_ttl_of_its_names() -> anyhow::Result<()> {
+    let (mut store, mut host) = ContainerNames::fill()?;
+    host.kill()?;
+    host.clock.shift(10 * DAY)?;
+    host.start_again()?;
+    ensure!(host.address(WIKI)? != Some(HOST_IP));
+    store.0.0.control().forget(&EngineFixture::id("wiki"));
+    store.add_container(&host)?;
+    await_ttl(&host.server, "www.example.com", 60)?;
+    await_ttl(&host.server, WIKI, 30)
+}
+
+#[test]
+fn a_restart_without_a_change_writes_nothing() -> anyhow::Result<()> {
+    let (mut store, mut host) = ContainerNames::fill()?;
+    let path = host.disk.path().join("recovery/containers");
+    let (written, text) = (path.metadata()?.modified()?, stored_text(&host)?);
+    store.0.0.restart()?;
+    host.restart()?;
+    pause(WRITE_TIME);
+    // The text has the date, which changes at midnight.
+    ensure!(path.metadata()?.modified()? == written || stored_text(&host)? != text);
+    Ok(())
+}
+
+#[test]
+fn without_a_state_directory_forwarded_ttls_are_short_only_after_a_boot() -> anyhow::Result<()> {
+    let (upstream, engine) = (ScriptedUpstream::answering(1_800)?, EngineFixture::start()?);
+    let corefile = format!(
+        ".:@dns {{\nhealth 127.0.0.1:@health\ndocker-cluster {{\n{}\ntarget container lan\nfallthrough\n}}\nforward . {}\n}}\n",
+        engine.0.property(),
+        upstream.addr()
+    );
+    for (seconds_since_boot, directory, expected) in [
+        (20, "", 30),
+        (20, "/proc/unusable", 30),
+        (20, "state", 1_800),
+        (595, "", 1_800),
+    ] {
+        let shift = seconds_since_boot - i64::try_from(uptime().context("no uptime")?.as_secs())?;
+        let command = ProcessBuilder::program("unshare")?
+            .args([
+                "--time",
+                &format!("--boottime={shift}"),
+                "--fork",
+                "--kill-child",
+                env!("CARGO_BIN_EXE_portolan"),
+            ])
+            .env("STATE_DIRECTORY", directory);
+        let server = TestServer::launch(command, &corefile)?;
+        await_ttl(&server, "www.example.com", expected)
+            .with_context(|| format!("{seconds_since_boot} s, {directory:?}"))?;
+        let problems = problems(&server)?;
+        ensure!(problems.is_empty(), "{problems:?}");
+    }
+    Ok(())
+}
+
+fn stored_text(host: &Host) -> anyhow::Result<String> {
+    Ok(fs::read_to_string(
+        host.disk.path().join("recovery/containers"),
+    )?)
+}
+
+/// Returns the codes of the current problems.
+fn problems(server: &TestServer) -> anyhow::Result<Vec<String>> {
+    let status = api_get(server, "status")?;
+    let problems = status["problems"].as_array().context("no problems")?.iter();
+    Ok(problems
+        .filter_map(|problem| Some(problem["code"].as_str()?.to_owned()))
+        .collect())
+}
+
+fn ttl(server: &TestServer, name: &str) -> anyhow::Result<u32> {
+    let response = server.udp().query(name, RecordType::A)?;
+    Ok(response.answers.first().context("no answer")?.ttl)
+}
+
+fn await_ttl(server: &TestServer, name: &str, expected: u32) -> anyhow::Result<()> {
+    eventually(|| {
+        let ttl = ttl(server, name)?;
+        ensure!(ttl == expected, "{name} has a TTL of {ttl}, not {expected}");
+        Ok(())
+    })
+}
