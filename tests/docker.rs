@@ -17,6 +17,7 @@ mod hostile;
 mod image;
 pub(crate) mod joyride;
 mod labels;
+mod lan_networks;
 mod latency;
 mod legacy;
 mod machine;

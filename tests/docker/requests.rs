@@ -50,7 +50,11 @@ fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
     // With patterns, containers without labels have names and need no inspection.
     let patterns = "names {service}.{project}.lan {container}.lan";
     let named = record_requests(portolan(), patterns, &INSPECTED[1..])?;
-    let mut expected = plain.clone();
+    // Their addresses depend on the kinds of networks.
+    let with_networks =
+        |request: &String| request.replace("%22container%22", "%22container%22%2C%22network%22");
+    let mut expected: BTreeSet<String> = plain.iter().map(with_networks).collect();
+    expected.insert("/networks".to_owned());
     expected.retain(|request| !request.contains("unnamed"));
     ensure!(sorted(&named) == sorted(&expected), "{named:#?}");
     for lines in ["names_of traefik caddy", "only a=b", "target host"] {
@@ -62,7 +66,7 @@ fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs the released versions: just old-member"]
-fn releases_send_the_same_requests_except_for_restarts() -> anyhow::Result<()> {
+fn releases_send_the_same_requests_except_for_restarts_and_replacements() -> anyhow::Result<()> {
     with_each_release(compare_requests)
 }
 
@@ -73,7 +77,16 @@ fn compare_requests(release: &Release) -> anyhow::Result<()> {
         &INSPECTED[..]
     };
     let old = record_requests(ProcessBuilder::new(&release.binary), "", inspected)?;
-    let mut new = record_requests(portolan(), "", &INSPECTED)?;
+    // No release looks for replacements among the created containers.
+    let without_created = |request: &String| {
+        request
+            .replace("%22create%22%2C", "")
+            .replace("%2C%22created%22", "")
+    };
+    let mut new: BTreeSet<String> = record_requests(portolan(), "", &INSPECTED)?
+        .iter()
+        .map(without_created)
+        .collect();
     if release.is_first {
         // The first release does not check whether a container is restarting.
         new.retain(|question| !question.contains("/named/") && !question.contains("/last/"));

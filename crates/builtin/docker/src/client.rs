@@ -1,8 +1,8 @@
 //! The requests to the Docker Engine API, which bollard builds and whose responses it decodes.
 //!
 //! All are `GET` requests that a read-only socket proxy allows: `/_ping`, `/version`, `/events`,
-//! `/containers/json`, `/containers/{id}/json`, and with `swarm` also `/services`, `/tasks` and
-//! `/nodes`.
+//! `/containers/json`, `/containers/{id}/json`, `/networks`, and with `swarm` also `/services`,
+//! `/tasks` and `/nodes`.
 
 use std::collections::HashMap;
 use std::future::ready;
@@ -23,12 +23,16 @@ use crate::connection::EngineConnection;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::model::{ContainerEvent, ContainerInspectResult, ObservedContainer};
+use crate::network::LanNetworks;
 use crate::swarm::SwarmService;
 use crate::{events, inspection, lenient, list, relay, swarm, variables};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout of `/networks`. It is short because the container list waits for it.
+const NETWORKS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Timeout of `/version`. It is short because the version is only informational.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -184,6 +188,23 @@ impl EngineClient {
         Ok(list::convert(summaries))
     }
 
+    /// Returns the IDs of the macvlan and ipvlan networks, or none if the request fails. Many socket
+    /// proxies refuse it.
+    pub(crate) async fn lan_networks(&self) -> Vec<String> {
+        let docker = self.docker_on(self.connection.with_own_prefix(), Ok);
+        let networks = complete(NETWORKS_TIMEOUT, docker.list_networks(None), lenient::list).await;
+        let networks = networks.into_iter().flatten();
+        networks
+            .filter(|network| {
+                network
+                    .driver
+                    .as_deref()
+                    .is_some_and(LanNetworks::is_driver)
+            })
+            .filter_map(|network| network.id)
+            .collect()
+    }
+
     /// Lists the Swarm services with their tasks.
     pub(crate) async fn services(&self) -> Result<Vec<SwarmService>, EngineError> {
         let docker = self.docker();
@@ -286,6 +307,8 @@ fn event_filters(config: &DockerConfig) -> HashMap<String, Vec<String>> {
     if config.follows_networks() {
         types.push("network");
         events.extend(["connect", "disconnect"]);
+    } else if config.follows_lan_networks() {
+        types.push("network");
     }
     if config.settings.swarm {
         types.extend(["service", "node"]);

@@ -144,6 +144,12 @@ impl DockerConfig {
         self.settings.is_host_detected() && self.settings.own_networks.is_none()
     }
 
+    /// Returns whether names from patterns point to a container that is only in macvlan or ipvlan
+    /// networks, instead of this host.
+    pub(crate) fn follows_lan_networks(&self) -> bool {
+        self.derived.is_some() && !self.settings.is_target_fixed && !self.settings.host_is_public()
+    }
+
     /// Returns the settings that select which labels provide names.
     pub(crate) fn label_options(&self) -> LabelParseOptions<'_> {
         LabelParseOptions {
@@ -155,7 +161,7 @@ impl DockerConfig {
             only: &self.settings.only,
             max_names: self.settings.max_names,
             publishes: self.desired.is_some(),
-            finds_proxied: self.follows_ports(),
+            finds_proxied: self.follows_ports() || self.follows_lan_networks(),
         }
     }
 }

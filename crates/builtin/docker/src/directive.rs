@@ -51,6 +51,8 @@ pub struct DockerSettings {
     /// If set, names point to the container's own address in these networks instead of the host's.
     /// An empty list selects the network of the container's default route. Default `None`.
     pub own_networks: Option<Vec<String>>,
+    /// Whether `target` is written, so that no kind of network changes what names point to.
+    pub is_target_fixed: bool,
     /// Name patterns and the labels of other tools, such as Traefik, apply only to containers that
     /// match one of these selectors. Empty, the default, matches all.
     pub only: Vec<LabelSelector>,
@@ -108,6 +110,7 @@ impl Default for DockerSettings {
             nginx_proxy: false,
             names: Vec::new(),
             own_networks: None,
+            is_target_fixed: false,
             only: Vec::new(),
             allowed_zones: Vec::new(),
             swarm: false,

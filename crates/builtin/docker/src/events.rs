@@ -11,6 +11,7 @@ use serde::Deserialize;
 use crate::error::EngineError;
 use crate::lenient;
 use crate::model::{ContainerEvent, ContainerEventAction, Labels, strip_leading_slash};
+use crate::network::LanNetworks;
 
 /// Maximum size of an event in octets. An event contains all labels of its container.
 const MAX_EVENT_SIZE: usize = 16 << 20;
@@ -77,10 +78,15 @@ pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
     let mut labels = actor.attributes.unwrap_or_default();
     if message.typ == Some(EventMessageTypeEnum::NETWORK) {
         let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
+        let is_new_in_lan = message.action.as_deref() == Some("create")
+            && labels
+                .get("type")
+                .is_some_and(|driver| LanNetworks::is_driver(driver));
         let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
             Some(container) => (container, ContainerEventAction::Network),
             // For Podman, the actor is the container instead of the network.
             None if is_move => (id, ContainerEventAction::PodmanNetwork),
+            None if is_new_in_lan => (id, ContainerEventAction::LanNetwork),
             None => return None,
         };
         return Some(ContainerEvent {

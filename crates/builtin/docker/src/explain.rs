@@ -7,6 +7,7 @@
 pub(crate) mod container_match;
 mod near_miss;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,7 +20,9 @@ pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
 use crate::client::EngineClient;
 use crate::config::DockerConfig;
 use crate::inherited::{InheritedRows, RowsBySource};
+use crate::labels::TARGET_LABEL;
 use crate::model::{HealthStatus, ObservedContainer, WorkloadKind};
+use crate::network::LanNetworks;
 use crate::pattern::is_task;
 use crate::sink::RecordTableClosed;
 use crate::swarm::SwarmService;
@@ -112,6 +115,11 @@ impl DockerExplainer {
                 ));
             }
         }
+        if let [found] = &mut matches[..]
+            && matches!(found.reason, ContainerMatchReason::Served(_))
+        {
+            found.lan_address = self.lan_address(&list, &found.id).await;
+        }
         let (config, services) = (self.0.config.for_services(), self.0.services.borrow());
         let found = services
             .iter()
@@ -185,7 +193,22 @@ impl DockerExplainer {
             container: observed.name.clone(),
             reason,
             unpublished: None,
+            lan_address: None,
         })
+    }
+
+    async fn lan_address(&self, list: &[ObservedContainer], id: &str) -> Option<(String, IpAddr)> {
+        let container = list
+            .iter()
+            .find(|observed| *observed.id == *id && !observed.labels.contains_key(TARGET_LABEL))?;
+        let networks = container
+            .networks
+            .as_ref()
+            .filter(|networks| !networks.all_addresses().is_empty())?;
+        let client = EngineClient::new(&self.0.config.endpoint, &self.0.tasks).ok()?;
+        let mut lan = LanNetworks::default();
+        lan.add(client.lan_networks().await);
+        networks.lan_address(&lan)
     }
 
     /// Returns all containers of the engine, from the cache if it is fresh.
@@ -269,6 +292,7 @@ fn match_container(
         container: observed.name.clone(),
         reason,
         unpublished: near_miss::unpublished(name, observed, config),
+        lan_address: None,
     })
 }
 
@@ -298,5 +322,6 @@ fn unnamed_hint(name: &Name, observed: &ObservedContainer) -> Option<ContainerNa
         container: observed.name.clone(),
         reason: ContainerMatchReason::SameContainerName,
         unpublished: None,
+        lan_address: None,
     })
 }

@@ -56,6 +56,7 @@ use crate::endpoint::EngineEndpoint;
 use crate::labels;
 use crate::model::ContainerId;
 use crate::names::PackedNames;
+use crate::network::LanNetworks;
 use crate::probe_policy::HealthProbePolicy;
 
 mod actions;
@@ -92,6 +93,7 @@ pub(crate) struct ContainerInventory {
     config: Arc<DockerConfig>,
     host_ips: Vec<IpAddr>,
     second: SecondAddresses,
+    pub(crate) lan_networks: LanNetworks,
     /// The containers that are running or whose rows are in the table. Boxed because the nodes of
     /// the map are half empty.
     containers: BTreeMap<ContainerId, Box<TrackedContainer>>,
@@ -140,6 +142,7 @@ impl ContainerInventory {
         Self {
             services: ServiceInventory::new(&config),
             second: SecondAddresses::new(&config),
+            lan_networks: LanNetworks::default(),
             config,
             host_ips,
             containers: BTreeMap::new(),
@@ -287,7 +290,7 @@ impl ContainerInventory {
                 self.first_ignored.get_or_insert_with(|| Arc::from(name));
                 return None;
             }
-            let container = TrackedContainer::new(name, !self.second.is_empty());
+            let container = TrackedContainer::new(name, self.needs_ports());
             self.containers.insert(Arc::clone(id), Box::new(container));
         }
         self.containers.get_mut(id).map(Box::as_mut)

@@ -78,6 +78,8 @@ pub(crate) enum ContainerEventAction {
     Network,
     /// Podman's form of [`ContainerEventAction::Network`].
     PodmanNetwork,
+    /// A macvlan or ipvlan network was created. The ID is that of the network.
+    LanNetwork,
     /// A Swarm service or node changed. The event is not about a container.
     Swarm,
     /// An event that does not affect names.
@@ -211,7 +213,7 @@ impl ContainerEventAction {
             Self::Rename => "rename",
             Self::Health(_) | Self::PodmanHealth(_) => "health_status",
             Self::Kill => "kill",
-            Self::Network | Self::PodmanNetwork => "network",
+            Self::Network | Self::PodmanNetwork | Self::LanNetwork => "network",
             Self::Swarm => "swarm",
             Self::Create | Self::Other => "other",
         }

@@ -1,6 +1,6 @@
 //! A container's networks and its addresses in them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -27,6 +27,38 @@ struct NetworkAttachment {
     addresses: Vec<IpAddr>,
     /// The gateway priority. The network with the highest one provides the default route.
     priority: i64,
+    /// The ID of the network, if the engine reports it.
+    id: Option<String>,
+}
+
+/// The IDs of an engine's networks in which a container has an address of its own in the LAN.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LanNetworks(BTreeSet<String>);
+
+const MAX_LAN_NETWORKS: usize = 4_096;
+
+impl LanNetworks {
+    /// Returns whether the networks of this driver are part of the LAN.
+    pub(crate) fn is_driver(driver: &str) -> bool {
+        matches!(driver, "macvlan" | "ipvlan")
+    }
+
+    /// Adds networks. None has to be removed, because IDs are not reused.
+    pub(crate) fn add(&mut self, ids: impl IntoIterator<Item = String>) {
+        for id in ids {
+            if self.0.len() < MAX_LAN_NETWORKS {
+                self.0.insert(id);
+            }
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn has(&self, attachment: &NetworkAttachment) -> bool {
+        attachment.id.as_ref().is_some_and(|id| self.0.contains(id))
+    }
 }
 
 impl ContainerNetworks {
@@ -37,7 +69,10 @@ impl ContainerNetworks {
             let priority = endpoint.gw_priority.unwrap_or_default();
             (
                 name,
-                NetworkAttachment::new(texts.map(Option::as_deref), priority),
+                NetworkAttachment {
+                    id: endpoint.network_id,
+                    ..NetworkAttachment::new(texts.map(Option::as_deref), priority)
+                },
             )
         });
         Self {
@@ -69,8 +104,22 @@ impl ContainerNetworks {
         }
     }
 
-    pub(crate) fn ports(&self) -> &PublishedPorts {
-        &self.ports
+    /// Returns the addresses at which other hosts reach the container's ports.
+    pub(crate) fn ports(&self, lan: &LanNetworks) -> PublishedPorts {
+        let own = self.addresses(&[]);
+        match !own.is_empty() && self.networks.values().all(|attachment| lan.has(attachment)) {
+            true => PublishedPorts::Own(own.into()),
+            false => self.ports.clone(),
+        }
+    }
+
+    /// Returns the name of a network in which the container has an address in the LAN, and that address.
+    pub(crate) fn lan_address(&self, lan: &LanNetworks) -> Option<(String, IpAddr)> {
+        let mut networks = self
+            .networks
+            .iter()
+            .filter(|(_, attachment)| lan.has(attachment));
+        networks.find_map(|(name, attachment)| Some((name.clone(), *attachment.addresses.first()?)))
     }
 
     /// Marks the networks as shared from the container `host`.
@@ -159,6 +208,7 @@ impl NetworkAttachment {
         Self {
             addresses: addresses.collect(),
             priority,
+            id: None,
         }
     }
 }

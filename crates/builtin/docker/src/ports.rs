@@ -1,10 +1,11 @@
 //! The addresses of the host at which a container's ports are published.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
 
 use bollard::models::{PortMap, PortSummary};
 
-/// The host addresses at which a container listens. They cannot change while the container exists.
+/// The addresses at which other hosts reach a container's ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum PublishedPorts {
     /// The container publishes no port.
@@ -12,8 +13,11 @@ pub(crate) enum PublishedPorts {
     /// The container listens on all addresses, or nothing is known about its ports.
     #[default]
     Everywhere,
-    /// All of the container's ports are published at these addresses.
+    /// All of the container's ports are published at these addresses of the host, or at all of its IPv4
+    /// addresses if they include 0.0.0.0.
     At(Box<[IpAddr]>),
+    /// The container has these addresses in the LAN, and is in no network of the host.
+    Own(Arc<[IpAddr]>),
 }
 
 impl PublishedPorts {
@@ -36,24 +40,25 @@ impl PublishedPorts {
     /// Parses the host address of each port. Podman leaves it empty for all addresses.
     fn new<'a>(texts: impl Iterator<Item = Option<&'a str>>) -> Self {
         let parse = |text: Option<&str>| text.and_then(|text| text.parse().ok());
-        let addresses = texts.map(|text| parse(text).unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)));
+        let all = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
+        let addresses = texts.map(|text| parse(text).unwrap_or(all));
         let mut addresses: Vec<IpAddr> = addresses.collect();
         addresses.sort_unstable();
         addresses.dedup();
         if addresses.is_empty() {
             Self::None
-        } else if addresses.iter().any(IpAddr::is_unspecified) {
+        } else if addresses.contains(&all) {
             Self::Everywhere
         } else {
             Self::At(addresses.into())
         }
     }
 
-    /// Returns the addresses to which the ports are restricted.
+    /// Returns the host addresses to which the ports are restricted.
     pub(crate) fn addresses(&self) -> &[IpAddr] {
         match self {
             Self::At(addresses) => addresses,
-            Self::None | Self::Everywhere => &[],
+            Self::None | Self::Everywhere | Self::Own(_) => &[],
         }
     }
 }

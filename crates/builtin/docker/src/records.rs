@@ -88,9 +88,10 @@ impl ContainerRecords {
         rules.any(|rule| rule == *name || covers(&rule))
     }
 
-    /// Returns whether the container's published ports may decide the address of its names.
+    /// Returns whether the container's published ports or its networks may decide the address of its names.
     pub(crate) fn follows_ports(&self, config: &DockerConfig) -> bool {
-        self.target.is_none() && config.follows_ports()
+        self.target.is_none()
+            && (config.follows_ports() || config.follows_lan_networks() && self.has_derived())
     }
 
     /// Returns whether the names may point to this host.

@@ -20,13 +20,13 @@ use portolan_runtime::clock::{now, sleep_until, unix_time};
 use tokio::time::timeout;
 
 use self::inspections::{CompletedInspection, ContainerInspectQueue};
-use self::lists::{ContainerListScheduler, RELIST_DELAY};
+use self::lists::{ContainerListScheduler, EngineList, RELIST_DELAY};
 use self::service_lists::ServiceListScheduler;
 use crate::client::EngineClient;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::inventory::ContainerInventoryActions;
-use crate::model::{ContainerEvent, ContainerEventAction, ObservedContainer};
+use crate::model::{ContainerEvent, ContainerEventAction};
 use crate::problems::{
     INSPECTION_FAILS, PLUGIN, {self},
 };
@@ -70,7 +70,7 @@ impl EngineWatcher {
         let client = client.independent();
         self.inventory.forget_requests();
         self.awaits_inspections = false;
-        let mut lists = ContainerListScheduler::new(self.config.settings.keeps_stopped);
+        let mut lists = ContainerListScheduler::new(&self.config);
         let mut inspections = ContainerInspectQueue::new(client.independent());
         let mut services = ServiceListScheduler::new(now());
         lists.begin(&client);
@@ -222,7 +222,7 @@ impl EngineWatcher {
 
     async fn on_list(
         &mut self,
-        list: Result<Vec<ObservedContainer>, EngineError>,
+        list: Result<EngineList, EngineError>,
         lists: &mut ContainerListScheduler,
         inspections: &mut ContainerInspectQueue,
     ) -> Result<(), EngineDisconnectReason> {
@@ -252,9 +252,10 @@ impl EngineWatcher {
         if let Some(absence) = self.absence.take() {
             self.inventory.handle_reconnect(absence, now());
         }
-        self.inherited.handle_list(&list);
+        self.inherited.handle_list(&list.containers);
+        self.inventory.lan_networks.add(list.lan_networks);
         let served = self.inventory.container_count();
-        let mut actions = self.inventory.handle_list(list, now());
+        let mut actions = self.inventory.handle_list(list.containers, now());
         if self.synced_at.is_some() && self.inventory.container_count() != served {
             lists.unannounced_changes += 1;
             if lists.unannounced_changes == MAX_UNANNOUNCED_CHANGES {

@@ -566,9 +566,14 @@ async fn names_that_come_with_the_list_cost_no_request() {
         let names = fixture.names().join(" ");
         assert_eq!(names.contains(".lan. c2"), has_patterns, "{names}");
         // A container without name labels is inspected, since the event may have omitted them.
-        let unnamed = (!has_patterns).then_some("/containers/c2/json");
+        // With patterns it needs no label, but its network may decide its address.
+        let further = if has_patterns {
+            "/networks"
+        } else {
+            "/containers/c2/json"
+        };
         let expected = ["/_ping", "/version", "/events", "/containers/json"].into_iter();
-        let expected: Vec<&str> = expected.chain(unnamed).collect();
+        let expected: Vec<&str> = expected.chain([further]).collect();
         assert_eq!(fixture.request_paths(), expected, "{names}");
     }
 }

@@ -176,6 +176,10 @@ impl QueryFacts {
         match &self.hold {
             Some((reason, host)) => QueryDiagnosis::new("held", found.title, found.text)
                 .with_remedy(hold::remedy(*reason, host)),
+            None if let Some((network, address)) = &self.lan_address => found.with_remedy(format!(
+                "The container has its own address, {address}. To point the name there, add the \
+                 label portolan.target=container:{network}."
+            )),
             None => found,
         }
     }

@@ -6,6 +6,7 @@ mod matches;
 pub(crate) mod rows;
 mod split;
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_table::HoldReason;
@@ -56,6 +57,9 @@ pub struct QueryFacts {
     pub(crate) held: Vec<(RecordProvenance, Duration)>,
     /// The reason why records in the answer are held, if they are, and the host that they come from.
     pub(crate) hold: Option<(HoldReason, String)>,
+    /// The macvlan or ipvlan network of the name's only container and its address there, if the name
+    /// points elsewhere.
+    pub(crate) lan_address: Option<(String, IpAddr)>,
     /// The sources that mention the queried name but do not provide it, such as a stopped
     /// container, most likely cause first.
     pub(crate) near_misses: Vec<UnservedNameSource>,

@@ -1,5 +1,6 @@
 //! The result of searching containers and services for a name.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::model::WorkloadKind;
@@ -19,6 +20,9 @@ pub struct ContainerNameMatch {
     /// The errors in the running container's labels that keep the name from being published to
     /// external DNS servers, if any.
     pub unpublished: Option<String>,
+    /// The macvlan or ipvlan network of a container that has the name, and its address there, unless
+    /// a label says what the name points to.
+    pub lan_address: Option<(String, IpAddr)>,
 }
 
 /// The reason why a container does or does not serve a name.

@@ -23,8 +23,11 @@ impl ContainerInventory {
         if self.host_ips != host_ips {
             actions.relist = self.invalidate_screening();
         }
+        let knows_ports = self.needs_ports();
         self.host_ips = host_ips;
-        self.refresh_second_addresses(&mut actions);
+        self.refresh_second_addresses();
+        // While ports made no difference, new containers were not inspected.
+        actions.relist |= !knows_ports && self.needs_ports();
         self.services.emit_all(&self.host_ips, &mut actions);
         for (id, container) in &self.containers {
             if container
@@ -115,7 +118,7 @@ impl ContainerInventory {
         let Some(networks) = networks else {
             return;
         };
-        self.update_ports(id, networks.ports());
+        self.update_ports(id, networks);
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
@@ -169,7 +172,7 @@ impl ContainerInventory {
             networks.map(|networks| self.released_addresses.taken_by(&observed.id, networks));
         for id in lost.unwrap_or_default() {
             if let Some(container) = self.containers.get_mut(&id) {
-                container.addresses = None;
+                (container.addresses, container.ports) = (None, None);
             }
             self.withdraw(&id, actions);
             self.reconcile(&id, now, actions);

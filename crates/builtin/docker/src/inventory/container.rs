@@ -213,7 +213,16 @@ impl TrackedContainer {
     /// Returns whether the container's ports or own addresses are needed but unknown or stale.
     pub(super) fn lacks_address(&self, config: &DockerConfig) -> bool {
         self.has_own_target(config) && (self.addresses.is_none() || self.is_address_stale)
+            || matches!(self.ports, Some(PublishedPorts::Own(_))) && self.is_address_stale
             || self.lacks_ports(config)
+    }
+
+    /// Returns the container's own addresses, if any of its names point to them.
+    pub(super) fn own_addresses(&self) -> Option<&Arc<[IpAddr]>> {
+        match &self.ports {
+            Some(PublishedPorts::Own(addresses)) => Some(addresses),
+            _ => self.addresses.as_ref(),
+        }
     }
 
     /// Returns whether the container is served with the addresses of this host.

@@ -160,18 +160,23 @@ impl<'a> ContainerRecordEmitter<'a> {
         name: fn(&T) -> &Name,
     ) -> Vec<T> {
         let is_proxied = |record: &T| records.is_proxied(name(record));
-        let mut placed = build(usual);
-        match &self.placement {
-            Placement::Usual => {}
-            Placement::At(addresses) => {
-                placed.retain(is_proxied);
-                placed.extend(build(addresses).into_iter().filter(|it| !is_proxied(it)));
-            }
+        let addresses = match &self.placement {
+            Placement::Usual => return build(usual),
             Placement::Unpublished(second) => {
-                placed.retain(|it| is_proxied(it) || !second.is_claimed(name(it)));
+                let is_kept = |record: &T| is_proxied(record) || !second.is_claimed(name(record));
+                return build(usual).into_iter().filter(is_kept).collect();
             }
-        }
-        placed
+            Placement::At(addresses) => addresses.clone(),
+            Placement::Ipv4Only => usual.iter().copied().filter(IpAddr::is_ipv4).collect(),
+            Placement::Own(addresses) => addresses.to_vec(),
+        };
+        let is_moved = |record: &T| {
+            let is_derived = || records.derived().any(|derived| derived == *name(record));
+            !is_proxied(record) && (!matches!(self.placement, Placement::Own(_)) || is_derived())
+        };
+        let kept = build(usual).into_iter().filter(|record| !is_moved(record));
+        kept.chain(build(&addresses).into_iter().filter(is_moved))
+            .collect()
     }
 
     /// Returns the source that owns the rows emitted under `name`.

@@ -107,7 +107,11 @@ impl ContainerInventory {
                     && labels::has_names(labels, self.config.label_options());
                 return actions;
             }
+            ContainerEventAction::LanNetwork if self.config.follows_lan_networks() => {
+                self.lan_networks.add([id.to_string()])
+            }
             ContainerEventAction::Kill
+            | ContainerEventAction::LanNetwork
             | ContainerEventAction::Swarm
             | ContainerEventAction::Other => return actions,
         }

@@ -131,6 +131,7 @@ impl MislabeledWorkload {
             container: self.name.to_string(),
             reason,
             unpublished: None,
+            lan_address: None,
         })
     }
 }

@@ -1,7 +1,9 @@
 //! Points names to the address at which their container's ports are published.
 //!
 //! A host may have a second address so that two containers can use the same port. At the first
-//! address, clients would reach the wrong one. Events do not mention ports, so on such a host a new
+//! address, clients would reach the wrong one. Nor do they reach a port at the host's IPv6 address if
+//! it is published only for IPv4, or a container in a macvlan network at any address of the host.
+//! Events mention neither ports nor networks, so on a host where one of these can happen, a new
 //! container is inspected before it is served.
 
 use std::collections::BTreeMap;
@@ -15,6 +17,7 @@ use super::actions::ContainerInventoryActions;
 use super::container::TrackedContainer;
 use crate::config::DockerConfig;
 use crate::model::ContainerId;
+use crate::network::ContainerNetworks;
 use crate::ports::PublishedPorts;
 use crate::records::ContainerRecords;
 
@@ -32,6 +35,10 @@ pub(super) enum Placement<'a> {
     Usual,
     /// The names point to these addresses instead.
     At(Vec<IpAddr>),
+    /// The names have only their usual IPv4 addresses.
+    Ipv4Only,
+    /// The names from patterns point to these addresses of the container.
+    Own(Arc<[IpAddr]>),
     /// The container publishes no port, so it does not join a name that points to a second address.
     Unpublished(&'a SecondAddresses),
 }
@@ -59,9 +66,11 @@ impl SecondAddresses {
         ports: Option<&PublishedPorts>,
         host_ips: &[IpAddr],
     ) -> Placement<'_> {
+        let is_usual = |address: &IpAddr| address.is_unspecified() || host_ips.contains(address);
         match ports {
+            Some(PublishedPorts::Own(addresses)) => Placement::Own(Arc::clone(addresses)),
             Some(PublishedPorts::None) if !self.claims.is_empty() => Placement::Unpublished(self),
-            Some(PublishedPorts::At(bound)) if !bound.iter().any(|it| host_ips.contains(it)) => {
+            Some(PublishedPorts::At(bound)) if !bound.iter().any(is_usual) => {
                 // Ports at a loopback or bridge address are meant for a proxy on this host.
                 let second = bound.iter().filter(|it| self.addresses.contains(it));
                 let second: Vec<IpAddr> = second.copied().collect();
@@ -69,6 +78,11 @@ impl SecondAddresses {
                     true => Placement::Usual,
                     false => Placement::At(second),
                 }
+            }
+            Some(PublishedPorts::At(bound))
+                if is_dual_stack(host_ips) && bound.iter().all(IpAddr::is_ipv4) =>
+            {
+                Placement::Ipv4Only
             }
             _ => Placement::Usual,
         }
@@ -88,37 +102,53 @@ impl SecondAddresses {
 }
 
 impl ContainerInventory {
+    /// Returns whether the ports or networks of a container can make a difference on this host.
+    pub(super) fn needs_ports(&self) -> bool {
+        let has_choice = !self.second.is_empty() || is_dual_stack(&self.host_ips);
+        has_choice && self.config.follows_ports() || !self.lan_networks.is_empty()
+    }
+
     /// Records the ports of a running container, if they may decide the address of its names.
-    pub(super) fn update_ports(&mut self, id: &ContainerId, ports: &PublishedPorts) {
-        let Some(container) = self.containers.get_mut(id) else {
+    pub(super) fn update_ports(&mut self, id: &ContainerId, networks: &ContainerNetworks) {
+        let needs_ports = self.needs_ports();
+        let follows_ports = |records: &ContainerRecords| records.follows_ports(&self.config);
+        let container = self.containers.get_mut(id);
+        let Some(container) =
+            container.filter(|container| container.records.as_ref().is_some_and(follows_ports))
+        else {
             return;
         };
-        let follows_ports = |records: &ContainerRecords| records.follows_ports(&self.config);
-        // An engine lists no ports while it stops a container.
-        let is_new = container
-            .ports
-            .as_ref()
-            .is_none_or(|known| known != ports && *ports != PublishedPorts::None);
-        if is_new && container.records.as_ref().is_some_and(follows_ports) {
-            container.ports = Some(ports.clone());
+        container.is_address_stale = false;
+        let ports = networks.ports(&self.lan_networks);
+        // An engine lists no ports, and then no addresses, while it stops a container.
+        let is_stopping = match &container.ports {
+            Some(PublishedPorts::Own(_)) => networks.all_addresses().is_empty(),
+            known => known.is_some() && ports == PublishedPorts::None,
+        };
+        let ports = match ports {
+            PublishedPorts::None | PublishedPorts::At(_) if !self.config.follows_ports() => {
+                PublishedPorts::Everywhere
+            }
+            ports => ports,
+        };
+        if !is_stopping && container.ports.as_ref() != Some(&ports) {
+            container.ports = Some(ports);
             if let Some(served) = &mut container.served {
-                served.is_outdated |= !self.second.is_empty();
+                served.is_outdated |= needs_ports;
             }
         }
     }
 
     /// Reads the second addresses of this host again. One that a container is bound to stays,
     /// because it may only have moved to another host, and the first address would be wrong anyway.
-    pub(super) fn refresh_second_addresses(&mut self, actions: &mut ContainerInventoryActions) {
+    pub(super) fn refresh_second_addresses(&mut self) {
         let ports = self.containers.values().filter_map(|it| it.ports.as_ref());
         let bound: Vec<&IpAddr> = ports.flat_map(PublishedPorts::addresses).collect();
         let addresses = &mut self.second.addresses;
-        let had_none = addresses.is_empty();
+
         let current = self.config.second_ips.borrow();
         addresses.retain(|it| bound.contains(&it) && !current.contains(it));
         addresses.extend(current.iter());
-        // Without a second address, new containers were not inspected.
-        actions.relist |= had_none && !addresses.is_empty() && self.config.follows_ports();
         let claims = self.containers.iter().map(|(id, container)| {
             (
                 Arc::clone(id),
@@ -155,4 +185,8 @@ impl ContainerInventory {
             }
         }
     }
+}
+
+fn is_dual_stack(addresses: &[IpAddr]) -> bool {
+    addresses.iter().any(IpAddr::is_ipv4) && addresses.iter().any(IpAddr::is_ipv6)
 }

@@ -58,8 +58,7 @@ impl ContainerInventory {
             return;
         };
         let has_left = container.served.as_ref().is_some_and(|it| it.is_standby);
-        let has_left = has_left && container.has_own_target(&self.config);
-        let left = container.addresses.as_ref().filter(|_| has_left);
+        let left = container.own_addresses().filter(|_| has_left);
         self.released_addresses.note(id, left);
         if container.uses_host() {
             self.host_users.insert(Arc::clone(id));
@@ -175,7 +174,7 @@ impl ContainerInventory {
             return;
         };
         let has_left =
-            container.process != ProcessState::Running && container.has_own_target(&self.config);
+            container.process != ProcessState::Running && container.own_addresses().is_some();
         let Some(served) = &mut container.served else {
             return;
         };

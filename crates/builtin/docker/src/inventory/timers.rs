@@ -45,6 +45,7 @@ impl ContainerInventory {
                     .placement(container.ports.as_ref(), &self.host_ips)
                 {
                     Placement::At(second) => (&**container, second),
+                    Placement::Own(own) => (&**container, own.to_vec()),
                     _ => (&**container, addresses.unwrap_or_default().to_vec()),
                 }
             });

@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use portolan_runtime::clock::now;
 
 use crate::client::EngineClient;
+use crate::config::DockerConfig;
 use crate::error::EngineError;
 use crate::model::ObservedContainer;
 
@@ -14,8 +15,10 @@ use crate::model::ObservedContainer;
 pub(super) struct ContainerListScheduler {
     /// Whether lists include stopped containers.
     with_stopped: bool,
+    /// Whether the networks are listed too.
+    with_networks: bool,
     /// The request in flight.
-    pending: Option<BoxFuture<'static, Result<Vec<ObservedContainer>, EngineError>>>,
+    pending: Option<BoxFuture<'static, Result<EngineList, EngineError>>>,
     /// The time at which the request in flight is reported as overdue, unless that has happened.
     pub(super) overdue: Option<Instant>,
     /// The time of the next request.
@@ -28,6 +31,12 @@ pub(super) struct ContainerListScheduler {
     pub(super) unannounced_changes: u32,
 }
 
+/// The containers of an engine, and the IDs of its macvlan and ipvlan networks.
+pub(super) struct EngineList {
+    pub(super) containers: Vec<ObservedContainer>,
+    pub(super) lan_networks: Vec<String>,
+}
+
 /// The delay between an event that requires a new container list and the request for it.
 pub(super) const RELIST_DELAY: Duration = Duration::from_millis(100);
 
@@ -35,9 +44,10 @@ pub(super) const RELIST_DELAY: Duration = Duration::from_millis(100);
 const LIST_OVERDUE_AFTER: Duration = Duration::from_secs(10);
 
 impl ContainerListScheduler {
-    pub(super) fn new(with_stopped: bool) -> Self {
+    pub(super) fn new(config: &DockerConfig) -> Self {
         Self {
-            with_stopped,
+            with_stopped: config.settings.keeps_stopped,
+            with_networks: config.follows_lan_networks(),
             pending: None,
             overdue: None,
             due: now(),
@@ -50,7 +60,18 @@ impl ContainerListScheduler {
     /// Starts a list request.
     pub(super) fn begin(&mut self, client: &EngineClient) {
         let (client, with_stopped) = (client.clone(), self.with_stopped);
-        self.pending = Some(Box::pin(async move { client.list(with_stopped).await }));
+        let with_networks = self.with_networks;
+        self.pending = Some(Box::pin(async move {
+            let containers = client.list(with_stopped).await?;
+            let lan_networks = match with_networks {
+                true => client.lan_networks().await,
+                false => Vec::new(),
+            };
+            Ok(EngineList {
+                containers,
+                lan_networks,
+            })
+        }));
         self.overdue = Some(now() + LIST_OVERDUE_AFTER);
     }
 
@@ -67,7 +88,7 @@ impl ContainerListScheduler {
     }
 
     /// Waits for the list in flight, or forever if there is none. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Vec<ObservedContainer>, EngineError> {
+    pub(super) async fn next(&mut self) -> Result<EngineList, EngineError> {
         match &mut self.pending {
             Some(pending) => {
                 let list = pending.await;

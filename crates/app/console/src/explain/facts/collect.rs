@@ -121,6 +121,14 @@ impl CollectedQueryFacts {
             .find_map(|entry| Some((entry.row.held?, entry.owner.host.clone())));
         if let [owner] = &facts.owners[..] {
             let of_owner = rows.iter().find(|entry| entry.owner == *owner);
+            facts.lan_address = source_matches
+                .containers
+                .iter()
+                .find_map(|(_, found)| found.lan_address.clone())
+                .filter(|(_, own)| {
+                    owner.kind == "container"
+                        && rows.iter().all(|entry| entry.row.rdata != (*own).into())
+                });
             facts.lingers = match of_owner.map(|entry| &entry.row.source) {
                 Some(RecordSource::Container { id, .. } | RecordSource::Service { id, .. }) => {
                     layout.lingers(id).await

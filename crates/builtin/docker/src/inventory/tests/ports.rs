@@ -1,4 +1,4 @@
-//! Tests of containers whose ports are published at a second address of the host.
+//! Tests of containers whose ports are not reached at all of the host's usual addresses.
 
 use std::net::IpAddr;
 
@@ -15,7 +15,7 @@ const SECOND: &str = "192.0.2.2";
 struct TwoAddresses {
     inventory: ContainerInventory,
     second_ips: watch::Sender<Vec<IpAddr>>,
-    rows: BTreeMap<RecordSource, Vec<RecordRow>>,
+    rows: BTreeMap<(TableLayerId, RecordSource), Vec<RecordRow>>,
     now: Instant,
 }
 
@@ -138,6 +138,24 @@ fn names_follow_an_address_that_comes_late_and_stay_when_it_moves_away() {
     assert_eq!(host.addresses("a.example."), [SECOND]);
 }
 
+#[test]
+fn a_port_that_is_published_only_for_ipv4_gets_no_ipv6_address() {
+    let both = [FIRST, "2001:db8::1"];
+    for (published, expected) in [
+        (&["0.0.0.0"][..], &[FIRST][..]),
+        (&[FIRST], &[FIRST]),
+        (&["0.0.0.0", "::"], &both),
+        (&[""], &both),
+        (&["127.0.0.1"], &both),
+        (&[], &both),
+    ] {
+        let mut host =
+            TwoAddresses::new(|config| config.host_ips = watch::channel(both.map(ip).to_vec()).1);
+        host.list(&[entry("c1", "a.example", published)]);
+        assert_eq!(host.addresses("a.example."), expected, "{published:?}");
+    }
+}
+
 impl TwoAddresses {
     fn new(adjust: impl FnOnce(&mut DockerConfig)) -> Self {
         let second_ips = watch::Sender::new(vec![ip(SECOND)]);
@@ -159,7 +177,8 @@ impl TwoAddresses {
     ) -> ContainerInventoryActions {
         let actions = input(&mut self.inventory, self.now);
         for change in &actions.changes {
-            self.rows.insert(change.source.clone(), change.rows.clone());
+            self.rows
+                .insert((change.layer, change.source.clone()), change.rows.clone());
         }
         actions
     }
@@ -181,6 +200,7 @@ impl TwoAddresses {
         let rows = rows.filter(|row| row.owner.to_string() == name);
         rows.map(|row| match row.rdata {
             Rdata::A(address) => address.to_string(),
+            Rdata::Aaaa(address) => address.to_string(),
             _ => panic!("{row:?}"),
         })
         .collect()
