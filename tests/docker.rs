@@ -37,6 +37,7 @@ mod proxy;
 mod published_ports;
 mod remote;
 mod requests;
+mod reserved_ports;
 mod restart;
 mod router;
 mod second_address;

@@ -28,6 +28,8 @@ services:
       CONSOLE_PORT: ${CONSOLE_PORT:-}
       BIND: ${BIND:-}
       UPSTREAMS: ${UPSTREAMS:-}
+      # The port of /version, or `off`. The default is 8081, unless a container publishes that.
+      COREDNS_VERSION_PORT: ${COREDNS_VERSION_PORT:-}
       # For several hosts, set these to `true` and to the same secret on each.
       CLUSTER_ENABLED: ${CLUSTER_ENABLED:-}
       CLUSTER_SECRET: ${CLUSTER_SECRET:-}

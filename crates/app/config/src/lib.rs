@@ -72,7 +72,7 @@ mod toml;
 mod validate;
 
 pub use catalog::{directive_forms, directive_names};
-pub use config::ValidatedConfig;
+pub use config::{ValidatedConfig, VersionEndpoint};
 pub use convert::{ConvertedConfig, corefile_to_toml, toml_to_corefile};
 pub use digest::hash_secret;
 pub use directive::console::*;

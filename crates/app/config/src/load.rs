@@ -14,7 +14,7 @@ use portolan_corefile::secrets::{ConfigSecrets, SecretScanningEnv};
 use portolan_corefile::token::RawServerBlock;
 
 use crate::build::{build, refuse_unknown};
-use crate::config::ValidatedConfig;
+use crate::config::{ValidatedConfig, VersionEndpoint};
 use crate::digest::digest;
 use crate::directive::{ServerBlock, catalog};
 use crate::misplaced::ConfigFormat;
@@ -192,24 +192,29 @@ fn validate_together(blocks: &mut [Located<ServerBlock>], sink: &mut Diagnostics
     listener::check(blocks, sink);
 }
 
-/// Reads `COREDNS_VERSION_PORT`: an address, or a port alone.
-fn read_version(env: Env<'_>, start: &SourcePosition, sink: &mut Diagnostics) -> ListenAddress {
-    let default = ListenAddress::any(VERSION_PORT);
+/// Reads `COREDNS_VERSION_PORT`: an address, a port alone, or `off`.
+fn read_version(env: Env<'_>, start: &SourcePosition, sink: &mut Diagnostics) -> VersionEndpoint {
     let Some(value) = env
         .value("COREDNS_VERSION_PORT")
         .filter(|value| !value.is_empty())
     else {
-        return default;
+        return VersionEndpoint::Default;
     };
+    if value.eq_ignore_ascii_case("off") {
+        return VersionEndpoint::Off;
+    }
     let address = value
         .parse()
         .map(ListenAddress::any)
         .or_else(|_| ListenAddress::parse(&value))
         .map_err(|error| {
-            let message = format!("invalid COREDNS_VERSION_PORT env var: {value}: {error}");
+            let message = format!(
+                "invalid COREDNS_VERSION_PORT env var: {value}: {error} (a port, an address or off)"
+            );
             ConfigError::parsing(start, message)
         });
-    sink.ok_or_record(address).unwrap_or(default)
+    sink.ok_or_record(address)
+        .map_or(VersionEndpoint::Default, VersionEndpoint::At)
 }
 
 /// Warns about valid but suspicious combinations across the whole configuration.
@@ -277,6 +282,3 @@ const BUILTIN_NAME: &str = "built-in Corefile";
 
 /// The server block key in the built-in Corefile whose port `-dns.port` overrides.
 const BUILTIN_KEY: &str = ".:54";
-
-/// The port of the version endpoint.
-const VERSION_PORT: u16 = 8081;

@@ -1,5 +1,6 @@
 //! `portolan serve`: start, reload, stop.
 
+mod admin_ports;
 mod digests;
 mod inspect;
 mod listeners;
@@ -19,19 +20,20 @@ use anyhow::Context as _;
 use portolan_config::{LoadedConfig, ValidatedConfig};
 use portolan_problems::ProblemReporter;
 use portolan_state::StateDirectory;
-use portolan_telemetry::admin::{AdminServer, AdminServices, PreparedEndpoints};
+use portolan_telemetry::admin::{AdminServer, AdminServices};
 use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use self::admin_ports::{ADMIN_RETRY_INTERVAL, AdminPlan, ContainerPorts};
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
 use crate::bindings::BindAddressWatcher;
 use crate::generation::{ConfigGeneration, ListenPlan};
 use crate::load::ConfigOrigin;
-use crate::location::{ListenerConfigLocations, block_key};
+use crate::location::block_key;
 use crate::options::ServerOptions;
 use crate::plugin::{LoadDeadlines, PluginFactory};
 use crate::priority::LowPriorityThreads;
@@ -56,9 +58,6 @@ const TASK_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest time for which a shutdown waits until the settings are on the disk.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The interval at which an admin port that is in use is retried.
-const ADMIN_RETRY_INTERVAL: Duration = Duration::from_secs(5);
-
 /// The error message for a runtime that cannot be created.
 const NO_THREADS: &str = "cannot start threads";
 
@@ -81,6 +80,8 @@ struct Supervisor {
     /// Watches the host's addresses for the `bind` directives of the active configuration.
     bindings: BindAddressWatcher,
     admin: AdminServer,
+    admin_plan: AdminPlan,
+    container_ports: ContainerPorts,
     listener_log: LoggedListeners,
     /// The state that `/ready` reports.
     readiness: Readiness,
@@ -224,6 +225,8 @@ impl Supervisor {
             writers: None,
             bindings: BindAddressWatcher::new(),
             admin,
+            admin_plan: AdminPlan::default(),
+            container_ports: ContainerPorts::new(),
             listener_log: LoggedListeners::default(),
             readiness,
             log,
@@ -319,6 +322,8 @@ impl Supervisor {
             console_tls,
         } = std::mem::take(&mut next.plan);
         self.services.server.wait_for_closing(routings.keys()).await;
+        let plan = AdminPlan::new(endpoints, locations, config);
+        let (endpoints, locations) = (self.container_ports.allowed(&plan), &plan.locations);
         // Open the DNS sockets last: after a later failure, queries already waiting in them would
         // be lost.
         let bound = port_conflict::check(&endpoints, routings.keys())
@@ -328,7 +333,7 @@ impl Supervisor {
                 let server = &self.services.server;
                 let dns = server.prepare(routings);
                 Ok((
-                    dns.map_err(|error| port_conflict::dns_error(server, &locations, &error))?,
+                    dns.map_err(|error| port_conflict::dns_error(server, locations, &error))?,
                     admin,
                 ))
             });
@@ -339,7 +344,8 @@ impl Supervisor {
                 return Err(error);
             }
         };
-        self.report_admin_ports(&mut admin, &locations);
+        self.admin_plan = plan;
+        self.report_admin_ports(&mut admin);
         self.generation.gate_readiness(&next, &self.services);
         let neighbors = self.services.sources.network.neighbors();
         self.services.access.replace(config, neighbors, console_tls);
@@ -353,6 +359,7 @@ impl Supervisor {
         self.stacktrace.store(stacktrace(config), Ordering::Relaxed);
         self.reload = config.reload.as_ref().map(|reload| reload.value);
         self.bindings.follow(config);
+        self.follow_container_ports();
         self.services.sources.network.set_bound(config);
         self.listener_log.update(&self.services.server, &self.admin);
         Ok(zones
@@ -365,43 +372,6 @@ impl Supervisor {
                 }
             })
             .collect())
-    }
-
-    /// Raises a problem for each admin endpoint that a new configuration cannot open.
-    fn report_admin_ports(
-        &self,
-        admin: &mut PreparedEndpoints,
-        locations: &ListenerConfigLocations,
-    ) {
-        let mut addresses = Vec::new();
-        for error in admin.waiting_errors() {
-            let address = error.addr().unwrap_or_default().to_owned();
-            let error = locations.admin_error(error);
-            let problem = problems::admin_port_unavailable(&address, &error);
-            self.problems.raise_with(problem, |problem| {
-                let (error, problem) = (error.to_string().replace('\n', "; "), problem.kind.code);
-                tracing::error!(
-                    problem,
-                    "{error}; trying again every {ADMIN_RETRY_INTERVAL:?}"
-                );
-            });
-            addresses.push(address);
-        }
-        for (addr, cause) in admin.skipped() {
-            self.problems
-                .raise_with(problems::no_version_endpoint(&addr, &cause), |problem| {
-                    let (problem, hint) = (problem.kind.code, &problem.remedy);
-                    tracing::error!(addr, cause, problem, hint, "version endpoint cannot listen");
-                });
-            addresses.push(addr);
-        }
-        for kind in [
-            problems::ADMIN_PORT_UNAVAILABLE,
-            problems::VERSION_PORT_TAKEN,
-        ] {
-            self.problems
-                .retain(kind, |address| addresses.iter().any(|it| it == address));
-        }
     }
 
     /// Switches from root to an ordinary user that keeps access to the Docker engines' sockets.
@@ -457,10 +427,11 @@ impl Supervisor {
                     request = signals.next() => Some(request),
                     () = &mut due => None,
                     _ = retry.tick(), if self.admin.is_waiting() => {
-                        for address in self.admin.retry() {
-                            self.problems.clear(problems::ADMIN_PORT_UNAVAILABLE, &address);
-                        }
-                        self.listener_log.update(&self.services.server, &self.admin);
+                        self.retry_admin_ports();
+                        continue;
+                    }
+                    () = self.container_ports.changed() => {
+                        self.apply_container_ports();
                         continue;
                     }
                     config = self.bindings.wait_for_new_address(&self.services.server) => {

@@ -81,6 +81,8 @@ pub struct AdminServer {
     listening: BTreeMap<ListenAddress, ActiveListener>,
     /// The endpoints that are waiting for their port to become free.
     waiting: ListenerPlan,
+    /// The addresses that a waiting endpoint must not take.
+    reserved: Vec<SocketAddr>,
     /// The gauge for the number of waiting addresses.
     waiting_count: IntGauge,
     /// The addresses at which `/health` is polled.
@@ -230,6 +232,7 @@ impl AdminServer {
             services,
             listening: BTreeMap::new(),
             waiting: ListenerPlan::new(),
+            reserved: Vec::new(),
             waiting_count,
             polled,
             engine,
@@ -265,7 +268,10 @@ impl AdminServer {
         // Required endpoints get their ports before optional ones.
         missing.sort_by_key(|listen| plan.get(listen).is_some_and(PlannedListener::is_optional));
         for listen in missing {
-            let bound = self.listen(listen, &plan, &mut sharing);
+            let bound = match self.waiting.contains_key(&listen) && self.is_reserved(listen) {
+                true => Err(ErrorKind::AddrInUse.into()),
+                false => self.listen(listen, &plan, &mut sharing),
+            };
             match (bound, plan.get(&listen)) {
                 (Ok(bound), _) => {
                     fresh.insert(listen, bound);
@@ -346,11 +352,27 @@ impl AdminServer {
         !self.waiting.is_empty()
     }
 
+    /// Sets the addresses that belong to other programs even while they are free. An endpoint that
+    /// waits for one of them keeps waiting, also after a reload.
+    pub fn set_reserved(&mut self, addresses: Vec<SocketAddr>) {
+        self.reserved = addresses;
+    }
+
+    fn is_reserved(&self, listen: ListenAddress) -> bool {
+        self.reserved
+            .iter()
+            .any(|address| listen.overlaps(*address))
+    }
+
     /// Tries again to bind the waiting endpoints. Returns the addresses that were opened, as
     /// configured.
     pub fn retry(&mut self) -> Vec<String> {
         let mut opened = Vec::new();
         for (listen, wanted) in std::mem::take(&mut self.waiting) {
+            if self.is_reserved(listen) {
+                self.waiting.insert(listen, wanted);
+                continue;
+            }
             let socket = listen.open(false).map(Arc::new);
             match socket.and_then(|socket| self.register_socket(socket)) {
                 Ok(fresh) => {

@@ -6,11 +6,13 @@
 
 use std::collections::HashMap;
 use std::future::ready;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bollard::Docker;
 use bollard::errors::Error as BollardError;
+use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::{EventsOptions, ListContainersOptions};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
@@ -25,7 +27,7 @@ use crate::error::EngineError;
 use crate::model::{ContainerEvent, ContainerInspectResult, ObservedContainer};
 use crate::network::LanNetworks;
 use crate::swarm::SwarmService;
-use crate::{events, inspection, lenient, list, relay, swarm, variables};
+use crate::{events, inspection, lenient, list, ports, relay, swarm, variables};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -229,6 +231,17 @@ impl EngineClient {
         }
     }
 
+    /// Returns the TCP ports of the host that a container takes when it runs. A list shows them only
+    /// while it does.
+    pub(crate) async fn port_bindings(&self, id: &str) -> Result<Vec<SocketAddr>, EngineError> {
+        Ok(ports::tcp_bindings(
+            self.fetch_inspection(id)
+                .await?
+                .host_config
+                .unwrap_or_default(),
+        ))
+    }
+
     /// Inspects a container. If it shares the network of another container, takes the networks from
     /// that one.
     async fn inspect_with_shared_networks(
@@ -259,11 +272,18 @@ impl EngineClient {
         &self,
         id: &str,
     ) -> Result<(ObservedContainer, Option<String>), EngineError> {
+        Ok(inspection::convert(id, self.fetch_inspection(id).await?))
+    }
+
+    async fn fetch_inspection(&self, id: &str) -> Result<ContainerInspectResponse, EngineError> {
         let adapt = |body: Vec<u8>| variables::remove_others(&body);
         let docker = self.docker_on(self.connection.clone(), adapt);
-        let request = docker.inspect_container(id, None);
-        let container = complete(INSPECT_TIMEOUT, request, lenient::object).await?;
-        Ok(inspection::convert(id, container))
+        complete(
+            INSPECT_TIMEOUT,
+            docker.inspect_container(id, None),
+            lenient::object,
+        )
+        .await
     }
 
     fn docker(&self) -> Docker {

@@ -14,8 +14,8 @@ use crate::endpoint::EngineEndpoint;
 /// A handle for listing the addresses of the containers on this host.
 #[derive(Clone, Debug)]
 pub struct ContainerAddressReader {
-    config: DockerConfig,
-    tasks: Tasks,
+    pub(crate) config: DockerConfig,
+    pub(crate) tasks: Tasks,
 }
 
 /// One address of a running container.

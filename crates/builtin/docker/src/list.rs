@@ -7,7 +7,7 @@ use bollard::models::ContainerSummary;
 use crate::model::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
 use crate::network::{ContainerNetworks, network_host};
 use crate::pattern::project;
-use crate::ports::PublishedPorts;
+use crate::ports::{PublishedPorts, tcp_ports};
 
 /// Converts bollard's model of a container list. Entries without an ID are skipped.
 pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ObservedContainer> {
@@ -40,6 +40,7 @@ fn convert_entry(summary: ContainerSummary) -> Option<ObservedContainer> {
         image: summary.image.unwrap_or_default(),
         details: None,
         checked_at: None,
+        tcp_ports: tcp_ports(summary.ports.as_deref().unwrap_or_default()),
         networks: own_networks.map(|settings| {
             ContainerNetworks::new(settings.networks)
                 .with_ports(PublishedPorts::from_list(summary.ports))

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_table::RecordSource;
@@ -132,6 +133,8 @@ pub(crate) struct ObservedContainer {
     /// The container's networks, or `None` if a list shows that it shares those of another
     /// container.
     pub(crate) networks: Option<ContainerNetworks>,
+    /// The TCP ports of the host that a list shows for a running container.
+    pub(crate) tcp_ports: Vec<SocketAddr>,
     pub(crate) process: ProcessState,
     /// The health status, which may be `Unknown` in a list.
     pub(crate) health: HealthStatus,

@@ -1,9 +1,9 @@
 //! The addresses of the host at which a container's ports are published.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use bollard::models::{PortMap, PortSummary};
+use bollard::models::{HostConfig, PortMap, PortSummary, PortSummaryTypeEnum};
 
 /// The addresses at which other hosts reach a container's ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub(crate) enum PublishedPorts {
     /// The container has these addresses in the LAN, and is in no network of the host.
     Own(Arc<[IpAddr]>),
 }
+
+const ALL_ADDRESSES: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
 impl PublishedPorts {
     /// Converts the ports in an entry of the container list.
@@ -37,17 +39,13 @@ impl PublishedPorts {
         Self::new(bindings.map(|binding| binding.host_ip.as_deref()))
     }
 
-    /// Parses the host address of each port. Podman leaves it empty for all addresses.
     fn new<'a>(texts: impl Iterator<Item = Option<&'a str>>) -> Self {
-        let parse = |text: Option<&str>| text.and_then(|text| text.parse().ok());
-        let all = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
-        let addresses = texts.map(|text| parse(text).unwrap_or(all));
-        let mut addresses: Vec<IpAddr> = addresses.collect();
+        let mut addresses: Vec<IpAddr> = texts.map(host_address).collect();
         addresses.sort_unstable();
         addresses.dedup();
         if addresses.is_empty() {
             Self::None
-        } else if addresses.contains(&all) {
+        } else if addresses.contains(&ALL_ADDRESSES) {
             Self::Everywhere
         } else {
             Self::At(addresses.into())
@@ -61,6 +59,49 @@ impl PublishedPorts {
             Self::None | Self::Everywhere | Self::Own(_) => &[],
         }
     }
+}
+
+/// Returns the TCP ports of the host among the ports in an entry of the container list.
+pub(crate) fn tcp_ports(ports: &[PortSummary]) -> Vec<SocketAddr> {
+    let tcp = ports
+        .iter()
+        .filter(|port| port.typ == Some(PortSummaryTypeEnum::TCP));
+    tcp.filter_map(|port| {
+        Some(SocketAddr::new(
+            host_address(port.ip.as_deref()),
+            port.public_port?,
+        ))
+    })
+    .collect()
+}
+
+/// Returns the TCP ports of the host that a container is configured to publish. They have no effect
+/// in the host's network, and of a range the engine takes any port that is free.
+pub(crate) fn tcp_bindings(config: HostConfig) -> Vec<SocketAddr> {
+    let ports = config
+        .port_bindings
+        .filter(|_| config.network_mode.as_deref() != Some("host"));
+    ports
+        .into_iter()
+        .flatten()
+        .filter(|(port, _)| {
+            port.split_once('/')
+                .is_none_or(|(_, protocol)| protocol == "tcp")
+        })
+        .flat_map(|(_, bindings)| bindings.unwrap_or_default())
+        .filter_map(|binding| {
+            Some(SocketAddr::new(
+                host_address(binding.host_ip.as_deref()),
+                binding.host_port?.parse().ok()?,
+            ))
+        })
+        .collect()
+}
+
+/// Parses the host address of a port, which may be left empty for all addresses.
+fn host_address(text: Option<&str>) -> IpAddr {
+    text.and_then(|text| text.parse().ok())
+        .unwrap_or(ALL_ADDRESSES)
 }
 
 #[cfg(test)]

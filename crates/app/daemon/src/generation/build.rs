@@ -87,9 +87,10 @@ impl<'a> ConfigGenerationBuilder<'a> {
             .blocks
             .iter()
             .any(|block| block.value.docker_cluster.is_some())
+            && let Some(address) = config.version.address()
         {
             self.next.plan.endpoints.push(AdminEndpoint {
-                addr: config.version.to_string(),
+                addr: address.to_string(),
                 serves: EndpointKind::Version,
             });
         }

@@ -141,7 +141,7 @@ pub(super) fn admin_port_unavailable(address: &str, error: &anyhow::Error) -> Pr
     let title = format!("The HTTP endpoint at {address} is not available.");
     Problem::new(ADMIN_PORT_UNAVAILABLE, address, title)
         .with_detail(format!(
-            "{cause}. DNS is not affected, and the address is retried."
+            "{cause}. DNS is not affected, and the address is retried unless a container publishes it."
         ))
         .with_remedy(format!("{remedy}."))
 }
@@ -160,6 +160,15 @@ pub(super) fn no_version_endpoint(address: &str, cause: &str) -> Problem {
     )
     .with_detail(format!("Cannot listen: {cause}. DNS is not affected."))
     .with_remedy("Free the port and reload, or choose another with COREDNS_VERSION_PORT.")
+}
+
+/// Describes the default port of the version endpoint, which is left to a container.
+pub(super) fn version_port_published(address: &str, container: &str) -> Problem {
+    no_version_endpoint(
+        address,
+        &format!("the container {container:?} publishes the port"),
+    )
+    .with_remedy("Set COREDNS_VERSION_PORT to another port, or to off.")
 }
 
 pub(super) fn no_command_socket(error: &io::Error) -> Problem {

@@ -189,6 +189,7 @@ mod tests {
                 labels: Labels::from([(key.to_owned(), text.to_owned())]),
                 image: String::new(),
                 details: None,
+                tcp_ports: Vec::new(),
                 checked_at: None,
                 networks: None,
                 process: ProcessState::Running,

@@ -65,6 +65,7 @@ const CASES: &[(&str, &str, &str)] = &[
         "version 127.0.0.1:9000",
     ),
     ("COREDNS_VERSION_PORT", "9000", "version :9000"),
+    ("COREDNS_VERSION_PORT", "off", "version off"),
     ("COREDNS_VERSION_PORT", ":9000", "version :9000"),
     ("TRAEFIK_EXTERNALS_ENABLED", "No", "externals false"),
     ("TRAEFIK_EXTERNALS_ENABLED", "0", "externals false"),
@@ -353,7 +354,13 @@ fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
         format!("node {}", cluster.node_name.as_deref().unwrap_or_default()),
         format!("bind {}", cluster.bind_address),
         format!("secrets {}", cluster.secrets.len()),
-        format!("version {}", config.version),
+        format!(
+            "version {}",
+            config
+                .version
+                .address()
+                .map_or_else(|| "off".to_owned(), |address| address.to_string())
+        ),
         format!("externals {}", traefik.enabled),
         format!("directory {}", traefik.directory.display()),
         format!(

@@ -1,0 +1,187 @@
+//! Opens the HTTP ports that are not available at once, and leaves containers the ports that they
+//! publish.
+
+use std::time::Duration;
+
+use portolan_config::{ValidatedConfig, VersionEndpoint};
+use portolan_docker::{ReservedPorts, follow_reserved_ports};
+use portolan_telemetry::admin::{AdminEndpoint, EndpointKind, PreparedEndpoints};
+use tokio::sync::watch;
+use tokio_util::sync::DropGuard;
+
+use super::{Supervisor, problems};
+use crate::location::ListenerConfigLocations;
+
+/// The HTTP endpoints of a configuration.
+#[derive(Default)]
+pub(super) struct AdminPlan {
+    /// The endpoints on the ports that the operator has asked for.
+    requested: Vec<AdminEndpoint>,
+    /// The `/version` endpoint, if it needs a port that the operator has not asked for.
+    default_version: Option<AdminEndpoint>,
+    pub(super) locations: ListenerConfigLocations,
+}
+
+/// The ports that the containers on this host publish.
+pub(super) struct ContainerPorts {
+    /// The ports, or `None` until the engines have listed their containers.
+    reserved: Option<ReservedPorts>,
+    updates: watch::Receiver<Option<ReservedPorts>>,
+    /// Stops the task that sends the updates.
+    task: Option<DropGuard>,
+}
+
+/// The interval at which an admin port that is in use is retried.
+pub(super) const ADMIN_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+impl AdminPlan {
+    pub(super) fn new(
+        mut endpoints: Vec<AdminEndpoint>,
+        locations: ListenerConfigLocations,
+        config: &ValidatedConfig,
+    ) -> Self {
+        let is_unrequested = |endpoint: &AdminEndpoint| {
+            let mut sharing = endpoints.iter().filter(|other| other.addr == endpoint.addr);
+            config.version == VersionEndpoint::Default
+                && sharing.all(|other| other.serves == EndpointKind::Version)
+        };
+        let index = endpoints.iter().position(is_unrequested);
+        Self {
+            default_version: index.map(|index| endpoints.remove(index)),
+            requested: endpoints,
+            locations,
+        }
+    }
+}
+
+impl ContainerPorts {
+    pub(super) fn new() -> Self {
+        Self {
+            reserved: None,
+            updates: watch::channel(None).1,
+            task: None,
+        }
+    }
+
+    /// Returns the endpoints of `plan` that may be opened.
+    pub(super) fn allowed(&self, plan: &AdminPlan) -> Vec<AdminEndpoint> {
+        let is_free =
+            |version: &&AdminEndpoint| self.reserved.is_some() && self.publisher(version).is_none();
+        let version = plan.default_version.as_ref().filter(is_free);
+        plan.requested.iter().chain(version).cloned().collect()
+    }
+
+    /// Waits for an update of the ports. Cancel safe.
+    pub(super) async fn changed(&mut self) {
+        if self.updates.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Returns the name of a container that publishes the port of `endpoint`.
+    fn publisher(&self, endpoint: &AdminEndpoint) -> Option<&str> {
+        let mut ports = self.reserved.iter().flatten();
+        ports.find_map(|(address, container)| endpoint.overlaps(*address).then_some(&**container))
+    }
+}
+
+impl Supervisor {
+    /// Starts to follow the ports of containers, if an endpoint of the active configuration depends on them.
+    pub(super) fn follow_container_ports(&mut self) {
+        if !self.admin.is_waiting() && self.admin_plan.default_version.is_none() {
+            self.container_ports = ContainerPorts::new();
+            return;
+        }
+        let active = self.services.active_config.load();
+        let engines = active
+            .sources
+            .iter()
+            .flat_map(|source| source.inspector.container_addresses());
+        let ((sender, updates), tasks) = (watch::channel(None), self.services.tasks.child());
+        tasks.spawn(follow_reserved_ports(engines.collect(), sender));
+        self.container_ports.updates = updates;
+        self.container_ports.task = Some(tasks.cancel_on_drop());
+    }
+
+    /// Takes the latest ports of containers, and opens or closes the default port of `/version`.
+    pub(super) fn apply_container_ports(&mut self) {
+        let ports = &mut self.container_ports;
+        let before = ports
+            .reserved
+            .is_some()
+            .then(|| ports.allowed(&self.admin_plan));
+        ports.reserved.clone_from(&ports.updates.borrow());
+        self.admin.set_reserved(
+            ports
+                .reserved
+                .iter()
+                .flat_map(ReservedPorts::keys)
+                .copied()
+                .collect(),
+        );
+        let endpoints = ports.allowed(&self.admin_plan);
+        if self.admin_plan.default_version.is_none() || before.as_ref() == Some(&endpoints) {
+            return;
+        }
+        match self.admin.prepare(&endpoints) {
+            Ok(mut prepared) => {
+                self.report_admin_ports(&mut prepared);
+                self.admin.commit(prepared);
+                self.listener_log.update(&self.services.server, &self.admin);
+            }
+            Err(error) => tracing::debug!(%error, "cannot open or close the version endpoint"),
+        }
+    }
+
+    /// Opens the waiting endpoints whose ports are free, and known to belong to no container.
+    pub(super) fn retry_admin_ports(&mut self) {
+        if self.container_ports.reserved.is_none() {
+            return;
+        }
+        for address in self.admin.retry() {
+            self.problems
+                .clear(problems::ADMIN_PORT_UNAVAILABLE, &address);
+        }
+        self.listener_log.update(&self.services.server, &self.admin);
+    }
+
+    /// Raises a problem for each admin endpoint that a new configuration cannot open.
+    pub(super) fn report_admin_ports(&self, admin: &mut PreparedEndpoints) {
+        let mut addresses = Vec::new();
+        for error in admin.waiting_errors() {
+            let address = error.addr().unwrap_or_default().to_owned();
+            let error = self.admin_plan.locations.admin_error(error);
+            let problem = problems::admin_port_unavailable(&address, &error);
+            self.problems.raise_with(problem, |problem| {
+                let (error, problem) = (error.to_string().replace('\n', "; "), problem.kind.code);
+                tracing::error!(
+                    problem,
+                    "{error}; trying again every {ADMIN_RETRY_INTERVAL:?}"
+                );
+            });
+            addresses.push(address);
+        }
+        for (addr, cause) in admin.skipped() {
+            self.problems
+                .raise_with(problems::no_version_endpoint(&addr, &cause), |problem| {
+                    let (problem, hint) = (problem.kind.code, &problem.remedy);
+                    tracing::error!(addr, cause, problem, hint, "version endpoint cannot listen");
+                });
+            addresses.push(addr);
+        }
+        if let Some(version) = &self.admin_plan.default_version
+            && let Some(container) = self.container_ports.publisher(version)
+        {
+            self.problems
+                .raise(problems::version_port_published(&version.addr, container));
+            addresses.push(version.addr.clone());
+        }
+        for kind in [
+            problems::ADMIN_PORT_UNAVAILABLE,
+            problems::VERSION_PORT_TAKEN,
+        ] {
+            self.problems
+                .retain(kind, |address| addresses.iter().any(|it| it == address));
+        }
+    }
+}

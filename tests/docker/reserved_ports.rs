@@ -1,0 +1,84 @@
+//! The server leaves containers the ports that they publish, with a real engine.
+
+use std::net::TcpStream;
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::process::{Signal, TestProcess};
+use portolan_testkit::wait::{eventually, pause};
+
+use super::engine::IMAGE;
+use super::machine::{SimulatedHost, SimulatedLan};
+use crate::support::portolan;
+
+/// A time that is longer than the interval at which a port is retried.
+const RETRY_TIME: Duration = Duration::from_secs(6);
+
+#[test]
+fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> {
+    let site = SimulatedLan::start(1)?;
+    let (machine, engine) = (&site.machines[0], site.machines[0].engine());
+    create(machine, "controller", "8080:80")?;
+    create(machine, "scanner", "8081:80")?;
+    engine.docker(&["start", "controller"])?;
+    let server = start(machine)?;
+    server.wait_for_line("version_port_taken")?;
+
+    engine.docker(&["stop", "controller"])?;
+    server.signal(Signal::SIGUSR1)?;
+    pause(RETRY_TIME);
+    engine.docker(&["rm", "controller"])?;
+    pause(RETRY_TIME);
+    create(machine, "controller", "8080:80")?;
+    engine.docker(&["start", "controller", "scanner"])?;
+    ensure!(!server.lines().concat().contains("endpoint listening"));
+
+    // A reload ends the reservations of removed containers.
+    engine.docker(&["rm", "--force", "controller", "scanner"])?;
+    server.signal(Signal::SIGUSR1)?;
+    ensure!(eventually(
+        || is_open(machine, 8080) && is_open(machine, 8081)
+    ));
+    Ok(())
+}
+
+#[test]
+fn the_version_endpoint_has_its_port_until_a_container_publishes_it() -> anyhow::Result<()> {
+    let site = SimulatedLan::start(1)?;
+    let machine = &site.machines[0];
+    create(machine, "other-protocol", "8081:80/udp")?;
+    let _server = start(machine)?;
+    ensure!(eventually(|| is_open(machine, 8081)));
+    create(machine, "scanner", "8081:80")?;
+    ensure!(eventually(|| !is_open(machine, 8081)));
+    machine.engine().docker(&["start", "scanner"]).map(drop)
+}
+
+fn start(machine: &SimulatedHost) -> anyhow::Result<TestProcess> {
+    let corefile = format!(
+        ".:54 {{\nhealth :8080\ndocker-cluster {{\ndocker_socket {}\n}}\n}}\n",
+        machine.engine().host()
+    );
+    machine.enter(|| {
+        portolan()
+            .env("COREDNS_VERSION_PORT", "")
+            .corefile(&corefile)
+            .start()
+    })
+}
+
+fn create(machine: &SimulatedHost, name: &str, port: &str) -> anyhow::Result<()> {
+    let line = format!(
+        "create --name={name} --publish={port} --stop-signal=KILL {IMAGE} /bin/busybox sleep 1000"
+    );
+    machine
+        .engine()
+        .docker(&Vec::from_iter(line.split(' ')))
+        .map(drop)
+}
+
+fn is_open(machine: &SimulatedHost, port: u16) -> bool {
+    machine
+        .enter(|| Ok(TcpStream::connect(("127.0.0.1", port))?))
+        .is_ok()
+}
