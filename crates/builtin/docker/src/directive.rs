@@ -72,7 +72,8 @@ pub struct DockerSettings {
     pub unknown_action: UnknownNameAction,
     /// The time for which the names of a stopped container are still served. Default 5 s.
     pub linger: Duration,
-    /// Whether `linger` is written as a time, which a replacement container then does not extend.
+    /// Whether `linger` is written as a time. A stopped container's records are then served unchanged
+    /// for that time, instead of being held.
     pub is_linger_fixed: bool,
     /// Whether the names of a stopped container are served beyond `linger`, until it is removed.
     /// Default no.

@@ -258,7 +258,8 @@ impl ServedService {
             config,
             host_ips,
             placement: Placement::Usual,
-            hold: self.until.map(|_| HoldReason::Stopped),
+            hold: (self.until.is_some() && !config.settings.is_linger_fixed)
+                .then_some(HoldReason::Stopped),
             kind: WorkloadKind::Service,
             id,
         }

@@ -154,7 +154,7 @@ impl ContainerInventory {
         emitter
             .with_hold(hold)
             .emit(&container.name, records, is_standby, &mut emitted);
-        // A host without an address may get one yet.
+        // The container may have no names in one of the layers.
         emitted
             .changes
             .retain(|change| replaces || !change.rows.is_empty());
@@ -162,8 +162,8 @@ impl ContainerInventory {
         actions.desired.append(&mut emitted.desired);
     }
 
-    /// Holds the rows of a container. Those that point to its own address also go on standby when it
-    /// exits, because the engine may reassign the address.
+    /// Holds the rows of a container, unless `linger` is fixed. Those that point to its own address go on
+    /// standby when it exits, because the engine may reassign the address.
     fn hold(
         &mut self,
         id: &ContainerId,
@@ -178,7 +178,8 @@ impl ContainerInventory {
         let Some(served) = &mut container.served else {
             return;
         };
-        let marks = (served.is_standby || has_left, Some(reason));
+        let hold = (!self.config.settings.is_linger_fixed).then_some(reason);
+        let marks = (served.is_standby || has_left, hold);
         if marks != (served.is_standby, served.hold) {
             (served.is_standby, served.hold) = marks;
             self.emit_again(id, &self.containers[id], actions);
