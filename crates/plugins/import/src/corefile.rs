@@ -94,11 +94,12 @@ const HEADER: &str = "\
 # The DNS server of a home network. Lists, rules, clients, groups and records are not in
 # this file: change them in the console or with the `portolan` command.";
 
-const CONTAINER_NAMES: [&str; 4] = [
+const CONTAINER_NAMES: [&str; 5] = [
     "names {container}.home.arpa {service}.{project}.home.arpa",
     "# This name tells apart containers that are called the same on two hosts.",
     "names {container}.{node}.home.arpa",
     "fallthrough",
+    "fallthrough_unsupported",
 ];
 
 impl CorefileDraft {
