@@ -127,10 +127,44 @@ fn a_host_without_an_address_is_explained() -> anyhow::Result<()> {
             APP_QUERY,
             "no_address",
             "app.example.org is not a local name. Container web has this name, but the address of \
-             this host is unknown. Clients get no answer. -> Set HOSTIP to the address of this \
+             this host is unknown. Clients get an empty answer. -> Set HOSTIP to the address of this \
              host.",
         )
     })
+}
+
+#[test]
+fn a_container_of_a_second_engine_is_not_said_to_be_on_this_host() -> anyhow::Result<()> {
+    let (first, second) = (EngineFixture::start()?, EngineFixture::start()?);
+    second.run("web", "app.example.org");
+    let server = first.serve(
+        &format!(
+            "docker-cluster {{\n{}\nhost_ip 192.0.2.20\n}}",
+            second.0.property()
+        ),
+        &[],
+    )?;
+    let text = format!(
+        "app.example.org is 192.0.2.20. The answer comes from container web on {}.",
+        second.host()
+    );
+    await_explanation(server.ports.health, APP_QUERY, "known", &text)
+}
+
+#[test]
+fn a_server_that_awaits_its_first_list_does_not_say_that_there_are_no_names() -> anyhow::Result<()>
+{
+    let engine = EngineFixture::start()?;
+    engine.run("web", "app.example.org");
+    engine.hang();
+    let status = api_get(&engine.serve("", &[])?, "status")?;
+    ensure!(
+        status["title"]
+            .as_str()
+            .is_some_and(|title| title != "No names yet."),
+        "{status}"
+    );
+    Ok(())
 }
 
 #[test]

@@ -72,6 +72,7 @@ impl Console {
         let overview = ServerStatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
             is_starting: matches!(readiness, Readiness::Unready(_)) && !is_docker_unreachable,
+            awaits_containers: is_docker_unreachable,
             problems,
             omitted_problems,
             names: name_counts.names,

@@ -94,7 +94,9 @@ impl ContainerHealthChecks {
                 continue;
             };
             let key = (change.source.clone(), change.layer);
-            if change.rows.first().is_some_and(RecordRow::is_placeholder) {
+            if change.rows.first().is_some_and(RecordRow::is_placeholder)
+                && !inventory.lacks_host_address()
+            {
                 self.placeholders.insert(key, Arc::clone(name));
             } else {
                 self.placeholders.remove(&key);

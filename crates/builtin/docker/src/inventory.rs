@@ -186,6 +186,11 @@ impl ContainerInventory {
         !self.host_users.is_empty() || self.services.uses_host()
     }
 
+    /// Returns whether no address of this host has been detected, which is reported on its own.
+    pub(crate) fn lacks_host_address(&self) -> bool {
+        self.host_ips.is_empty() && !self.config.settings.host_is_public()
+    }
+
     /// Drops the notices that should not be logged. A DNS name is reported as stopped only if no
     /// container of this engine still has it, so a replaced container produces no stop notice.
     pub(crate) fn filter_notices(

@@ -317,7 +317,8 @@ impl ContainerRecords {
     ) -> Vec<RecordRow> {
         let ttl = self.ttl.unwrap_or(config.settings.ttl);
         let data = self.data(host_ips);
-        if data.is_empty() && (config.settings.host_is_public() || self.public(config).is_some()) {
+        // Until the address is known, the names must not get their public answers.
+        if data.is_empty() && self.follows_host() {
             return names().map(RecordRow::placeholder).collect();
         }
         let mut rows = Vec::with_capacity(names().count() * data.len());
@@ -418,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_name_or_an_address_there_are_no_rows() {
+    fn without_a_name_or_an_address_nothing_is_served() {
         let mut config = config();
         config.settings.reverse = true;
         let alias = ContainerDnsTarget::Alias("proxy.example".parse().unwrap());
@@ -434,7 +435,9 @@ mod tests {
         ] {
             let records = ContainerRecords::new(&request(names, target));
             assert_eq!(records.has_rows(), has_rows);
-            assert_eq!(records.rows(&config, host_ips).is_empty(), !is_served);
+            let rows = records.rows(&config, host_ips);
+            assert_eq!(rows.is_empty(), !has_rows);
+            assert_eq!(rows.iter().all(RecordRow::is_placeholder), !is_served);
         }
     }
 

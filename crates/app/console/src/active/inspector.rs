@@ -90,6 +90,17 @@ impl RecordSourceInspector {
         Some(&engines.iter().find(|it| *it.name == *name)?.explainer)
     }
 
+    /// Returns whether the names of the engine with the URL `name` point to another host than those of
+    /// the first engine, which stands for this host.
+    pub(crate) fn is_engine_elsewhere(&self, name: &str) -> bool {
+        let (Self::Engines(engines), Some(engine)) = (self, self.engine(name)) else {
+            return false;
+        };
+        engines.first().is_some_and(|first| {
+            first.explainer.config().settings.host != engine.config().settings.host
+        })
+    }
+
     /// Returns the readers of container addresses for the source's engines on this host.
     pub fn container_addresses(&self) -> Vec<docker::ContainerAddressReader> {
         match self {

@@ -127,6 +127,8 @@ pub(crate) struct ServerStatusOverview {
     pub(crate) is_stopping: bool,
     /// Whether the server is still waiting for its record sources to load.
     pub(crate) is_starting: bool,
+    /// Whether an engine has yet to list its containers.
+    pub(crate) awaits_containers: bool,
     /// The problems of all members, worst first.
     pub(crate) problems: Vec<ServerProblemItem>,
     /// The number of further problems that other members have.
@@ -285,7 +287,7 @@ impl ServerStatusOverview {
         match self.problems.first().filter(|it| it.can_be_headline()) {
             _ if self.is_stopping => ("The server is shutting down.".to_owned(), String::new()),
             Some(worst) => (worst.title.clone(), worst.text.clone()),
-            None if self.is_starting => (
+            None if self.is_starting || self.awaits_containers && self.lacks_names() => (
                 "The server is starting.".to_owned(),
                 "Some sources have not loaded their names yet.".to_owned(),
             ),

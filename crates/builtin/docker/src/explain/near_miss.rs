@@ -36,7 +36,8 @@ pub(super) fn lacks_address(observed: &ObservedContainer, config: &DockerConfig)
     let request = screening::read(observed.facts(), config);
     let records = ContainerRecords::new(&request);
     let is_own = records.own_networks(config).is_some();
-    records.follows_host() && !is_own && config.host_ips.borrow().is_empty()
+    let is_public = config.settings.host_is_public() || records.public(config).is_some();
+    records.follows_host() && !is_own && !is_public && config.host_ips.borrow().is_empty()
 }
 
 /// Describes the errors in external-dns labels that keep `name` from being published.

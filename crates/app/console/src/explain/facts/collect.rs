@@ -166,7 +166,16 @@ impl QueryFactCollector<'_> {
             name: name.to_owned(),
             written: self.block.and_then(|block| block.directive_location(name)),
         };
-        let known = self.known();
+        // Until this host has an address, the names of its containers exist without one.
+        let mut containers = self.source_matches.containers.iter();
+        let known = match self.known() {
+            LocalRecordPresence::OtherTypes(_)
+                if containers.any(|(_, found)| found.reason == ContainerMatchReason::NoAddress) =>
+            {
+                LocalRecordPresence::Nothing
+            }
+            known => known,
+        };
         let preview = trace.preview.as_ref();
         let first = preview.map(|it| it.stanza).or(trace.stanza);
         let stanza = trace.answering_stanza.or(first).unwrap_or(0);

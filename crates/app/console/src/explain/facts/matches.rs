@@ -134,7 +134,18 @@ impl NameSearchMatches {
     /// the router.
     pub(crate) fn complete_owner(&self, row: &RecordServingStatus, owner: &mut RecordProvenance) {
         match &row.source {
-            RecordSource::Container { id, .. } | RecordSource::Service { id, .. } => {
+            RecordSource::Container { id, member, .. }
+            | RecordSource::Service { id, member, .. } => {
+                // The socket of another host's engine may be forwarded to this one.
+                if owner.here
+                    && self
+                        .inspectors
+                        .iter()
+                        .any(|(_, source)| source.is_engine_elsewhere(member))
+                {
+                    (owner.here, owner.host) = (false, member.to_string());
+                }
+
                 let mut containers = self.containers.iter();
                 let found = containers.find(|(_, container_match)| container_match.id == *id);
                 if let Some(ContainerMatchReason::Served(label)) =

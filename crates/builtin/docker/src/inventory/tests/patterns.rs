@@ -175,8 +175,12 @@ fn derived_names_follow_the_host_addresses() {
     table.event("a", ContainerEventAction::Start);
     table.event("b", ContainerEventAction::Rename);
     let actions = table.inventory.handle_host_ips(Vec::new());
+    let rows = actions.changes.iter().flat_map(|change| &change.rows);
+    assert_eq!(
+        Vec::from_iter(rows.map(RecordRow::is_placeholder)),
+        [true; 3]
+    );
     table.apply(actions);
-    assert!(table.rows.is_empty());
     let host_ips = vec!["192.0.2.7".parse().unwrap()];
     let actions = table.inventory.handle_host_ips(host_ips);
     table.apply(actions);
