@@ -2,6 +2,7 @@
 //! or cannot produce the fault.
 
 mod address;
+mod behind_router;
 mod churn;
 mod clients;
 mod container_return;

@@ -131,6 +131,8 @@ impl EngineFixture {
             self.host()
         );
         TestServer::start_with(&corefile, |launch, _| {
+            // Without a state directory, forwarded TTLs would depend on the machine's uptime.
+            let launch = launch.env("STATE_DIRECTORY", "state");
             files
                 .iter()
                 .fold(launch, |launch, (name, text)| launch.file(name, text))

@@ -160,6 +160,19 @@ impl Dockerd {
         Ok(())
     }
 
+    /// Kills the engine with its containers, and removes the files that a host keeps in memory.
+    pub(super) fn cut_power(&mut self) -> anyhow::Result<()> {
+        self.kill()?;
+        self.end_processes();
+        for name in ["run", "exec"] {
+            let path = self.directory.path().join(name);
+            // The engine's mounts end with the last of its processes.
+            eventually(|| fs::remove_dir_all(&path).context("cannot remove the engine's files"))?;
+            fs::create_dir(path)?;
+        }
+        Ok(())
+    }
+
     /// Stops the engine with SIGTERM and waits until it exits.
     pub(super) fn stop(&mut self) -> anyhow::Result<()> {
         let Some(mut child) = self.child.take() else {

@@ -29,7 +29,7 @@ pub(super) struct SimulatedLan {
     /// A host without an engine, from which the machines are queried.
     client: Arc<NetworkNamespace>,
     /// The switch that connects the hosts.
-    network: VirtualNetwork,
+    pub(super) network: VirtualNetwork,
 }
 
 impl SimulatedHost {

@@ -91,6 +91,8 @@ impl EncryptedFixture {
         let site = TestServer::start_with(&corefile, |launch, _| {
             prepare(
                 launch
+                    // Without a state directory, forwarded TTLs would depend on the machine's uptime.
+                    .env("STATE_DIRECTORY", "state")
                     .file("ca.pem", authority.pem())
                     .file("cert.pem", &identity.certificate)
                     .file("key.pem", &identity.key),
