@@ -13,7 +13,7 @@ use portolan_testkit::process::{Signal, TestProcess};
 use portolan_testkit::program;
 use portolan_testkit::servers::{self, OutsideServer};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::{clock, eventually, pause, time_limit};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
 use tempfile::TempDir;
 
 use super::engine::IMAGE;
@@ -65,8 +65,9 @@ const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 fn no_answer_is_wrong_during_an_update_with_a_slow_dependency() -> anyhow::Result<()> {
     let house = House::start()?;
     let mut update = house.compose(NAS, 15)?;
-    let mut is_explained = false;
+    let (mut is_explained, deadline) = (false, clock() + 2 * TEST_TIMEOUT);
     loop {
+        ensure!(clock() < deadline, "the hold does not end");
         // The router is asked only once the hold has begun, or its cache would bridge a gap.
         is_explained = is_explained
             || house
@@ -201,13 +202,14 @@ impl House {
 
     /// Kills everything once the names are stored, and starts the router again.
     fn cut_power(&mut self) -> anyhow::Result<()> {
-        for host in [NAS, PI] {
+        let record = format!(r#"["{}.","{}"]"#, NAMES[0], self.address(NAS));
+        for (host, expected) in [(NAS, &*record), (PI, NAMES[0])] {
             let file = self
                 .files
                 .path()
                 .join(format!("{host}/recovery/containers"));
             ensure!(eventually(
-                || std::fs::read_to_string(&file).is_ok_and(|text| text.contains(NAMES[0]))
+                || std::fs::read_to_string(&file).is_ok_and(|text| text.contains(expected))
             ));
         }
         for host in [NAS, PI] {

@@ -16,7 +16,7 @@ const RETRY_TIME: Duration = Duration::from_secs(6);
 
 #[test]
 fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> {
-    let site = SimulatedLan::start(1)?;
+    let mut site = SimulatedLan::start(1)?;
     let (machine, engine) = (&site.machines[0], site.machines[0].engine());
     create(machine, "controller", "8080:80")?;
     create(machine, "scanner", "8081:80")?;
@@ -24,9 +24,15 @@ fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> 
     let server = start(machine)?;
     server.wait_for_line("version_port_taken")?;
 
-    engine.docker(&["stop", "controller"])?;
+    // The engine stops its containers, and is still away during a reload.
+    let dockerd = site.machines[0].dockerd();
+    dockerd.stop()?;
     server.signal(Signal::SIGUSR1)?;
     pause(RETRY_TIME);
+    dockerd.resume()?;
+    dockerd.await_api()?;
+    pause(RETRY_TIME);
+    let machine = &site.machines[0];
     engine.docker(&["rm", "controller"])?;
     pause(RETRY_TIME);
     create(machine, "controller", "8080:80")?;

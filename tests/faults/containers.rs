@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_runtime::clock::uptime;
+use portolan_runtime::clock::{unix_time, uptime};
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::wait::{eventually, pause};
 
@@ -114,14 +114,16 @@ fn an_old_file_only_shortens_the_ttl_of_its_names() -> anyhow::Result<()> {
 
 #[test]
 fn a_restart_without_a_change_writes_nothing() -> anyhow::Result<()> {
+    let today = || unix_time().as_secs() / DAY.unsigned_abs();
+    let day = today();
     let (mut store, mut host) = ContainerNames::fill()?;
     let path = host.disk.path().join("recovery/containers");
-    let (written, text) = (path.metadata()?.modified()?, stored_text(&host)?);
+    let written = path.metadata()?.modified()?;
     store.0.0.restart()?;
     host.restart()?;
     pause(WRITE_TIME);
-    // The text has the date, which changes at midnight.
-    ensure!(path.metadata()?.modified()? == written || stored_text(&host)? != text);
+    // The file has the date, which changes at midnight.
+    ensure!(path.metadata()?.modified()? == written || today() != day);
     Ok(())
 }
 

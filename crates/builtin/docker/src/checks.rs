@@ -329,10 +329,10 @@ impl HealthCheckedContainer {
 }
 
 /// Returns the address of an A or AAAA record, or `None` for other types and for a standby
-/// (fallback) record.
+/// (fallback) record. A record that is only held is still checked.
 fn address_of(row: &RecordRow) -> Option<IpAddr> {
     match row.rdata {
-        _ if row.is_standby() => None,
+        _ if row.clone().without_hold().is_standby() => None,
         Rdata::A(v4) => Some(v4.into()),
         Rdata::Aaaa(v6) => Some(v6.into()),
         Rdata::Cname(_) | Rdata::Ptr(_) => None,

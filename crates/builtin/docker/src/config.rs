@@ -147,7 +147,9 @@ impl DockerConfig {
     /// Returns whether names from patterns point to a container that is only in macvlan or ipvlan
     /// networks, instead of this host.
     pub(crate) fn follows_lan_networks(&self) -> bool {
-        self.derived.is_some() && !self.settings.is_target_fixed && !self.settings.host_is_public()
+        self.derived.is_some()
+            && !self.settings.is_target_explicit
+            && !self.settings.host_is_public()
     }
 
     /// Returns the settings that select which labels provide names.

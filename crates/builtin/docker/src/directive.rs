@@ -52,7 +52,7 @@ pub struct DockerSettings {
     /// An empty list selects the network of the container's default route. Default `None`.
     pub own_networks: Option<Vec<String>>,
     /// Whether `target` is written, so that no kind of network changes what names point to.
-    pub is_target_fixed: bool,
+    pub is_target_explicit: bool,
     /// Name patterns and the labels of other tools, such as Traefik, apply only to containers that
     /// match one of these selectors. Empty, the default, matches all.
     pub only: Vec<LabelSelector>,
@@ -74,7 +74,7 @@ pub struct DockerSettings {
     pub linger: Duration,
     /// Whether `linger` is written as a time. A stopped container's records are then served unchanged
     /// for that time, instead of being held.
-    pub is_linger_fixed: bool,
+    pub is_linger_explicit: bool,
     /// Whether the names of a stopped container are served beyond `linger`, until it is removed.
     /// Default no.
     pub keeps_stopped: bool,
@@ -111,7 +111,7 @@ impl Default for DockerSettings {
             nginx_proxy: false,
             names: Vec::new(),
             own_networks: None,
-            is_target_fixed: false,
+            is_target_explicit: false,
             only: Vec::new(),
             allowed_zones: Vec::new(),
             swarm: false,
@@ -120,7 +120,7 @@ impl Default for DockerSettings {
             fallthrough_unsupported: false,
             unknown_action: UnknownNameAction::Drop,
             linger: DEFAULT_LINGER,
-            is_linger_fixed: false,
+            is_linger_explicit: false,
             keeps_stopped: false,
             healthy_only: false,
             checks_anywhere: false,
@@ -344,7 +344,7 @@ fn read_property(
         "linger" => {
             let is_until_removed = |token: &&Token| token.text == UNTIL_REMOVED;
             docker.keeps_stopped = words.peek().filter(is_until_removed).is_some();
-            docker.is_linger_fixed = !docker.keeps_stopped;
+            docker.is_linger_explicit = !docker.keeps_stopped;
             docker.linger = match docker.keeps_stopped {
                 true => words.expect().map(|_| DEFAULT_LINGER)?,
                 false => read_linger(words)?,

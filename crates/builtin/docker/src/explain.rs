@@ -44,7 +44,7 @@ struct DockerExplainerState {
     /// The latest list of Swarm services.
     services: watch::Receiver<Vec<SwarmService>>,
     /// The channel to the task that follows the engine.
-    requests: mpsc::Sender<ContainerExplainRequest>,
+    requests: mpsc::Sender<WatcherRequest>,
 }
 
 /// The time for which a container list is cached.
@@ -53,10 +53,9 @@ const LIST_CACHE_TTL: Duration = Duration::from_secs(2);
 /// The capacity of the request channel.
 const MAX_PENDING_REQUESTS: usize = 16;
 
-/// A request from `DockerExplainer` for data that only the container inventory has, with the
-/// channel for the reply.
+/// A request from `DockerExplainer` to the engine's watcher, with the channel for the reply.
 #[derive(Debug)]
-pub(crate) enum ContainerExplainRequest {
+pub(crate) enum WatcherRequest {
     /// Requests the time until which the stopped container with this ID keeps its DNS records.
     Lingers(Arc<str>, oneshot::Sender<Option<Instant>>),
     /// Requests the containers and services whose claim to this DNS name was rejected. The engine's
@@ -71,7 +70,7 @@ pub(crate) enum ContainerExplainRequest {
 /// The watcher task's end of the channels of a `DockerExplainer`.
 #[derive(Debug)]
 pub(crate) struct ExplainRequestReceiver {
-    waiting: mpsc::Receiver<ContainerExplainRequest>,
+    waiting: mpsc::Receiver<WatcherRequest>,
     /// Publishes the latest list of Swarm services to the explainer.
     pub(crate) services: watch::Sender<Vec<SwarmService>>,
 }
@@ -99,7 +98,7 @@ impl DockerExplainer {
     pub async fn find_matches(&self, name: &Name) -> Option<Vec<ContainerNameMatch>> {
         let list = self.list().await?;
         let mut left_out = self
-            .call(|reply_tx| ContainerExplainRequest::Rejected(name.clone(), reply_tx))
+            .call(|reply_tx| WatcherRequest::Rejected(name.clone(), reply_tx))
             .await?;
         let (mut matches, mut hint) = (Vec::new(), None);
         for observed in list.iter() {
@@ -146,20 +145,19 @@ impl DockerExplainer {
     /// Returns the remaining time for which a stopped container keeps its DNS records, or `None` if
     /// it is not keeping any or the engine's task has ended.
     pub async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
-        let until =
-            self.call(|reply_tx| ContainerExplainRequest::Lingers(Arc::clone(id), reply_tx));
+        let until = self.call(|reply_tx| WatcherRequest::Lingers(Arc::clone(id), reply_tx));
         Some(until.await??.saturating_duration_since(now()))
     }
 
     /// Returns the rows that are served for the engine, for a watcher that replaces this one.
     /// Returns `None` if the watcher has ended.
     pub async fn rows(&self) -> Option<InheritedRows> {
-        self.call(ContainerExplainRequest::Rows).await
+        self.call(WatcherRequest::Rows).await
     }
 
     /// Serves stored rows until the engine lists its containers.
     pub(crate) async fn restore(&self, stored: RowsBySource) {
-        self.call(|done| ContainerExplainRequest::Restore(stored, done))
+        self.call(|done| WatcherRequest::Restore(stored, done))
             .await;
     }
 
@@ -170,7 +168,7 @@ impl DockerExplainer {
 
     async fn call<T>(
         &self,
-        request: impl FnOnce(oneshot::Sender<T>) -> ContainerExplainRequest,
+        request: impl FnOnce(oneshot::Sender<T>) -> WatcherRequest,
     ) -> Option<T> {
         let (reply_tx, answer) = oneshot::channel();
         self.0.requests.send(request(reply_tx)).await.ok()?;
@@ -228,7 +226,7 @@ impl DockerExplainer {
     }
 }
 
-impl ContainerExplainRequest {
+impl WatcherRequest {
     /// Looks up the reply in `watcher` and sends it to the requester, which may have stopped
     /// waiting.
     pub(crate) async fn answer(self, watcher: &mut EngineWatcher) -> Result<(), RecordTableClosed> {
@@ -261,7 +259,7 @@ impl ContainerExplainRequest {
 
 impl ExplainRequestReceiver {
     /// Waits for the next request. Cancel safe.
-    pub(crate) async fn next(&mut self) -> ContainerExplainRequest {
+    pub(crate) async fn next(&mut self) -> WatcherRequest {
         match self.waiting.recv().await {
             Some(request) => request,
             None => std::future::pending().await,

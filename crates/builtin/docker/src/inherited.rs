@@ -49,6 +49,7 @@ impl InheritedRows {
             );
         }
         Self {
+            is_stored: self.is_stored && rows == self.rows,
             rows,
             ..Self::default()
         }

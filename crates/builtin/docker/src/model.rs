@@ -231,7 +231,7 @@ impl ContainerEvent {
         self.labels.keys().any(is_label).then(|| self.known_facts())
     }
 
-    /// Returns the same properties, with as many labels as the engine has sent.
+    /// Returns the container's name and image, and its labels if the engine has sent them.
     pub(crate) fn known_facts(&self) -> ContainerNamingInputs<'_> {
         ContainerNamingInputs {
             labels: &self.labels,

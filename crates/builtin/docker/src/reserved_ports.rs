@@ -24,7 +24,7 @@ pub type ReservedPorts = BTreeMap<SocketAddr, String>;
 /// The last known ports of one engine's containers.
 struct EnginePorts {
     engine: ContainerAddressReader,
-    /// The name and the ports of each container, or `None` while the first list is awaited.
+    /// The name and the ports of each container, or `None` until the first list.
     containers: Option<BTreeMap<ContainerId, (String, Vec<SocketAddr>)>>,
 }
 
@@ -38,40 +38,41 @@ const ENGINE_BOOT_TIME: Duration = Duration::from_mins(2);
 const MIN_LIST_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps `reserved` up to date, from the moment at which each of the `engines` has listed its
-/// containers or turned out to be missing.
+/// containers or turned out to be missing. Its `earlier` value stays part of it until all have listed.
 pub async fn follow_reserved_ports(
     engines: Vec<ContainerAddressReader>,
+    earlier: ReservedPorts,
     reserved: watch::Sender<Option<ReservedPorts>>,
 ) {
     let local = engines
         .into_iter()
         .filter(|engine| !engine.config.endpoint.is_on_another_host());
-    let (mut changes, mut engines): (Vec<_>, Vec<_>) = local
-        .map(|engine| {
-            (
-                engine.changes(),
-                EnginePorts {
-                    engine,
-                    containers: None,
-                },
-            )
+    let mut engines: Vec<_> = local
+        .map(|engine| EnginePorts {
+            engine,
+            containers: None,
         })
-        .unzip();
+        .collect();
+    let mut changes: Vec<_> = engines.iter().map(|ports| ports.engine.changes()).collect();
     let mut last_seen = BTreeMap::new();
     loop {
+        let mut is_known = true;
         for engine in &mut engines {
-            engine.refresh().await;
+            is_known &= engine.refresh().await;
             for (name, ports) in engine.containers.iter().flat_map(BTreeMap::values) {
                 last_seen.extend(ports.iter().map(|port| (*port, (name.clone(), now()))));
             }
         }
         last_seen.retain(|_, (_, at)| now() < *at + RESERVATION_TIME);
-        let is_known = engines.iter().all(|engine| engine.containers.is_some());
         if is_known {
-            let ports = last_seen
+            let mut ports: ReservedPorts = last_seen
                 .iter()
-                .map(|(port, (name, _))| (*port, name.clone()));
-            reserved.send_replace(Some(ports.collect()));
+                .map(|(port, (name, _))| (*port, name.clone()))
+                .collect();
+            if engines.iter().any(|engine| engine.containers.is_none()) {
+                ports.extend(earlier.clone());
+            }
+            reserved.send_replace(Some(ports));
         }
         if engines.is_empty() {
             return;
@@ -79,26 +80,24 @@ pub async fn follow_reserved_ports(
         sleep(MIN_LIST_INTERVAL).await;
         if is_known {
             // The watcher also signals its periodic list, so reservations end in time.
-            drop(
-                select_all(
-                    changes
-                        .iter_mut()
-                        .map(|changes| Box::pin(changes.changed())),
-                )
-                .await,
-            );
+            let next = changes
+                .iter_mut()
+                .map(|changes| Box::pin(changes.changed()));
+            drop(select_all(next).await);
         }
     }
 }
 
 impl EnginePorts {
-    async fn refresh(&mut self) {
-        match self.read().await {
+    /// Reads the ports again. Returns `false` if they are unknown and the engine is still expected.
+    async fn refresh(&mut self) -> bool {
+        let is_starting = match self.read().await {
+            Ok(()) => false,
             // A starting engine responds only when it has started its containers.
-            Ok(()) | Err(EngineError::Timeout) => {}
-            Err(_) if uptime().is_some_and(|time| time < ENGINE_BOOT_TIME) => {}
-            Err(_) => _ = self.containers.get_or_insert_default(),
-        }
+            Err(EngineError::Timeout) => true,
+            Err(_) => uptime().is_some_and(|time| time < ENGINE_BOOT_TIME),
+        };
+        self.containers.is_some() || !is_starting
     }
 
     async fn read(&mut self) -> Result<(), EngineError> {

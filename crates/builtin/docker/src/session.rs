@@ -177,6 +177,7 @@ impl EngineWatcher {
         }
         let actions = self.inventory.handle_event(event, now());
         self.apply_actions(actions, lists, inspections).await?;
+        // The metrics count the events that can add or remove a name.
         if action != ContainerEventAction::Create {
             self.sink.count_event(action);
         }

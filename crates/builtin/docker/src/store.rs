@@ -183,13 +183,8 @@ async fn restore_engine(
         explainer,
         ..
     } = engine;
-    drop(
-        timeout_at(
-            deadline,
-            ready.wait_for(|state| *state != InitialSyncState::Starting),
-        )
-        .await,
-    );
+    let first_attempt = ready.wait_for(|state| *state != InitialSyncState::Starting);
+    drop(timeout_at(deadline, first_attempt).await);
     let mut host_ips = explainer.config().host_ips.clone();
     explainer.restore(stored.rows(explainer.config())).await;
     tasks.spawn(async move {

@@ -88,8 +88,12 @@ async fn a_restart_withdraws_nothing() {
     fixture.control.restart("c1");
     tokio::time::sleep(Duration::from_millis(700)).await;
     assert_eq!(fixture.names(), ["web.example. c1"]);
-    // Each stop begins a hold, and each start ends it.
-    assert_eq!(fixture.batches(), batches + 4);
+    // Each stop begins a hold, and each start ends it. A withdrawal would be one more batch.
+    fixture.control.run(container("c2", "last.example"));
+    fixture
+        .until(&["last.example. c2", "web.example. c1"])
+        .await;
+    assert_eq!(fixture.batches(), batches + 5);
 }
 
 #[tokio::test]

@@ -81,7 +81,7 @@ impl TableBuilder {
     }
 
     /// Tells the history of a layer which names it had before this process started.
-    pub fn recall(&mut self, id: TableLayerId, names: &EarlierNames) {
+    pub(crate) fn recall(&self, id: TableLayerId, names: &EarlierNames) {
         if let Some(layer) = self.layers.get(&id) {
             layer.history.recall(names);
         }

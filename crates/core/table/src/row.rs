@@ -147,10 +147,14 @@ impl RecordRow {
     /// active record, but is preferred over other standby records.
     #[must_use]
     pub fn down(self) -> Self {
-        let row = self.standby();
-        Self {
+        let (reason, row) = (self.hold_reason(), self.standby());
+        let row = Self {
             ttl: row.ttl | DOWN,
             ..row
+        };
+        match reason {
+            Some(reason) => row.held(reason),
+            None => row,
         }
     }
 

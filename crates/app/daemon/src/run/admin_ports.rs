@@ -98,7 +98,8 @@ impl Supervisor {
             .iter()
             .flat_map(|source| source.inspector.container_addresses());
         let ((sender, updates), tasks) = (watch::channel(None), self.services.tasks.child());
-        tasks.spawn(follow_reserved_ports(engines.collect(), sender));
+        let earlier = self.container_ports.reserved.clone().unwrap_or_default();
+        tasks.spawn(follow_reserved_ports(engines.collect(), earlier, sender));
         self.container_ports.updates = updates;
         self.container_ports.task = Some(tasks.cancel_on_drop());
     }
@@ -111,14 +112,8 @@ impl Supervisor {
             .is_some()
             .then(|| ports.allowed(&self.admin_plan));
         ports.reserved.clone_from(&ports.updates.borrow());
-        self.admin.set_reserved(
-            ports
-                .reserved
-                .iter()
-                .flat_map(ReservedPorts::keys)
-                .copied()
-                .collect(),
-        );
+        let addresses = ports.reserved.iter().flat_map(ReservedPorts::keys);
+        self.admin.set_reserved(addresses.copied().collect());
         let endpoints = ports.allowed(&self.admin_plan);
         if self.admin_plan.default_version.is_none() || before.as_ref() == Some(&endpoints) {
             return;

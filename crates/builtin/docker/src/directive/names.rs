@@ -31,7 +31,7 @@ pub(super) fn read_property(
         }
         "target" => {
             let token = words.expect()?;
-            docker.is_target_fixed = true;
+            docker.is_target_explicit = true;
             docker.own_networks = match token.text.as_str() {
                 "host" => {
                     words.end()?;

@@ -75,7 +75,6 @@ impl ContainerInventory {
                     self.replacements
                         .note(&id, event.known_facts(), &self.config, now);
                 }
-
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.rename(name.as_deref());
                     let is_served = container.process == ProcessState::Running
@@ -108,7 +107,7 @@ impl ContainerInventory {
                 return actions;
             }
             ContainerEventAction::LanNetwork if self.config.follows_lan_networks() => {
-                self.lan_networks.add([id.to_string()])
+                self.lan_networks.add([id.to_string()]);
             }
             ContainerEventAction::Kill
             | ContainerEventAction::LanNetwork

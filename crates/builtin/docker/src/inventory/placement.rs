@@ -145,7 +145,6 @@ impl ContainerInventory {
         let ports = self.containers.values().filter_map(|it| it.ports.as_ref());
         let bound: Vec<&IpAddr> = ports.flat_map(PublishedPorts::addresses).collect();
         let addresses = &mut self.second.addresses;
-
         let current = self.config.second_ips.borrow();
         addresses.retain(|it| bound.contains(&it) && !current.contains(it));
         addresses.extend(current.iter());

@@ -54,7 +54,9 @@ impl PendingReplacements {
     ) {
         let until = match self.0.get(id) {
             Some(known) => known.until,
-            None if config.settings.is_linger_fixed || self.0.len() >= MAX_REPLACEMENTS => return,
+            None if config.settings.is_linger_explicit || self.0.len() >= MAX_REPLACEMENTS => {
+                return;
+            }
             None => now + START_TIMEOUT,
         };
         let created = CreatedContainer {

@@ -258,7 +258,7 @@ impl ServedService {
             config,
             host_ips,
             placement: Placement::Usual,
-            hold: (self.until.is_some() && !config.settings.is_linger_fixed)
+            hold: (self.until.is_some() && !config.settings.is_linger_explicit)
                 .then_some(HoldReason::Stopped),
             kind: WorkloadKind::Service,
             id,

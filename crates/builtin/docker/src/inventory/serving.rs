@@ -162,7 +162,7 @@ impl ContainerInventory {
         actions.desired.append(&mut emitted.desired);
     }
 
-    /// Holds the rows of a container, unless `linger` is fixed. Those that point to its own address go on
+    /// Holds the rows of a container, unless `linger` is explicit. Those that point to its own address go on
     /// standby when it exits, because the engine may reassign the address.
     fn hold(
         &mut self,
@@ -178,7 +178,7 @@ impl ContainerInventory {
         let Some(served) = &mut container.served else {
             return;
         };
-        let hold = (!self.config.settings.is_linger_fixed).then_some(reason);
+        let hold = (!self.config.settings.is_linger_explicit).then_some(reason);
         let marks = (served.is_standby || has_left, hold);
         if marks != (served.is_standby, served.hold) {
             (served.is_standby, served.hold) = marks;

@@ -71,8 +71,8 @@ pub(super) const MAX_ENTRIES: usize = 16_384;
 pub(super) const MAX_FORMER_NAMES: usize = 1_024;
 
 impl StoredNames {
-    /// Returns the names of all blocks, so that they outlive a change of the Corefile. A name too
-    /// many only shortens a TTL.
+    /// Returns the names of all blocks, so that they outlive a change of the Corefile. An extra
+    /// name only shortens a TTL.
     pub(super) fn names(&self) -> Vec<Name> {
         let names = self.0.values().flat_map(|block| block.names.keys());
         names.filter_map(|name| name.parse().ok()).collect()

@@ -32,10 +32,12 @@ pub(crate) fn ttl_limit(
             || is_denial(response) && expects_names() && history.is_next_to_local(name)
     };
     let limit = |layer: &LocalRecordLayer| {
-        let ttl = match snapshot.history(layer.layer)? {
-            history if may_return(history) => layer.negative_ttl,
-            history if history.is_incomplete() => UNKNOWN_HISTORY_TTL,
-            _ => return None,
+        let history = snapshot.history(layer.layer)?;
+        let ttl = match (may_return(history), history.is_incomplete()) {
+            (false, false) => return None,
+            (true, false) => layer.negative_ttl,
+            (false, true) => UNKNOWN_HISTORY_TTL,
+            (true, true) => layer.negative_ttl.min(UNKNOWN_HISTORY_TTL),
         };
         layer.serves(qname, qtype).then_some(ttl)
     };

@@ -66,7 +66,7 @@ impl ForwardedQuery<'_> {
                 Flags(response.flags().0 & !(RCODE_BITS | Flags::AUTHENTIC_DATA)),
             );
             outcome.rcode = Some(Rcode::NOERROR);
-        } else if !public_types.is_empty()
+        } else if public_types.contains(&query.qtype)
             && response
                 .records()
                 .any(|record| record.section == Section::Additional)

@@ -54,7 +54,7 @@ fn an_unrelated_or_removed_container_or_an_explicit_setting_holds_nothing() {
     unlisted.list(&[]);
     let unrelated = replaced_by(created("other.example"), |_| {});
     let fixed = replaced_by(created("web.example"), |config| {
-        config.settings.is_linger_fixed = true
+        config.settings.is_linger_explicit = true;
     });
     for mut world in [removed, unlisted, unrelated, fixed] {
         assert_eq!(world.served(), OLD);
