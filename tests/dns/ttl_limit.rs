@@ -132,3 +132,26 @@ fn a_name_that_another_member_had_is_limited() -> anyhow::Result<()> {
     ensure!(ttl == 20, "{ttl}");
     Ok(())
 }
+
+#[test]
+fn a_zone_files_denial_or_wildcard_is_limited_for_a_name_that_was_local() -> anyhow::Result<()> {
+    let zone = "$TTL 3600\n@ SOA ns mail 1 3600 600 86400 3600\n@ NS ns\nns A 192.0.2.1\n*.apps A 192.0.2.2\n";
+    let engine = EngineFixture::start()?;
+    engine.run("web", "old.example.org,old.apps.example.org");
+    let site = engine.serve_with(PROPERTIES, "file db example.org", &[("db", zone)])?;
+    site.ports
+        .await_address("old.apps.example.org", [192, 0, 2, 10])?;
+    let await_ttl = |name, expected| {
+        eventually(|| {
+            for client in site.both() {
+                let ttl = ttl(&client, name, RecordType::A)?;
+                ensure!(ttl == expected, "{name}: {ttl}");
+            }
+            Ok(())
+        })
+    };
+    engine.0.control().stop(&EngineFixture::id("web"));
+    await_ttl("other.example.org", 3_600)?;
+    await_ttl("old.example.org", 20)?;
+    await_ttl("old.apps.example.org", 20)
+}

@@ -23,6 +23,7 @@ use portolan_proto::{
 };
 use portolan_table::{NameEntries, TableSnapshot};
 
+use crate::local::ttl_limit::zone_ttl_limit;
 use crate::local::{CnameChainEnd, LocalLookupResult, LocalRecordLayer};
 use crate::metrics::tally::{QuerySample, WorkerMetrics};
 use crate::pipeline::outcome::QueryOutcome;
@@ -287,6 +288,9 @@ impl<'a> FastPathContext<'a> {
         block: &RuntimeServerBlock,
         out: &mut Vec<u8>,
     ) -> Option<TableLookupResult> {
+        if zone_ttl_limit(block.local(), self.snapshot, qname, query.qtype).is_some() {
+            return Some(TableLookupResult::Fallback);
+        }
         let simple = SimpleStageQuery {
             query,
             qname,

@@ -136,12 +136,17 @@ fn is_later(event: &OnceLock<Instant>, at: std::time::Instant) -> bool {
 
 /// Caps the TTLs of a response, because record sources that are still loading may make it obsolete.
 pub(crate) fn cap_ttls(response: &mut [u8]) {
+    cap_ttls_at(response, MAX_TTL);
+}
+
+/// Lowers the TTLs of a response to at most `max_ttl`.
+pub(crate) fn cap_ttls_at(response: &mut [u8], max_ttl: u32) {
     // This server wrote the response, so it parses and any OPT record is last. The parsed copy
     // omits the OPT record, and its header does not count it.
     let Ok(mut message) = Message::parse(response.to_vec()) else {
         return;
     };
-    message.map_ttls(|ttl| ttl.min(MAX_TTL));
+    message.map_ttls(|ttl| ttl.min(max_ttl));
     let records = response.iter_mut().zip(message.wire()).skip(HEADER_LEN);
     for (octet, changed) in records {
         *octet = *changed;

@@ -1,4 +1,4 @@
-//! Limits the TTL of forwarded answers for names that may soon be local.
+//! Limits the TTL of answers from upstreams and zones for names that may soon be local.
 //!
 //! The cache of this server keeps the upstream's TTL, because local names are looked up before
 //! it. Only the caches of clients and routers need the limit.
@@ -6,6 +6,7 @@
 use portolan_proto::{Message, Qname, Rcode, Rtype, Section};
 use portolan_table::{NameHistory, TableSnapshot};
 
+use super::is_unknown;
 use crate::LocalRecordLayer;
 
 /// The limit for all names while it is not known which of them were local, in seconds.
@@ -42,6 +43,33 @@ pub(crate) fn ttl_limit(
         layer.serves(qname, qtype).then_some(ttl)
     };
     layers.iter().filter_map(limit).min().unwrap_or(u32::MAX)
+}
+
+/// Returns the largest TTL of a zone's response about a name that was local and is not now, or
+/// `None` for any other name. A zone file's denials and wildcards often last for hours.
+#[inline]
+pub(crate) fn zone_ttl_limit(
+    layers: &[LocalRecordLayer],
+    snapshot: &TableSnapshot,
+    qname: &Qname,
+    qtype: Rtype,
+) -> Option<u32> {
+    let name = qname.as_wire();
+    let had_name = |layer: &&LocalRecordLayer| {
+        snapshot
+            .history(layer.layer)
+            .is_some_and(|history| history.was_local(name))
+            && layer.serves(qname, qtype)
+    };
+    let limit = layers
+        .iter()
+        .filter(had_name)
+        .map(|layer| layer.negative_ttl)
+        .min()?;
+    layers
+        .iter()
+        .all(|layer| is_unknown(&snapshot.lookup(layer.layer, name, qtype)))
+        .then_some(limit)
 }
 
 /// Returns whether a response is negative. That includes NODATA, which compact denial (RFC 9824)

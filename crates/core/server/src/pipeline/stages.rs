@@ -17,7 +17,8 @@ use portolan_proto::{
 };
 use portolan_table::TableSnapshot;
 
-use crate::block::startup::cap_ttls;
+use crate::block::startup::{cap_ttls, cap_ttls_at};
+use crate::local::ttl_limit::zone_ttl_limit;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::may_redirect;
 use crate::pipeline::outcome::QueryOutcome;
@@ -230,6 +231,11 @@ impl<'a> QueryStageRunner<'a> {
         let is_denied = matches!(&done, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN));
         let startup = self.block.startup();
         let Query { qname, qtype, .. } = self.query;
+        if matches!(done, Done(_))
+            && let Some(limit) = zone_ttl_limit(self.block.local(), self.snapshot, qname, *qtype)
+        {
+            cap_ttls_at(out, limit);
+        }
         // Startup may have ended during the lookup, so its state before the lookup counts.
         if !is_denied || startup.was_over(self.received.snapshot_time) {
             return Some(done);
