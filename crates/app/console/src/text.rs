@@ -105,7 +105,7 @@ impl RecordItem {
             Some("check_fails") => "its health check fails",
             Some("no_address") => "it has no address",
             Some("too_many") => "the record limit is exceeded",
-            Some("held") => "it is held, and a running container has the name",
+            Some("held") => "it is held, and another container has the name",
             Some("down") => "its container is not running",
             Some(reason) => reason,
         };

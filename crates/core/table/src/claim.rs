@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use crate::TableLayerId;
 use crate::packed::PackedRow;
-use crate::row::{DOWN, HELD, STANDBY, seconds};
+use crate::row::{DOWN, HELD, HoldReason, STANDBY, hold_reason, seconds};
 use crate::row_type::StoredRecordType;
 use crate::shard::{ShardEntryKind, ShardEntrySlice, ShardRecordProvenance, ShardView};
 
@@ -37,6 +37,9 @@ pub(crate) enum RecordPriority {
     Active,
     /// The row was active when its source went away.
     Held,
+    /// The row is held for an engine that is away. That hold has no end, so the container may have
+    /// moved long ago.
+    EngineAway,
     /// The row fails its health check.
     Down,
     /// The row's container is not running.
@@ -67,7 +70,10 @@ impl<'a> SourcedRecord<'a> {
         } else if self.ttl & DOWN != 0 {
             RecordPriority::Down
         } else if self.ttl & HELD != 0 {
-            RecordPriority::Held
+            match hold_reason(self.ttl) {
+                Some(HoldReason::EngineAway) => RecordPriority::EngineAway,
+                _ => RecordPriority::Held,
+            }
         } else {
             RecordPriority::Standby
         }

@@ -59,7 +59,7 @@ pub(crate) fn hidden_reasons(
     for claim in claims {
         if !is_best(&claim) {
             verdicts.push(Some(match claim.rank() {
-                RecordPriority::Held => HiddenRecordReason::Held,
+                RecordPriority::Held | RecordPriority::EngineAway => HiddenRecordReason::Held,
                 RecordPriority::Down => HiddenRecordReason::Down,
                 RecordPriority::Placeholder => HiddenRecordReason::NoAddress,
                 RecordPriority::Active | RecordPriority::Standby => HiddenRecordReason::Standby,

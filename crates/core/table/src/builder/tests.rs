@@ -132,6 +132,9 @@ fn a_held_record_yields_only_to_an_active_one() {
     builder.apply(marked("held", "192.0.2.1", |row| {
         row.held(HoldReason::MemberDown)
     }));
+    builder.apply(marked("moved", "192.0.2.6", |row| {
+        row.held(HoldReason::EngineAway)
+    }));
     builder.apply(marked("stopped", "192.0.2.2", RecordRow::standby));
     builder.apply(marked("sick", "192.0.2.3", RecordRow::down));
     builder.apply(marked("both", "192.0.2.4", |row| {
