@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use portolan_runtime::clock::uptime;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::program;
 
@@ -30,4 +31,16 @@ pub(crate) fn dig(server: SocketAddr, arguments: &[&str]) -> anyhow::Result<Stri
         .args(arguments)
         .output()?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Returns a command for the server on a host that has booted this many `seconds` ago.
+pub(crate) fn portolan_after_boot(seconds: i64) -> anyhow::Result<ProcessBuilder> {
+    let shift = seconds - i64::try_from(uptime().unwrap_or_default().as_secs())?;
+    Ok(ProcessBuilder::program("unshare")?.args([
+        "--time",
+        &format!("--boottime={shift}"),
+        "--fork",
+        "--kill-child",
+        env!("CARGO_BIN_EXE_portolan"),
+    ]))
 }

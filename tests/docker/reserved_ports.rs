@@ -4,12 +4,12 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::process::{Signal, TestProcess};
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess};
 use portolan_testkit::wait::{eventually, pause};
 
 use super::engine::IMAGE;
 use super::machine::{SimulatedHost, SimulatedLan};
-use crate::support::portolan;
+use crate::support::{portolan, portolan_after_boot};
 
 /// A time that is longer than the interval at which a port is retried.
 const RETRY_TIME: Duration = Duration::from_secs(6);
@@ -21,7 +21,7 @@ fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> 
     create(machine, "controller", "8080:80")?;
     create(machine, "scanner", "8081:80")?;
     engine.docker(&["start", "controller"])?;
-    let server = start(machine)?;
+    let server = start(machine, portolan())?;
     server.wait_for_line("version_port_taken")?;
 
     // The engine stops its containers, and is still away during a reload.
@@ -53,20 +53,34 @@ fn the_version_endpoint_has_its_port_until_a_container_publishes_it() -> anyhow:
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
     create(machine, "other-protocol", "8081:80/udp")?;
-    let _server = start(machine)?;
+    let _server = start(machine, portolan())?;
     ensure!(eventually(|| is_open(machine, 8081)));
     create(machine, "scanner", "8081:80")?;
     ensure!(eventually(|| !is_open(machine, 8081)));
     machine.engine().docker(&["start", "scanner"]).map(drop)
 }
 
-fn start(machine: &SimulatedHost) -> anyhow::Result<TestProcess> {
+#[test]
+fn a_server_that_boots_before_the_engine_leaves_port_8081_closed() -> anyhow::Result<()> {
+    let mut site = SimulatedLan::start(1)?;
+    let machine = &mut site.machines[0];
+    create(machine, "scanner", "8081:80")?;
+    machine.dockerd().stop()?;
+    let server = start(machine, portolan_after_boot(10)?)?;
+    server.wait_for_line("Portolan-")?;
+    machine.dockerd().resume()?;
+    server.wait_for_line("version_port_taken")?;
+    ensure!(!server.lines().concat().contains("endpoint listening"));
+    Ok(())
+}
+
+fn start(machine: &SimulatedHost, command: ProcessBuilder) -> anyhow::Result<TestProcess> {
     let corefile = format!(
         ".:54 {{\nhealth :8080\ndocker-cluster {{\ndocker_socket {}\n}}\n}}\n",
         machine.engine().host()
     );
     machine.enter(|| {
-        portolan()
+        command
             .env("COREDNS_VERSION_PORT", "")
             .corefile(&corefile)
             .start()

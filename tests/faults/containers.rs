@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_runtime::clock::{unix_time, uptime};
-use portolan_testkit::process::ProcessBuilder;
+use portolan_runtime::clock::unix_time;
 use portolan_testkit::wait::{eventually, pause};
 
 use super::clock::DAY;
@@ -17,6 +16,7 @@ use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
+use crate::support::portolan_after_boot;
 
 /// An engine that runs only while the server is to write, and the number of its later containers.
 pub(super) struct ContainerNames(EngineFixture, usize);
@@ -100,6 +100,18 @@ fn stored_records_are_held_until_the_engine_lists_its_containers() -> anyhow::Re
 }
 
 #[test]
+fn records_are_found_after_a_reload_has_changed_their_block() -> anyhow::Result<()> {
+    let (mut store, mut host) = ContainerNames::fill()?;
+    host.corefile = host
+        .corefile
+        .replace("bind 127.0.0.1", "bind 127.0.0.1 127.0.0.2");
+    host.server.reload(&host.corefile)?;
+    store.write(&host)?;
+    host.restart()?;
+    ContainerNames::ensure_served(&host)
+}
+
+#[test]
 fn an_old_file_only_shortens_the_ttl_of_its_names() -> anyhow::Result<()> {
     let (mut store, mut host) = ContainerNames::fill()?;
     host.kill()?;
@@ -141,16 +153,7 @@ fn without_a_state_directory_forwarded_ttls_are_short_only_after_a_boot() -> any
         (20, "state", 1_800),
         (595, "", 1_800),
     ] {
-        let shift = seconds_since_boot - i64::try_from(uptime().context("no uptime")?.as_secs())?;
-        let command = ProcessBuilder::program("unshare")?
-            .args([
-                "--time",
-                &format!("--boottime={shift}"),
-                "--fork",
-                "--kill-child",
-                env!("CARGO_BIN_EXE_portolan"),
-            ])
-            .env("STATE_DIRECTORY", directory);
+        let command = portolan_after_boot(seconds_since_boot)?.env("STATE_DIRECTORY", directory);
         let server = TestServer::launch(command, &corefile)?;
         await_ttl(&server, "www.example.com", expected)
             .with_context(|| format!("{seconds_since_boot} s, {directory:?}"))?;

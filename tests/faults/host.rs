@@ -18,7 +18,7 @@ pub(super) struct Host {
     pub(super) server: TestServer,
     pub(super) disk: SmallDisk,
     pub(super) clock: ShiftedClock,
-    corefile: String,
+    pub(super) corefile: String,
     _upstream: ScriptedUpstream,
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use portolan_config::{ServerBlock, ValidatedConfig};
-use portolan_server::InheritedSockets;
+use portolan_server::{InheritedSockets, ServerBlockId};
 use portolan_state::StateDirectory;
 use portolan_telemetry::readiness::Readiness;
 use tokio::runtime::Handle;
@@ -73,7 +73,15 @@ impl StandaloneServices {
         for config in services.directives.sources(block) {
             let layer = services.layers.allocate(|_| true);
             sources.push(
-                RunningRecordSource::start(&*config, layer, None, &[], &services.sources).await?,
+                RunningRecordSource::start(
+                    &*config,
+                    &ServerBlockId::default(),
+                    layer,
+                    None,
+                    &[],
+                    &services.sources,
+                )
+                .await?,
             );
         }
         Ok(sources)

@@ -129,10 +129,11 @@ impl InheritedRows {
                 }
                 _ => None,
             };
-            *rows = rows
-                .drain(..)
-                .filter_map(|row| Some(row.held(reason?)))
-                .collect();
+            let mark = |row: RecordRow| match reason? {
+                _ if config.settings.is_linger_explicit => Some(row.standby()),
+                reason => Some(row.held(reason)),
+            };
+            *rows = rows.drain(..).filter_map(mark).collect();
         }
         let changes = self.serve(config);
         self.rows.retain(|_, rows| !rows.is_empty());

@@ -34,8 +34,8 @@ use crate::task::DockerHandle;
 pub struct NameStore {
     /// The directory of the file.
     pub directory: StateDirectory,
-    /// The identity of the directive's server block.
-    pub block: String,
+    /// The identity of the directive's server block, which a reload may change.
+    pub block: watch::Receiver<String>,
     /// The name of this host, which tells its records from those in a copied file.
     pub node: String,
     /// The directive's engines.
@@ -98,9 +98,10 @@ impl NameStore {
                 builder.recall(layer, EarlierNames::Known(Vec::new())).await;
             });
         }
+        let block = self.block.borrow().clone();
         for engine in self.engines.iter().filter(|_| !self.is_reloaded) {
             let url = &engine.explainer.config().member;
-            if let Some(stored) = stored.take_engine(&self.block, url, &self.node, time_of_day()) {
+            if let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day()) {
                 restore_engine(engine.clone(), stored, deadline, tasks).await;
             }
         }
@@ -149,7 +150,7 @@ impl NameStore {
                 engines.push((config.member.to_string(), stored));
             }
         }
-        let (file, block) = (self.file(), self.block.clone());
+        let (file, block) = (self.file(), self.block.borrow().clone());
         let (table, layers) = (self.table.load_full(), self.layers);
         let update = move || {
             let names = table.names_in(&layers).filter(|name| !is_reverse(name));

@@ -45,8 +45,16 @@ impl ServerBlockSources {
                 .layers
                 .get(&key)
                 .and_then(|layer| before.sources.with_layer(*layer));
-            let layer =
-                source_layer(&**config, predecessor, &mut awaited, before, next, services).await;
+            let layer = source_layer(
+                &**config,
+                &id,
+                predecessor,
+                &mut awaited,
+                before,
+                next,
+                services,
+            )
+            .await;
             let location = || ConfigLocation::at(config.plugin(), config.position()).to_string();
             let layer = layer.with_context(location)?;
             let network = &services.sources.network;
@@ -86,6 +94,7 @@ impl ServerBlockSources {
 /// running. Adds the source to `awaited`, which tracks its loading.
 async fn source_layer(
     config: &dyn RecordSourceConfig,
+    block: &ServerBlockId,
     predecessor: Option<&RunningRecordSource>,
     awaited: &mut AwaitedRecordSources,
     before: &StateKeptAcrossReloads,
@@ -96,6 +105,9 @@ async fn source_layer(
     let running = [&before.sources, &next.retained.sources];
     let layer = match running.iter().find_map(|it| it.with_identity(&identity)) {
         Some(source) => {
+            if !next.identities.contains(&identity) {
+                source.block.send_replace(block.to_string());
+            }
             awaited.source(source);
             source.layer
         }
@@ -103,9 +115,15 @@ async fn source_layer(
             let is_free = |layer| running.iter().all(|it| it.with_layer(layer).is_none());
             let layer = services.layers.allocate(is_free);
             let clusters = &next.retained.clusters;
-            let source =
-                RunningRecordSource::start(config, layer, predecessor, clusters, &services.sources)
-                    .await?;
+            let source = RunningRecordSource::start(
+                config,
+                block,
+                layer,
+                predecessor,
+                clusters,
+                &services.sources,
+            )
+            .await?;
             awaited.source(&source);
             next.retained.sources.push(source);
             layer

@@ -47,6 +47,8 @@ pub(crate) struct RecordSourceServices {
 pub(crate) struct RecordSourceContext<'a> {
     /// The source's layer in the record table.
     pub(crate) layer: TableLayerId,
+    /// The identity of the first server block that uses the source.
+    pub(crate) block: watch::Receiver<String>,
     /// The running cluster members, one of which may share this source's names with other servers.
     pub(crate) clusters: &'a [RunningClusterMember],
     /// The source of the same directive and server block that a reload replaces with this one.

@@ -14,7 +14,7 @@ use portolan_docker as docker;
 use portolan_docker::directive::DockerSettings;
 use portolan_docker::{HostAddressConsumer, HostAddressReporter};
 use portolan_proto::Name;
-use portolan_server::{LocalRecordLayer, ServerBlockId};
+use portolan_server::LocalRecordLayer;
 use portolan_table::{
     DesiredRecordStore, PublishedRecordSource, RecordChangeFeed, TableLayerId, TableLayerOptions,
     WildcardDepth,
@@ -41,7 +41,6 @@ pub(super) struct DockerClusterDirective {
 /// The configuration of a block's `docker-cluster` source.
 struct DockerSourceConfig {
     directive: Located<config::DockerClusterSettings>,
-    block: ServerBlockId,
     /// The host names under which this host is a name server (NS target) of the server block's
     /// zones.
     servers: Vec<Name>,
@@ -89,7 +88,6 @@ impl SingleSourceDirective for DockerClusterDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(DockerSourceConfig {
             directive: block.docker_cluster.clone()?,
-            block: ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref()),
             servers: block.zone.iter().flat_map(|it| it.own_servers()).collect(),
             publishes: block.publishes(),
             all_names: collecting_publishers(block),
@@ -269,7 +267,7 @@ impl DockerSourceConfig {
     fn store(&self, context: &RecordSourceContext<'_>) -> docker::NameStore {
         docker::NameStore {
             directory: context.parts.state_directory.clone(),
-            block: self.block.to_string(),
+            block: context.block.clone(),
             node: self.node_name(),
             engines: Vec::new(),
             is_reloaded: context.predecessor.is_some(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use portolan_console::{RecordSourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
 use portolan_runtime::Tasks;
+use portolan_server::ServerBlockId;
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{DesiredRecordStore, PublishedRecordSource, PublisherElection, TableLayerId};
 use tokio::sync::watch;
@@ -21,6 +22,8 @@ pub struct RunningRecordSource {
     /// The name of the source's directive.
     plugin: &'static str,
     identity: RecordSourceIdentity,
+    /// The identity of the first server block that uses the source, under which it stores its names.
+    pub(crate) block: watch::Sender<String>,
     /// The record table layer that holds its records.
     pub layer: TableLayerId,
     /// The time at which the source was started.
@@ -39,14 +42,17 @@ impl RunningRecordSource {
     /// may share them with other servers.
     pub(crate) async fn start(
         config: &dyn RecordSourceConfig,
+        block: &ServerBlockId,
         layer: TableLayerId,
         predecessor: Option<&Self>,
         clusters: &[RunningClusterMember],
         parts: &RecordSourceServices,
     ) -> anyhow::Result<Self> {
         let (began, tasks) = (Instant::now(), parts.tasks.child());
+        let block = watch::Sender::new(block.to_string());
         let context = RecordSourceContext {
             layer,
+            block: block.subscribe(),
             clusters,
             predecessor: predecessor.map(|source| &source.handles.inspector),
             parts,
@@ -55,6 +61,7 @@ impl RunningRecordSource {
         Ok(Self {
             plugin: config.plugin(),
             identity: config.identity(),
+            block,
             layer,
             began,
             handles: config.start(&context).await?,
