@@ -23,6 +23,10 @@ pub(crate) struct Release {
     pub(crate) has_settings: bool,
     /// Whether the release also knows services, rules with a time and offline clients.
     pub(crate) has_timed_rules: bool,
+    /// Whether the release holds the names of a member that is down.
+    pub(crate) has_holds: bool,
+    /// Whether the release reports its problems to other members.
+    pub(crate) has_reports: bool,
 }
 
 /// Runs `test` with each release, oldest first. Fails if the releases have not been built, so a test
@@ -47,6 +51,8 @@ pub(crate) fn with_each_release(
             has_rules: number >= 2,
             has_settings: number >= 3,
             has_timed_rules: number >= 4,
+            has_holds: number >= 4,
+            has_reports: number >= 4,
         };
         ensure!(
             release.binary.is_file(),

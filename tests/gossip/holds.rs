@@ -195,9 +195,10 @@ fn query_second_node(cluster: &TestCluster) -> anyhow::Result<LoadGenerator> {
     start_load(cluster.node(0), vec![TestCluster::own_name(1)], bounds)
 }
 
-fn await_ttl(node: &TestNode, name: &str, ttl: u32) -> anyhow::Result<()> {
+pub(super) fn await_ttl(node: &TestNode, name: &str, ttl: u32) -> anyhow::Result<()> {
+    let client = DnsClient::udp(node.host().dns);
     eventually(|| {
-        let response = DnsClient::udp(node.host().dns).query(name, RecordType::A)?;
+        let response = node.host().enter(|| client.query(name, RecordType::A))?;
         let record = response.answers.first().context("no answer")?;
         ensure!(record.ttl == ttl, "{record}");
         Ok(())

@@ -12,6 +12,7 @@ use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 use tempfile::TempDir;
 
 use super::fixture::{LONG_HOLD, await_held, binary, on_hosts, with_dead_hold};
+use super::holds::await_ttl;
 use crate::publish::fixture::container;
 use crate::publish::mock::MockProviders;
 use crate::releases::{Release, with_each_release};
@@ -68,7 +69,8 @@ fn members_of_a_release_do_not_notice_that_dead_members_are_forgotten() -> anyho
 
 #[test]
 #[ignore = "needs the released versions: just old-member"]
-fn a_stopped_member_of_a_release_is_held_and_a_release_holds_nothing() -> anyhow::Result<()> {
+fn a_stopped_member_of_a_release_is_held_and_only_a_recent_release_holds_others()
+-> anyhow::Result<()> {
     with_each_release(|release| {
         let (mut cluster, _programs) = with_old(release, 3, &[1])?;
         cluster.start()?;
@@ -78,23 +80,43 @@ fn a_stopped_member_of_a_release_is_held_and_a_release_holds_nothing() -> anyhow
         await_held(cluster.node(0), "node2")?;
         cluster.await_propagation(&[0, 2], &name, &address, Duration::ZERO)?;
 
+        let await_release = |cluster: &TestCluster| match release.has_holds {
+            true => await_ttl(cluster.node(1), &TestCluster::own_name(2), 5),
+            false => cluster
+                .settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)
+                .map(drop),
+        };
         // The release joins during the hold of a current member.
         cluster.node_mut(2).stop()?;
         await_held(cluster.node(0), "node3")?;
         cluster.node_mut(1).destroy("own");
         cluster.node_mut(1).start()?;
         cluster.await_propagation(&[0], "own1.cluster.test", &[], TEST_TIMEOUT)?;
-        cluster.settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+        await_release(&cluster)?;
         cluster.node_mut(2).start()?;
         cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
 
         cluster.node_mut(2).stop()?;
-        cluster.settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+        await_release(&cluster)?;
         let unread = cluster
             .node(1)
             .metric("portolan_cluster_bad_messages_total", &[])?;
         ensure!(unread == 0.0, "{}", cluster.node(1).output());
         Ok(())
+    })
+}
+
+#[test]
+#[ignore = "needs the released versions: just old-member"]
+fn a_release_serves_the_names_of_an_absent_engine_with_a_short_ttl() -> anyhow::Result<()> {
+    with_each_release(|release| {
+        let (mut cluster, _programs) = with_old(release, 2, &[1])?;
+        cluster.start()?;
+        let name = TestCluster::own_name(0);
+        cluster.node_mut(0).stop_engine();
+        await_ttl(cluster.node(1), &name, 5)?;
+        cluster.node_mut(0).resume_engine()?;
+        await_ttl(cluster.node(1), &name, 60)
     })
 }
 

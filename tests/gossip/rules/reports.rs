@@ -302,11 +302,21 @@ fn without_a_secret_the_other_members_are_shown_as_not_reporting() -> anyhow::Re
 
 #[test]
 #[ignore = "needs the released versions: just old-member"]
-fn a_member_of_a_release_is_shown_as_not_reporting() -> anyhow::Result<()> {
+fn a_member_of_a_release_confirms_changes_or_is_shown_as_not_reporting() -> anyhow::Result<()> {
     with_each_release(|release| {
         let (cluster, _programs) = with_old(release, 2, &[1])?;
-        let mut site = BlockingCluster::with_blocking_on(cluster, &[0])?;
+        let blocking = if release.has_reports {
+            &[0, 1][..]
+        } else {
+            &[0]
+        };
+        let mut site = BlockingCluster::with_blocking_on(cluster, blocking)?;
         site.cluster.start()?;
+        if release.has_reports {
+            let ended = site.run(0, &format!("block deny {ADS}"))?;
+            ensure!(!ended.stderr.contains("not confirmed"), "{ended:?}");
+            return ended.ensure_code(0);
+        }
         for line in ["status", "members"] {
             await_output(&site, 0, line, "Not reporting: node2 (an earlier release).")?;
         }
