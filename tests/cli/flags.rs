@@ -369,3 +369,27 @@ fn logs_are_json_unless_text_is_requested() -> anyhow::Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn each_word_for_removal_works_with_each_command_that_removes() -> anyhow::Result<()> {
+    for command in [
+        &["record"][..],
+        &["token"],
+        &["client"],
+        &["group"],
+        &["block"],
+        &["block", "list"],
+    ] {
+        for word in ["remove", "delete", "forget", "rm"] {
+            let ended = run(&[command, &[word, "--help"]].concat(), &[])?;
+            ended.ensure_code(0)?;
+            ensure!(
+                ["Remove ", "Delete "]
+                    .iter()
+                    .any(|verb| ended.stdout.starts_with(verb)),
+                "{command:?} {word}: {ended:?}"
+            );
+        }
+    }
+    Ok(())
+}

@@ -32,6 +32,7 @@ enum RecordCommand {
     /// Add records, and keep the others of the name and type
     Add(NewRecordArgs),
     /// Delete the given records, or all of the name and type (exit code 5 if there are none)
+    #[command(aliases = ["remove", "forget", "rm"])]
     Delete {
         #[command(flatten)]
         rrset: RrsetArgs,

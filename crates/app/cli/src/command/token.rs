@@ -38,6 +38,7 @@ enum TokenCommand {
     /// List the names of the tokens
     List,
     /// Remove a token on all members (exit code 5 if there is none)
+    #[command(aliases = ["delete", "forget", "rm"])]
     Remove {
         /// Name of the token
         name: String,

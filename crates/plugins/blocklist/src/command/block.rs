@@ -35,6 +35,7 @@ enum BlockCommand {
     /// Block a name and its subdomains, or a service
     Deny(NewRuleArgs),
     /// Remove a rule that `allow` or `deny` added (exit code 5 if there is none)
+    #[command(aliases = ["remove", "delete", "rm"])]
     Forget {
         #[command(flatten)]
         rule: RuleArgs,
@@ -90,6 +91,7 @@ enum ListCommand {
         no_always: bool,
     },
     /// Remove a list (exit code 5 if there is none)
+    #[command(aliases = ["delete", "forget", "rm"])]
     Remove(ListName),
     /// Use a disabled list again
     Enable(ListName),

@@ -53,6 +53,7 @@ enum ClientCommand {
         duration: Option<String>,
     },
     /// Remove a client with its rules (exit code 5 if there is none)
+    #[command(aliases = ["delete", "forget", "rm"])]
     Remove {
         /// Name of the client
         name: String,

@@ -44,6 +44,7 @@ enum GroupCommand {
         duration: Option<String>,
     },
     /// Remove a group with its rules (exit code 5 if there is none)
+    #[command(aliases = ["delete", "forget", "rm"])]
     Remove {
         /// Name of the group
         name: String,
