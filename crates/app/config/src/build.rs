@@ -48,10 +48,27 @@ pub(crate) fn build(
     };
     let mut block = ServerBlock::read(keys, &mut setup);
     apply_environment(&mut block, raw, env, setup.sink);
+    warn_of_forwarded_localhost(&block, sink);
     dnssec::validate(&block, sink);
     zone::validate(&block, sink);
     k8s_gateway::validate(&block, sink);
     Located::new(block, &raw.position)
+}
+
+/// Warns about a block that forwards only the zone `localhost`, which was probably meant as an address.
+fn warn_of_forwarded_localhost(block: &ServerBlock, sink: &mut Diagnostics) {
+    if let [key] = &block.keys[..]
+        && let [zone] = &key.zones[..]
+        && zone.as_wire() == b"\x09localhost\0"
+        && !block.forward.is_empty()
+    {
+        let message = format!(
+            "'localhost' is served as the zone 'localhost.', so other names are refused: to listen \
+             on that address, write '{}' and add 'bind 127.0.0.1' to the block",
+            root_key(key.scheme, key.port)
+        );
+        sink.warn(&key.position, message);
+    }
 }
 
 /// Warns about a server block key (zone and port) that is valid but probably unintended.

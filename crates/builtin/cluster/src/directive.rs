@@ -106,6 +106,8 @@ pub struct ClusterOptionsParser {
     secret_file: Option<Token>,
     /// The argument of `cluster_enabled`.
     enabled: Option<Token>,
+    /// The `cluster_seeds` property, if it is written.
+    seeds: Option<Token>,
 }
 
 impl ClusterOptionsParser {
@@ -114,6 +116,10 @@ impl ClusterOptionsParser {
         let slot = match words.current().text.as_str() {
             "cluster_secret_file" => &mut self.secret_file,
             "cluster_enabled" => &mut self.enabled,
+            "cluster_seeds" => {
+                self.seeds = Some(words.current().clone());
+                return read_property(words, &mut self.options);
+            }
             _ => return read_property(words, &mut self.options),
         };
         *slot = Some(words.expect()?.clone());
@@ -133,6 +139,8 @@ impl ClusterOptionsParser {
 
     fn apply_enabled(&mut self, scope: &mut DirectiveParseContext<'_>) {
         if let Some(token) = self.enabled.take() {
+            // Seeds beside an explicit `false` are no mistake.
+            self.seeds = None;
             self.options.enabled =
                 read_boolean("cluster_enabled", &token.text, &token.position, scope.sink);
         }
@@ -148,6 +156,13 @@ impl ClusterOptionsParser {
         self.apply_enabled(scope);
         let mut options = self.options;
         environment::apply(scope, position, &mut options);
+        if let Some(seeds) = self.seeds
+            && !options.enabled
+            && scope.variable("CLUSTER_ENABLED").is_none()
+        {
+            let message = "'cluster_seeds' has no effect: add 'cluster_enabled true'";
+            scope.sink.warn(&seeds.position, message);
+        }
         options.secrets = secret::find(scope, position, self.secret_file.as_ref());
         check::check(scope, position, &options);
         options

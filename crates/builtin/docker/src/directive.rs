@@ -259,6 +259,7 @@ impl DockerSettingsParser {
                 self.socket = Some(words.current().clone());
                 return read_property(words, &mut self.docker, other);
             }
+            "label" => self.docker.labels.extend(read_labels(words, scope)?),
             "names" | "names_of" | "only" | "target" => {
                 return names::read_property(words, scope, &mut self.docker);
             }
@@ -323,9 +324,6 @@ fn read_property(
             }
         }
         "host_ip" => docker.host = read_host(words)?,
-        "label" => docker
-            .labels
-            .extend(words.expect_rest()?.iter().map(|token| token.text.clone())),
         "label_allowed_zones" => {
             let zones = setting::read_list(words, setting::zones)?;
             docker.allowed_zones.extend(zones);
@@ -379,6 +377,24 @@ fn read_property(
         _ => return other(words),
     }
     words.end()
+}
+
+/// Parses the arguments of `label`, which are keys without values.
+fn read_labels(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveParseContext<'_>,
+) -> Result<Vec<String>, ConfigError> {
+    let tokens = words.expect_rest()?;
+    for token in tokens {
+        if let Some((key, _)) = token.text.split_once('=') {
+            let message = format!(
+                "'label' takes only the key of a label: write 'label {key}', and set the value on \
+                 the container"
+            );
+            scope.sink.warn(&token.position, message);
+        }
+    }
+    Ok(tokens.iter().map(|token| token.text.clone()).collect())
 }
 
 /// Parses the duration of `linger`, the time for which the names of a stopped container are still

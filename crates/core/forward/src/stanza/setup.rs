@@ -3,6 +3,8 @@
 mod property;
 mod upstream;
 
+use std::net::IpAddr;
+
 use portolan_corefile::diagnostic::{ConfigError, IgnoredDirectiveExtent};
 use portolan_corefile::form::{
     ArgumentSyntax, DirectiveSyntax, DirectiveTomlShape, TomlArgumentFallback,
@@ -44,7 +46,7 @@ fn setup_one(
     directive: &RawDirective,
 ) -> Option<Located<ForwardConfig>> {
     let mut words = ArgumentCursor::arguments(scope.plugin, directive);
-    let zones = read_from(&mut words);
+    let zones = read_from(&mut words, scope);
     let zones = scope.sink.ok_or_record(zones).unwrap_or_default();
     let mut forward = ForwardConfig {
         from: zones.first().cloned().unwrap_or_else(Name::root),
@@ -73,8 +75,18 @@ fn setup_one(
 }
 
 /// Parses the `FROM` argument of `forward`: a zone, or an address range with its reverse zones.
-fn read_from(words: &mut ArgumentCursor<'_>) -> Result<Vec<Name>, ConfigError> {
+fn read_from(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveParseContext<'_>,
+) -> Result<Vec<Name>, ConfigError> {
     let token = words.expect()?;
+    if let Ok(address) = token.text.parse::<IpAddr>() {
+        let message = format!(
+            "'{address}' is read as the zone to forward, not as an upstream: to forward all names, \
+             write 'forward . {address}'"
+        );
+        scope.sink.warn(&token.position, message);
+    }
     parse_zones(&token.text)
         .map_err(|error| words.error(format!("unable to normalize '{}': {error}", token.text)))
 }

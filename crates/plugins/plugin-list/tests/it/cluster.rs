@@ -355,9 +355,9 @@ fn clustering_without_a_secret_warns_on_a_public_address() {
 }
 
 #[test]
-fn seeds_without_clustering_cause_no_warning() {
+fn seeds_in_the_environment_without_clustering_cause_no_warning() {
     let loaded = load_with(
-        &corefile("cluster_seeds a:1"),
+        &corefile(""),
         &[("CLUSTER_SEEDS", "a:1"), ("NODE_NAME", "a")],
     );
     assert_eq!(loaded.expect("accepted").warnings, []);

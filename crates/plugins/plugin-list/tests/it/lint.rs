@@ -4,7 +4,44 @@ use std::fs;
 
 use portolan_config::{decode_config_text, load_toml};
 
-use crate::support::{assert_refused, assert_warned, in_root, load, load_options, stanza};
+use crate::support::{
+    assert_refused, assert_warned, in_root, load, load_options, load_with, stanza,
+};
+
+#[test]
+fn a_valid_line_that_cannot_do_what_was_meant_gets_a_warning_with_the_fix() {
+    for (text, fix) in [
+        (
+            in_root("forward 192.0.2.53 192.0.2.54"),
+            "'forward . 192.0.2.53'",
+        ),
+        (
+            in_root("docker-cluster { cluster_seeds 192.0.2.7 }"),
+            "'cluster_enabled true'",
+        ),
+        (
+            in_root("docker-cluster { label dns.name=web.lan }"),
+            "'label dns.name'",
+        ),
+        (
+            "localhost:5354 {\nforward . 192.0.2.53\n}".to_owned(),
+            "'.:5354'",
+        ),
+    ] {
+        assert_warned(&text, &[fix]);
+    }
+}
+
+#[test]
+fn seeds_of_a_cluster_that_is_turned_off_on_purpose_get_no_warning() {
+    for (line, variable) in [("cluster_enabled false", ""), ("", "false")] {
+        let text = in_root(&format!(
+            "docker-cluster {{\ncluster_seeds 192.0.2.7\n{line}\n}}"
+        ));
+        let loaded = load_with(&text, &[("CLUSTER_ENABLED", variable)]).unwrap();
+        assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
+    }
+}
 
 #[test]
 fn commas_in_lists_are_treated_as_separators() {
