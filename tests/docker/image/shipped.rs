@@ -89,10 +89,10 @@ fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow:
 }
 
 /// Fails unless user 1000 can write to the state directory of the container `portolan`, and the
-/// server has written nothing there.
+/// server has written nothing there but the names of containers.
 pub(super) fn ensure_writable_state(machine: &SimulatedHost) -> anyhow::Result<()> {
     let script = "cd \"${STATE_DIRECTORY:?}\" && busybox touch test && busybox rm test \
-                  && busybox ls -A";
+                  && busybox find . -type f ! -path './recovery/containers*'";
     let command = ["exec", "--user=1000:1000", "portolan", "sh", "-c", script];
     let files = machine.engine().docker(&command)?;
     ensure!(files.trim().is_empty(), "{files}");
