@@ -36,16 +36,14 @@ impl StartingServer {
         let (directory, state) = (TempDir::new()?, TempDir::new()?);
         let pipe = directory.path().join("Corefile");
         mkfifo(&pipe, Mode::S_IRWXU)?;
+        // Another server ends its announcement only after it has logged its banner.
+        await_announcement(false)?;
         let process = portolan()
             .args(["-conf", pipe.to_str().context("a path")?])
             .args(["--user", "65534:65534"])
             .env("STATE_DIRECTORY", state.path().to_str().context("a path")?)
             .start()?;
-        eventually(|| {
-            let sockets = fs::read_to_string("/proc/thread-self/net/unix")?;
-            ensure!(sockets.contains("@portolan-starting/"), "{sockets}");
-            Ok(())
-        })?;
+        await_announcement(true)?;
         Ok(Self {
             pipe,
             _process: process,
@@ -69,6 +67,18 @@ impl StartingServer {
                 .try_for_each(|command| command.join().map_err(|_| anyhow!("panicked"))?)
         })
     }
+}
+
+/// Waits until a server announces its start, or until none does.
+fn await_announcement(is_expected: bool) -> anyhow::Result<()> {
+    eventually(|| {
+        let sockets = fs::read_to_string("/proc/thread-self/net/unix")?;
+        ensure!(
+            sockets.contains("@portolan-starting/") == is_expected,
+            "{sockets}"
+        );
+        Ok(())
+    })
 }
 
 #[test]
