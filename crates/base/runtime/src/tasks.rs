@@ -1,5 +1,7 @@
 //! The handle with which components start and stop background tasks.
 
+use std::pin::Pin;
+
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -21,6 +23,8 @@ impl Tasks {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<Option<T>> {
+        // Tokio's code for a task is compiled again for each type of future.
+        let task: Pin<Box<dyn Future<Output = T> + Send>> = Box::pin(task);
         self.tracker
             .spawn(self.stop.clone().run_until_cancelled_owned(task))
     }
