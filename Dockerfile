@@ -75,18 +75,20 @@ RUN sh /make-skeleton /skeleton
 # reused until a manifest changes. The classic builder has no cache mounts.
 FROM ${RUST_IMAGE} AS build
 # One of Portolan's crates needs up to 1.25 GiB to compile, and two dependencies together less.
-ARG JOBS=1
+# By default, the cores and the memory decide how many compilers run at once.
+ARG JOBS
+COPY scripts/image/jobs /count-jobs
 # The compiler's allocator would keep the memory of the analysis while it optimizes.
 ENV MALLOC_CONF=dirty_decay_ms:0,muzzy_decay_ms:0
 WORKDIR /source
 COPY --from=sources /skeleton .
-RUN cargo build --profile image --locked --jobs "$((2 * JOBS))"
+RUN cargo build --profile image --locked --jobs "${JOBS:-$(sh /count-jobs 700)}"
 COPY --from=sources /source .
 ARG REVISION=unknown
 ARG BUILD_TIME=unknown
 # The toolchain's own target is right even where a 64-bit kernel runs a 32-bit system.
 RUN PORTOLAN_REVISION="${REVISION}" PORTOLAN_BUILD_TIME="${BUILD_TIME}" \
-    cargo rustc --profile image --locked --jobs "${JOBS}" --bin portolan \
+    cargo rustc --profile image --locked --jobs "${JOBS:-$(sh /count-jobs 1400)}" --bin portolan \
     -- -C target-feature=+crt-static -C link-arg=-Wl,-z,pack-relative-relocs
 
 FROM base
