@@ -104,14 +104,17 @@ impl TestServer {
         for _ in 0..5 {
             let ports = ServerPorts::choose();
             let server = Self::spawn(prepare(portolan(), ports), ports, corefile)?;
-            let line = eventually(|| {
+            let line = server.process.eventually(|| {
                 server
                     .line("Portolan-")
                     .or_else(|| server.line(LISTEN_ERROR))
             });
             match line {
                 Some(line) if line.contains(LISTEN_ERROR) => {}
-                Some(_) => return Ok(server),
+                Some(_) => {
+                    server.process.must_keep_running();
+                    return Ok(server);
+                }
                 None => bail!("does not start:\n{}", server.output()),
             }
         }
@@ -194,7 +197,8 @@ impl TestServer {
 
     /// Waits until `count` lines contain `text`.
     pub(crate) fn await_count(&self, text: &str, count: usize) -> anyhow::Result<()> {
-        eventually(|| (self.count(text) >= count).then_some(()))
+        self.process
+            .eventually(|| (self.count(text) >= count).then_some(()))
             .with_context(|| format!("not {count} lines with {text:?}:\n{}", self.output()))
     }
 

@@ -29,7 +29,7 @@ pub use impairment::{PacketAction, PacketImpairment};
 pub use network::VirtualNetwork;
 use nix::sched::{CloneFlags, setns, unshare};
 
-use crate::program::{command, require, require_root};
+use crate::program::{command, ensure_declared, require, require_root};
 
 /// A Linux network namespace, which exists as long as a handle to it is open or a process runs in
 /// it.
@@ -46,6 +46,7 @@ impl NetworkNamespace {
     ///
     /// Fails if the process lacks the privilege.
     pub fn new() -> anyhow::Result<Self> {
+        ensure_declared("namespaces")?;
         require_root()?;
         let file = on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET).context("a network namespace")?;

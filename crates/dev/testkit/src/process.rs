@@ -1,5 +1,8 @@
 //! Runs the binary under test as a child process.
 
+pub(crate) mod exits;
+
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{BufRead as _, BufReader};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -17,16 +20,20 @@ use anyhow::{Context as _, ensure};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 pub use nix::sys::signal::Signal;
 use nix::sys::signal::kill;
-use nix::sys::wait::{Id, WaitPidFlag, waitid};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::program;
-use crate::wait::{eventually, eventually_within};
+use crate::wait::{Outcome, TEST_TIMEOUT, eventually, eventually_within, poll};
 
 /// The ports that tests choose from: above the well-known ones and below Linux's ephemeral range.
 const TEST_PORT_RANGE: Range<u16> = 10_000..32_000;
+
+/// The number of recent ports that stay reserved against other processes. Under `cargo test`, one
+/// process takes more ports than it may have open files.
+const MAX_RESERVATIONS: usize = 400;
 
 /// A loopback address with an ephemeral port.
 const ANY_PORT: &str = "127.0.0.1:0";
@@ -184,6 +191,11 @@ impl TestProcess {
         self.child.id()
     }
 
+    /// Makes every wait of this thread give up if the process ends before it is told to or waited for.
+    pub fn must_keep_running(&self) {
+        exits::watch(self.pid(), Arc::clone(&self.lines));
+    }
+
     /// Returns the working directory.
     pub fn directory(&self) -> &Path {
         self.directory.path()
@@ -198,10 +210,20 @@ impl TestProcess {
     ///
     /// # Errors
     ///
-    /// Fails if there is none within a minute. The error includes all output.
+    /// Fails if the process ends without one, or has none within a minute. The error includes all output.
     pub fn wait_for_line(&self, text: &str) -> anyhow::Result<String> {
-        eventually(|| self.lines().into_iter().find(|line| line.contains(text)))
+        self.eventually(|| self.lines().into_iter().find(|line| line.contains(text)))
             .with_context(|| format!("no line with {text:?} in:\n{}", self.lines().join("\n")))
+    }
+
+    /// Like [`eventually`], but gives up as soon as the process has ended and all its output is collected.
+    pub fn eventually<O: Outcome>(&self, check: impl FnMut() -> O) -> O {
+        poll(TEST_TIMEOUT, || self.has_ended(), check)
+    }
+
+    fn has_ended(&self) -> bool {
+        self.readers.iter().all(JoinHandle::is_finished)
+            && !matches!(exits::status(self.pid()), Ok(WaitStatus::StillAlive))
     }
 
     /// Sends a signal. After SIGSTOP, waits until all threads have stopped.
@@ -210,6 +232,12 @@ impl TestProcess {
     ///
     /// If the process is gone.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        if matches!(
+            signal,
+            Signal::SIGKILL | Signal::SIGTERM | Signal::SIGINT | Signal::SIGQUIT
+        ) {
+            exits::expect(self.pid());
+        }
         let pid = Pid::from_raw(i32::try_from(self.child.id()).context("process id")?);
         kill(pid, signal).context("cannot signal")?;
         if signal == Signal::SIGSTOP {
@@ -226,6 +254,7 @@ impl TestProcess {
     ///
     /// Fails if it is still running after a minute.
     pub fn wait(&mut self) -> anyhow::Result<ExitStatus> {
+        exits::expect(self.pid());
         let status = eventually(|| self.child.try_wait().ok().flatten());
         // Collect the last lines. The pipes stay open if the process has left children behind.
         eventually_within(Duration::from_secs(5), || {
@@ -292,6 +321,7 @@ impl TestProcess {
 
 impl Drop for TestProcess {
     fn drop(&mut self) {
+        exits::expect(self.pid());
         drop(self.child.kill());
         drop(self.child.wait());
     }
@@ -300,7 +330,7 @@ impl Drop for TestProcess {
 /// Returns a port that is currently free for both UDP and TCP.
 ///
 /// The port is outside the ephemeral range, so the system cannot assign it to another socket before
-/// it is used. It is reserved against other tests until this process exits.
+/// it is used. It is reserved against other tests.
 ///
 /// # Panics
 ///
@@ -312,24 +342,26 @@ pub fn free_port() -> u16 {
             chance.hash_one(attempt) % u64::from(TEST_PORT_RANGE.end - TEST_PORT_RANGE.start);
         let port = TEST_PORT_RANGE.start + u16::try_from(offset).expect("fewer than 65,536 ports");
         let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
-        if reserve(port).is_ok()
-            && TcpListener::bind(address).is_ok()
-            && UdpSocket::bind(address).is_ok()
-        {
+        if reserve(port) && TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
             return port;
         }
     }
     panic!("no port is free for UDP and TCP");
 }
 
-/// Reserves a port against other tests until this process exits, by binding an abstract Unix socket
-/// named after it.
-fn reserve(port: u16) -> std::io::Result<()> {
-    static RESERVED: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
-    let name = UnixAddr::from_abstract_name(format!("portolan-test-port-{port}"))?;
-    let socket = UnixDatagram::bind_addr(&name)?;
-    RESERVED.lock().push(socket);
-    Ok(())
+/// Reserves a port against the tests of this process, and by an abstract Unix socket against those of
+/// others. Returns whether it was available.
+fn reserve(port: u16) -> bool {
+    static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    static SOCKETS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());
+    let name = UnixAddr::from_abstract_name(format!("portolan-test-port-{port}"));
+    let Ok(socket) = name.and_then(|name| UnixDatagram::bind_addr(&name)) else {
+        return false;
+    };
+    let mut sockets = SOCKETS.lock();
+    sockets.push_front(socket);
+    sockets.truncate(MAX_RESERVATIONS);
+    TAKEN.lock().insert(port)
 }
 
 /// Raises the open file limit of this process and its future children to the hard limit.
@@ -363,6 +395,19 @@ mod tests {
             assert!(status.contains("T (stopped)"), "{status}");
             process.signal(Signal::SIGCONT).unwrap();
         }
+    }
+
+    #[test]
+    fn waits_end_when_the_process_has_exited() {
+        let launch = ProcessBuilder::program("sh")
+            .unwrap()
+            .args(["-c", "echo last words"]);
+        let (process, began) = (launch.start().unwrap(), crate::wait::clock());
+        let error = process.wait_for_line("never").unwrap_err();
+        assert!(error.to_string().contains("last words"), "{error}");
+        process.must_keep_running();
+        assert!(!eventually(|| false));
+        assert!(began.elapsed() < TEST_TIMEOUT);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Finds the outside programs that tests run, and checks what else a test needs of the machine.
 //!
-//! A test that lacks something fails, with a message that says how to get it. It never passes
-//! without having run.
+//! A test declares what it needs with `#[ignore = "needs root, dig"]`, in the words of
+//! `scripts/needs.sh`. `cargo test` then ignores it, and `scripts/test` runs it with only those needs.
+//! A test that runs and lacks something fails, with a message that says how to get it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,6 +13,9 @@ use nix::unistd::Uid;
 /// The directories of the programs that are installed on the machine.
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// The variable in which `scripts/test-runner` lists the needs that the test has declared.
+const DECLARED_NEEDS: &str = "PORTOLAN_TEST_NEEDS";
+
 /// Returns `target/tools`, the directory into which `scripts/setup` unpacks programs.
 pub fn tools_directory() -> PathBuf {
     let mut ancestors = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
@@ -21,7 +25,10 @@ pub fn tools_directory() -> PathBuf {
 
 /// Returns the value of `PATH` for programs that tests start.
 pub fn search_path() -> String {
-    format!("{}/bin:{SYSTEM_PATH}", tools_directory().display())
+    match std::env::var(DECLARED_NEEDS).and_then(|_| std::env::var("PATH")) {
+        Ok(declared_programs) => declared_programs,
+        Err(_) => format!("{}/bin:{SYSTEM_PATH}", tools_directory().display()),
+    }
 }
 
 /// Returns the path of a program.
@@ -50,6 +57,7 @@ pub fn command(program: &str) -> Command {
 ///
 /// Fails if `module` is not among them.
 pub fn python_modules(module: &str) -> anyhow::Result<PathBuf> {
+    ensure_declared(module)?;
     let directory = tools_directory().join("python");
     ensure!(directory.join(module).exists(), missing(module));
     Ok(directory)
@@ -61,6 +69,7 @@ pub fn python_modules(module: &str) -> anyhow::Result<PathBuf> {
 ///
 /// Fails if the library is missing.
 pub fn faketime_library() -> anyhow::Result<PathBuf> {
+    ensure_declared("faketime")?;
     std::fs::read_dir("/usr/lib")?
         .filter_map(|entry| Some(entry.ok()?.path().join("faketime/libfaketimeMT.so.1")))
         .find(|path| path.is_file())
@@ -78,12 +87,13 @@ pub fn require(programs: &[&str]) -> anyhow::Result<()> {
         .try_for_each(|program| find(program).map(drop))
 }
 
-/// Checks that the test may create namespaces and change users.
+/// Checks that the test may change users and open privileged ports.
 ///
 /// # Errors
 ///
 /// Fails unless the process runs as root.
 pub fn require_root() -> anyhow::Result<()> {
+    ensure_declared("root")?;
     ensure!(
         Uid::effective().is_root(),
         "this test needs root: run it with sudo"
@@ -97,10 +107,21 @@ pub fn require_root() -> anyhow::Result<()> {
 ///
 /// Fails if it does not.
 pub fn require_docker() -> anyhow::Result<()> {
+    ensure_declared("docker")?;
     let version = command("docker").arg("version").output();
     ensure!(
         version.is_ok_and(|output| output.status.success()),
         "this test needs a running Docker Engine: `apt-get install docker.io` installs and starts one"
+    );
+    Ok(())
+}
+
+/// Fails if the test runs under `scripts/test-runner`, and has not declared `need`.
+pub(crate) fn ensure_declared(need: &str) -> anyhow::Result<()> {
+    let is_among = |needs: String| needs.split(' ').any(|declared| declared == need);
+    ensure!(
+        std::env::var(DECLARED_NEEDS).ok().is_none_or(is_among),
+        "this test must declare its need: #[ignore = \"needs {need}\"]"
     );
     Ok(())
 }
@@ -111,7 +132,9 @@ fn missing(name: &str) -> String {
         "kube-apiserver" => "scripts/setup long",
         _ => "scripts/setup test",
     };
-    format!("{name} is missing: `{command}` installs it")
+    format!(
+        "{name} is missing: `{command}` installs it, and a test must declare its need from scripts/needs.sh"
+    )
 }
 
 #[cfg(test)]
@@ -123,7 +146,7 @@ mod tests {
         let error = require(&["sh", "no-such-program"]).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "no-such-program is missing: `scripts/setup test` installs it"
+            "no-such-program is missing: `scripts/setup test` installs it, and a test must declare its need from scripts/needs.sh"
         );
     }
 }

@@ -9,6 +9,14 @@ use rand::{RngExt as _, SeedableRng as _};
 #[derive(Debug)]
 pub struct SeededRng(StdRng);
 
+/// Returns the number of cases for a large randomized test: `all` under `just test-long`, and otherwise `usual`.
+pub fn case_count<T>(usual: T, all: T) -> T {
+    match std::env::var_os("PORTOLAN_ALL_CASES") {
+        Some(_) => all,
+        None => usual,
+    }
+}
+
 impl SeededRng {
     /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {

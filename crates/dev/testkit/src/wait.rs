@@ -9,6 +9,8 @@
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
+use crate::process::exits;
+
 /// The time that a test waits for a condition before it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -37,17 +39,28 @@ impl<T> Outcome for anyhow::Result<T> {
 }
 
 /// Calls `check` until it succeeds or [`TEST_TIMEOUT`] has passed, and returns its last outcome.
+/// It gives up at once if the test's server has exited by itself.
 pub fn eventually<O: Outcome>(check: impl FnMut() -> O) -> O {
     eventually_within(TEST_TIMEOUT, check)
 }
 
 /// Like [`eventually`], with another timeout. `check` is called at least once.
-pub fn eventually_within<O: Outcome>(timeout: Duration, mut check: impl FnMut() -> O) -> O {
+pub fn eventually_within<O: Outcome>(timeout: Duration, check: impl FnMut() -> O) -> O {
+    poll(timeout, exits::report_unexpected, check)
+}
+
+/// Calls `check` until it succeeds, `timeout` has passed or `is_hopeless` holds.
+pub(crate) fn poll<O: Outcome>(
+    timeout: Duration,
+    is_hopeless: impl Fn() -> bool,
+    mut check: impl FnMut() -> O,
+) -> O {
     let start = clock();
     loop {
         let checked_at = clock();
+        let is_last = is_hopeless();
         let outcome = check();
-        if outcome.is_success() || checked_at - start > timeout {
+        if outcome.is_success() || is_last || checked_at - start > timeout {
             return outcome;
         }
         // Back off for slow checks and long waits, so that waiting does not occupy a core.

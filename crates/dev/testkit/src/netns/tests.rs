@@ -49,6 +49,7 @@ fn reaches(network: &VirtualNetwork, sockets: &[UdpSocket], from: usize, to: usi
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn hosts_reach_each_other_and_nothing_of_the_machine() {
     let (network, sockets) = network(3);
     assert_eq!(network.len(), 3);
@@ -69,6 +70,7 @@ fn hosts_reach_each_other_and_nothing_of_the_machine() {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn a_broadcast_reaches_every_host() {
     let (_network, sockets) = network(3);
     let broadcast = SocketAddr::from((Ipv4Addr::BROADCAST, PORT));
@@ -81,6 +83,7 @@ fn a_broadcast_reaches_every_host() {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn cables_can_be_pulled_and_plugged_in_again() {
     let (network, sockets) = network(3);
     network.unplug(1).unwrap();
@@ -93,6 +96,7 @@ fn cables_can_be_pulled_and_plugged_in_again() {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn a_direction_a_pair_and_a_side_can_be_cut() {
     let (mut network, sockets) = network(4);
     network.block(0, 1).unwrap();
@@ -117,6 +121,7 @@ fn a_direction_a_pair_and_a_side_can_be_cut() {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn packets_are_lost_at_about_the_configured_rate() {
     let (mut network, sockets) = network(2);
     network.lose(0.2).unwrap();
@@ -141,6 +146,7 @@ fn packets_are_lost_at_about_the_configured_rate() {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn the_namespace_of_a_process_can_be_opened() {
     let (network, _sockets) = network(1);
     let spawn = || Ok(Command::new("sleep").arg("60").spawn()?);
