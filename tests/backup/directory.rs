@@ -50,6 +50,7 @@ fn start_as_user(home: &Household, may_chown: bool) -> anyhow::Result<TestServer
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_wrong_owner_is_repaired_without_following_links() -> anyhow::Result<()> {
     let (home, outside) = (copied_by_root()?, TempDir::new()?);
     let (state, outside) = (home.server.state_directory(), outside.path());
@@ -69,6 +70,7 @@ fn the_wrong_owner_is_repaired_without_following_links() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn where_the_owner_is_not_repaired_dns_runs_and_the_named_command_helps() -> anyhow::Result<()> {
     let home = copied_by_root()?;
     let state = home.server.state_directory();
@@ -95,6 +97,7 @@ fn where_the_owner_is_not_repaired_dns_runs_and_the_named_command_helps() -> any
 }
 
 #[test]
+#[ignore = "needs mounts"]
 fn without_the_variable_each_user_and_port_has_a_default_directory() -> anyhow::Result<()> {
     require_root()?;
     let as_user = "touch p && mount --bind \"$0\" p && mkdir /var/lib/home && chown 1000 /var/lib/home \

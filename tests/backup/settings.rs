@@ -80,6 +80,7 @@ fn what_the_commands_have_set_moves_to_another_server_without_the_password() -> 
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_household_at_the_limits_is_restored_and_saved() -> anyhow::Result<()> {
     let server = &mut Household::start()?.server;
     let address = |number: u32| format!("10.0.{}.{}", number / 256, number % 256);
@@ -173,6 +174,7 @@ fn a_store_that_has_not_loaded_fails_a_backup_and_the_last_file_stays() -> anyho
 }
 
 #[test]
+#[ignore = "needs mounts"]
 fn if_the_settings_do_not_fit_on_the_disk_the_zones_are_changed_back() -> anyhow::Result<()> {
     require_root()?;
     let script = r#"mount -t tmpfs -o size=1m tmpfs "$STATE_DIRECTORY" && exec "$0""#;

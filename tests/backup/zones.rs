@@ -45,6 +45,7 @@ fn serials_only_rise_on_the_same_server_and_on_a_fresh_one() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_zone_moves_between_the_stores_and_reaches_all_hosts_of_etcd() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     let store = format!("store etcd\n{}", etcd.endpoint_property());

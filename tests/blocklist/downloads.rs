@@ -39,6 +39,7 @@ fn stored_copy(directory: &Path) -> anyhow::Result<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyhow::Result<()> {
     let lists = list_server()?;
     let directives = format!(
@@ -62,6 +63,7 @@ fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyho
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_silent_server_does_not_hold_up_other_lists() -> anyhow::Result<()> {
     let (lists, silent) = (list_server()?, TcpListener::bind("127.0.0.1:0")?);
     // More lists wait than are read at a time.
@@ -75,6 +77,7 @@ fn a_silent_server_does_not_hold_up_other_lists() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn directives_and_reloads_share_one_download() -> anyhow::Result<()> {
     let lists = list_server()?;
     let url = lists.url("ads.txt");
@@ -88,6 +91,7 @@ fn directives_and_reloads_share_one_download() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn five_redirects_are_followed_but_none_from_https_to_http() -> anyhow::Result<()> {
     let lists = list_server()?;
     let (authority, runtime) = (TestAuthority::new()?, Runtime::new()?);
@@ -113,6 +117,7 @@ fn five_redirects_are_followed_but_none_from_https_to_http() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn bootstrap_dns_resolves_the_host_instead_of_forward() -> anyhow::Result<()> {
     let lists = list_server()?;
     let bootstrap = ScriptedUpstream::start(respond)?;
@@ -134,6 +139,7 @@ fn bootstrap_dns_resolves_the_host_instead_of_forward() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn without_a_network_the_stored_copy_blocks_and_the_download_is_retried() -> anyhow::Result<()> {
     let mut lists = list_server()?;
     let (state, directives) = (
@@ -156,6 +162,7 @@ fn without_a_network_the_stored_copy_blocks_and_the_download_is_retried() -> any
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn queries_are_answered_while_the_first_download_hangs() -> anyhow::Result<()> {
     let lists = list_server()?;
     lists.process()?.signal(Signal::SIGSTOP)?;
@@ -171,6 +178,7 @@ fn queries_are_answered_while_the_first_download_hangs() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_bad_download_keeps_the_old_copy_and_its_date() -> anyhow::Result<()> {
     let lists = list_server()?;
     let state = TempDir::new()?;
@@ -236,6 +244,7 @@ fn a_connection_that_breaks_off_keeps_the_old_copy() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_list_that_cannot_be_stored_still_blocks() -> anyhow::Result<()> {
     let lists = list_server()?;
     let directives = format!(
@@ -252,6 +261,7 @@ fn a_list_that_cannot_be_stored_still_blocks() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_rule_for_all_of_com_is_held_back_but_one_for_a_rare_suffix_applies() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
     lists.put("ads.txt", "||example.org^\n||com^\n||zip^\n")?;
@@ -266,6 +276,7 @@ fn a_rule_for_all_of_com_is_held_back_but_one_for_a_rare_suffix_applies() -> any
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_version_that_blocks_most_of_what_clients_use_is_held_back() -> anyhow::Result<()> {
     let (lists, state) = (list_server()?, TempDir::new()?);
     let site = start_with_state(
@@ -283,6 +294,7 @@ fn a_version_that_blocks_most_of_what_clients_use_is_held_back() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn an_allow_list_may_have_only_a_comment_so_far() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
     lists.put("mine.txt", "# Nothing yet.\n")?;
@@ -294,6 +306,7 @@ fn an_allow_list_may_have_only_a_comment_so_far() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn an_allow_list_may_have_a_rule_for_all_of_org() -> anyhow::Result<()> {
     let lists = list_server()?;
     lists.put("ads.txt", "||example.org^\n||example.net^\n")?;

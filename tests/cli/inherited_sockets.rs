@@ -206,6 +206,7 @@ fn bind_beside_a_socket_for_all_addresses_names_that_socket() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_server_that_switches_users_reads_its_state_before_it_answers() -> anyhow::Result<()> {
     program::require_root()?;
     let (upstream, (udp, tcp)) = (ScriptedUpstream::answering(300)?, sockets()?);

@@ -101,6 +101,7 @@ fn status_matches_the_api_except_for_volatile_values() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn pools_wan_and_publish_match_the_api() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let address_service = FakeHttpService::start("127.0.0.1", 0)?;
@@ -221,6 +222,7 @@ fn members_and_flush_fall_back_to_the_socket() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn health_asks_the_running_server_unless_a_corefile_names_another() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         let mut server = TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n}\n")?;

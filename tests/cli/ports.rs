@@ -15,6 +15,7 @@ use super::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::server::{ServerPorts, TestServer};
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Result<()> {
     require(&["setpriv"])?;
     // In a new network namespace, the ports below 1024 are privileged whatever the host's setting.
@@ -161,6 +162,7 @@ fn an_admin_endpoint_on_the_dns_port_of_an_interface_is_an_error() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_conflict_with_systemd_resolved_suggests_another_address() -> anyhow::Result<()> {
     let host = NetworkNamespace::new()?;
     host.run(&["ip", "link", "set", "lo", "up"], "")?;

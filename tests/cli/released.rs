@@ -64,6 +64,7 @@ fn the_metrics_of_the_first_release_keep_their_types_and_labels() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> anyhow::Result<()> {
     use_as_the_first_release(OsStr::new(BINARY))
 }

@@ -86,6 +86,7 @@ fn imported_files_are_watched_too() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs ipv6"]
 fn ports_and_addresses_can_be_added_and_removed() -> anyhow::Result<()> {
     let server = TestServer::start(PLAIN)?;
     let added = ServerPorts {

@@ -70,6 +70,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles, etcd: &EtcdClust
 }
 
 #[test]
+#[ignore = "needs bind, etcd"]
 fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<()> {
     require(&["dnssec-keygen"])?;
     let key = DnssecKeyFiles::new("-a 13 -f KSK file.example")?;

@@ -82,6 +82,7 @@ fn await_announcement(is_expected: bool) -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn commands_wait_for_a_server_that_is_starting() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         StartingServer::start()?.finish_during(&[
@@ -97,6 +98,7 @@ fn commands_wait_for_a_server_that_is_starting() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_command_for_a_starting_server_does_not_reach_another() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         // This server has no custom records, so the command would fail there.
@@ -106,6 +108,7 @@ fn a_command_for_a_starting_server_does_not_reach_another() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_command_gives_up_on_a_start_that_never_ends() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         let _server = StartingServer::start()?;
@@ -120,6 +123,7 @@ fn a_command_gives_up_on_a_start_that_never_ends() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_command_that_gives_up_does_not_fall_back_to_another_server() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         let _other = TestServer::start(".:@dns {\n whoami\n}\n")?;
@@ -132,6 +136,7 @@ fn a_command_that_gives_up_does_not_fall_back_to_another_server() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn the_service_manager_is_notified_when_commands_work() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let path = format!("{}/notify", directory.path().display());
@@ -156,6 +161,7 @@ fn the_service_manager_is_notified_when_commands_work() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_server_runs_although_it_cannot_notify_the_service_manager() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         let server = portolan().env("NOTIFY_SOCKET", "/nonexistent");

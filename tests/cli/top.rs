@@ -65,6 +65,7 @@ fn an_upstream_that_is_down_is_in_the_list_and_in_the_exit_code() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs tmux"]
 fn top_shows_the_server_until_q_is_pressed() -> anyhow::Result<()> {
     require(&["tmux"])?;
     let (server, dead_upstream) = start()?;

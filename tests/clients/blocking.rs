@@ -28,6 +28,7 @@ fn is_blocked(
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn a_device_that_renames_itself_to_match_except_clients_is_still_filtered() -> anyhow::Result<()> {
     let directives = "clients {
         name parent-laptop 02:00:00:00:00:04
@@ -53,6 +54,7 @@ fn a_device_that_renames_itself_to_match_except_clients_is_still_filtered() -> a
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn a_list_for_one_device_applies_in_explain_and_behind_the_router() -> anyhow::Result<()> {
     let directives = "clients {
         name kids-tablet 02:00:00:00:00:03
@@ -91,6 +93,7 @@ fn a_list_for_one_device_applies_in_explain_and_behind_the_router() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn a_device_that_the_router_names_is_selected_by_its_mac_address() -> anyhow::Result<()> {
     let lan =
         HomeLan::start("blocklist {\n deny game.example.net\n}\n querylog\n forward . 10.99.0.2")?;

@@ -13,6 +13,7 @@ const DIRECTIVES: &str = "clients {
     }";
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn the_command_the_api_and_the_page_list_the_clients() -> anyhow::Result<()> {
     let lan = HomeLan::start(DIRECTIVES)?;
     lan.query(Phone, PHONE)?;
@@ -57,6 +58,7 @@ fn the_command_the_api_and_the_page_list_the_clients() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn without_the_token_no_client_name_is_revealed() -> anyhow::Result<()> {
     let lan = HomeLan::start(DIRECTIVES)?;
     for (path, expected) in [
@@ -76,6 +78,7 @@ fn without_the_token_no_client_name_is_revealed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn explain_takes_a_name_also_before_the_first_query_and_gives_its_source() -> anyhow::Result<()> {
     let lan = HomeLan::start(DIRECTIVES)?;
     let explain = |client: &str, expected: &str| {

@@ -21,6 +21,7 @@ const DIRECTIVES: &str = "clients {
     forward . 127.0.0.1:5300";
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn only_a_listed_forwarder_can_name_the_real_client() -> anyhow::Result<()> {
     let lan = HomeLan::start(DIRECTIVES)?;
     let server = lan.server_address(LAPTOP)?;
@@ -55,6 +56,7 @@ fn only_a_listed_forwarder_can_name_the_real_client() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn the_options_of_a_forwarder_do_not_go_upstream() -> anyhow::Result<()> {
     let lan = HomeLan::start(DIRECTIVES)?;
     let upstream = lan.on(Server, || Ok(UdpSocket::bind("127.0.0.1:5300")?))?;

@@ -19,6 +19,7 @@ use crate::server::TestServer;
 const MAX_GROWTH: u64 = 10 * 1024;
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn ten_thousand_addresses_use_bounded_memory_and_few_ptr_queries() -> anyhow::Result<()> {
     let lan = HomeLan::start("clients\n forward . 10.99.0.2")?;
     let router = lan.start_router(&[])?;

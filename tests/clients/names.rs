@@ -15,6 +15,7 @@ const WITH_ROUTER: &str = "clients\n cache\n forward . 10.99.0.2";
 const PHONE_RECORD: &str = "--host-record=Pixel.lan,10.99.0.3,3600";
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn timing_a_temporary_ipv6_address_belongs_to_the_same_client_within_a_second() -> anyhow::Result<()>
 {
     let lan = HomeLan::start(WITH_ROUTER)?;
@@ -36,6 +37,7 @@ fn timing_a_temporary_ipv6_address_belongs_to_the_same_client_within_a_second() 
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn the_name_is_dropped_when_the_address_passes_to_a_device_without_one() -> anyhow::Result<()> {
     let lan = HomeLan::start(WITH_ROUTER)?;
     let mut router = lan.start_router(&[PHONE_RECORD])?;
@@ -56,6 +58,7 @@ fn the_name_is_dropped_when_the_address_passes_to_a_device_without_one() -> anyh
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn names_appear_when_a_router_that_was_down_starts_to_answer() -> anyhow::Result<()> {
     let lan = HomeLan::start(WITH_ROUTER)?;
     lan.query(Phone, PHONE)?;
@@ -73,6 +76,7 @@ fn names_appear_when_a_router_that_was_down_starts_to_answer() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn configured_names_beat_local_records_and_clients_survive_a_reload() -> anyhow::Result<()> {
     let lan = HomeLan::start("clients")?;
     let directory = lan.server.process.directory();
@@ -97,6 +101,7 @@ fn configured_names_beat_local_records_and_clients_survive_a_reload() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn reverse_names_of_clients_do_not_go_to_a_public_upstream() -> anyhow::Result<()> {
     // The router gets a second address that is not private, and so stands for a public resolver.
     let lan = HomeLan::start("clients\n forward . 203.0.113.53")?;

@@ -7,6 +7,7 @@ use super::lan::LanHost::{Laptop, Phone};
 use super::lan::{HomeLan, LAPTOP, PHONE, PHONE_MAC};
 
 #[test]
+#[ignore = "needs namespaces, ipv6, ip"]
 fn the_first_queries_of_a_device_are_named_or_excluded_by_its_mac_address() -> anyhow::Result<()> {
     let directives = format!(
         "clients {{

@@ -75,6 +75,7 @@ impl Bedtime {
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn the_first_query_from_a_new_address_is_restricted_even_if_it_is_cached() -> anyhow::Result<()> {
     let home = Bedtime::start(portolan())?;
     ensure!(home.ask(Laptop, LAPTOP)? == ResponseCode::NoError);
@@ -113,6 +114,7 @@ fn the_first_query_from_a_new_address_is_restricted_even_if_it_is_cached() -> an
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip, iptables"]
 fn a_device_that_misses_the_first_request_for_its_mac_address_is_restricted() -> anyhow::Result<()>
 {
     let home = Bedtime::start(portolan())?;
@@ -135,6 +137,7 @@ fn a_device_that_misses_the_first_request_for_its_mac_address_is_restricted() ->
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn known_devices_are_served_during_a_flood_from_silent_addresses() -> anyhow::Result<()> {
     let home = Bedtime::start(portolan())?;
     home.ask(Laptop, "fd99::4")?;
@@ -163,6 +166,7 @@ fn known_devices_are_served_during_a_flood_from_silent_addresses() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn a_second_device_behind_a_repeater_is_reported_and_can_be_named() -> anyhow::Result<()> {
     let (home, second) = (Bedtime::start(portolan())?, "10.99.0.40");
     home.lan.ip(Phone, "addr add 10.99.0.40/24 dev eth0")?;
@@ -185,6 +189,7 @@ fn a_second_device_behind_a_repeater_is_reported_and_can_be_named() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, ip"]
 fn a_router_that_hides_the_restricted_devices_is_a_problem() -> anyhow::Result<()> {
     let home = Bedtime::start(portolan())?;
     home.lan
@@ -198,6 +203,7 @@ fn a_router_that_hides_the_restricted_devices_is_a_problem() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs namespaces, dnsmasq, faketime, ip"]
 fn a_device_that_may_have_a_new_mac_address_is_reported() -> anyhow::Result<()> {
     let clock = ShiftedClock::new()?;
     let home = Bedtime::start(

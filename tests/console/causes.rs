@@ -108,6 +108,7 @@ fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() ->
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_host_without_an_address_is_explained() -> anyhow::Result<()> {
     require_root()?;
     require(&["ip"])?;

@@ -13,11 +13,13 @@ use super::for_this_build;
 use super::proxy::start_proxy;
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn every_page_is_accessible_when_the_server_is_healthy() -> anyhow::Result<()> {
     check_pages(ConsoleFixture::healthy_scenarios)
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn every_page_is_accessible_when_the_server_is_unhealthy() -> anyhow::Result<()> {
     check_pages(ConsoleFixture::unhealthy_scenarios)
 }
@@ -38,6 +40,7 @@ fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow:
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
     let fixture = ConsoleFixture::healthy()?;
     // Create enough names to need more than one page.
@@ -70,6 +73,7 @@ fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn an_open_page_says_when_its_server_is_silent() -> anyhow::Result<()> {
     let fixture = ConsoleFixture::healthy()?;
     let mut browser = BrowserSession::start(&["gone", &format!("{}records", fixture.url())])?;
@@ -82,6 +86,7 @@ fn an_open_page_says_when_its_server_is_silent() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn timing_a_started_container_soon_appears_on_an_open_page() -> anyhow::Result<()> {
     let fixture = ConsoleFixture::healthy()?;
     let mut browser = BrowserSession::start(&["live", &fixture.url(), "new-one.example.org"])?;
@@ -99,6 +104,7 @@ fn timing_a_started_container_soon_appears_on_an_open_page() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs chromium, haproxy, playwright"]
 fn pages_work_below_any_path_and_in_a_frame() -> anyhow::Result<()> {
     let fixture = ConsoleFixture::healthy()?;
     let proxy = start_proxy(fixture.server.ports.health)?;

@@ -13,6 +13,7 @@ use super::files::succeed;
 use crate::support::static_binary;
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_archive_has_a_binary_that_runs_and_a_list_of_crates() -> anyhow::Result<()> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let binary = static_binary()?;

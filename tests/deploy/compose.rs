@@ -42,6 +42,7 @@ fn server_files() -> anyhow::Result<Vec<PathBuf>> {
 }
 
 #[test]
+#[ignore = "needs ipv6, compose"]
 fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()> {
     require(&["docker-compose"])?;
     for file in server_files()? {
@@ -67,6 +68,7 @@ fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs ipv6, compose"]
 fn each_compose_file_builds_the_image_or_takes_its_name_from_a_variable() -> anyhow::Result<()> {
     require(&["docker-compose"])?;
     let mut files = server_files()?;
@@ -88,6 +90,7 @@ fn each_compose_file_builds_the_image_or_takes_its_name_from_a_variable() -> any
 }
 
 #[test]
+#[ignore = "needs ipv6, compose"]
 fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
     require(&["docker-compose"])?;
     for file in server_files()? {
@@ -107,6 +110,7 @@ fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubernetes_validate"]
 fn each_service_of_each_compose_file_limits_its_log() -> anyhow::Result<()> {
     // The driver is named because a host's default driver may reject these options. Podman
     // accepts json-file, but not local.

@@ -17,6 +17,7 @@ use super::python::items;
 use super::restricted::ensure_restricted;
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn the_chart_and_its_image_have_the_version_of_the_program() -> anyhow::Result<()> {
     let version = env!("CARGO_PKG_VERSION");
     let objects = render(&json!({}))?;
@@ -32,6 +33,7 @@ fn the_chart_and_its_image_have_the_version_of_the_program() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn each_example_of_the_manual_passes_helm_lint() -> anyhow::Result<()> {
     for values in examples()? {
         helm(&["lint", "--strict"], &values, succeed)?;
@@ -40,6 +42,7 @@ fn each_example_of_the_manual_passes_helm_lint() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn each_example_of_the_manual_is_valid_and_restricted() -> anyhow::Result<()> {
     for values in examples()? {
         let objects = render(&values)?;
@@ -52,6 +55,7 @@ fn each_example_of_the_manual_is_valid_and_restricted() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn replicas_and_queries_are_for_the_gateway_and_secrets_for_the_publisher() -> anyhow::Result<()> {
     let objects = render(&both_components())?;
     let gateway = &named(&objects, "Deployment", GATEWAY)?["spec"];
@@ -80,6 +84,7 @@ fn replicas_and_queries_are_for_the_gateway_and_secrets_for_the_publisher() -> a
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn a_changed_corefile_replaces_only_the_pods_that_use_it() -> anyhow::Result<()> {
     let before = render(&both_components())?;
     for (component, changed) in [("gateway", GATEWAY), ("publisher", PUBLISHER)] {
@@ -96,6 +101,7 @@ fn a_changed_corefile_replaces_only_the_pods_that_use_it() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn optional_values_reach_the_manifests() -> anyhow::Result<()> {
     let pod = json!({
         "annotations": {"a": "annotation"},
@@ -148,6 +154,7 @@ fn optional_values_reach_the_manifests() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn a_long_name_is_shortened_and_the_components_stay_distinct() -> anyhow::Result<()> {
     let mut values = both_components();
     values["fullnameOverride"] = json!("a".repeat(70));

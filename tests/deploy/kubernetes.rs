@@ -16,6 +16,7 @@ use super::python::items;
 use super::restricted::ensure_restricted;
 
 #[test]
+#[ignore = "needs kubectl"]
 fn kustomize_builds_the_expected_objects() -> anyhow::Result<()> {
     let text = kustomize(&deploy("kubernetes"))?;
     for (kind, count) in [
@@ -40,6 +41,7 @@ fn kustomize_builds_the_expected_objects() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl, kubernetes_validate"]
 fn every_kustomization_builds_fits_the_schema_and_is_restricted() -> anyhow::Result<()> {
     let mut texts = Vec::new();
     for file in files_below(&deploy(""))? {
@@ -69,6 +71,7 @@ fn every_kustomization_builds_fits_the_schema_and_is_restricted() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs kubernetes_validate"]
 fn a_misspelled_field_breaks_the_schema() -> anyhow::Result<()> {
     let text = fs::read_to_string(deploy("kubernetes/base/deployment.yaml"))?;
     let error = read(&[text.replace("readOnly:", "readonly:")])
@@ -79,6 +82,7 @@ fn a_misspelled_field_breaks_the_schema() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl, kubernetes_validate"]
 fn cache_gateway_and_publisher_run_beside_each_other() -> anyhow::Result<()> {
     let objects = build(&["", "overlays/ha", "overlays/wan"])?;
     // Each selector must match only the pods that have its object's name.
@@ -121,6 +125,7 @@ fn cache_gateway_and_publisher_run_beside_each_other() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl, kubernetes_validate"]
 fn the_operator_scrapes_both_deployments_and_has_the_same_alerts() -> anyhow::Result<()> {
     let objects = build(&["base", "overlays/publish", "components/monitoring"])?;
     let service = named(&objects, "Service", "portolan-metrics")?;
@@ -140,6 +145,7 @@ fn the_operator_scrapes_both_deployments_and_has_the_same_alerts() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs kubernetes_validate"]
 fn the_values_for_the_chart_give_a_restricted_pod_of_our_image() -> anyhow::Result<()> {
     let values = &read(&[fs::read_to_string(deploy("kubernetes/helm/values.yaml"))?])?[0];
     // The chart's own registry stays in the name unless it is replaced too.

@@ -48,6 +48,7 @@ fn the_notice_links_to_the_sources_of_copyleft_crates() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn the_notice_has_the_licences_of_the_crates_in_the_binary() -> anyhow::Result<()> {
     require(&["python3"])?;
     let fresh = succeed(&mut Command::new(deploy("../scripts/notice")))?;

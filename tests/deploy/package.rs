@@ -138,6 +138,7 @@ impl Drop for DebianContainer {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::Result<()> {
     let directory = packages()?;
     let debian = DebianContainer::start(directory.path())?;
@@ -229,6 +230,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_service_takes_commands_right_after_a_restart_and_reloads() -> anyhow::Result<()> {
     let directory = packages()?;
     let debian = DebianContainer::start(directory.path())?;

@@ -9,6 +9,7 @@ use super::dashboard::ensure_documented;
 use super::files::{deploy, succeed};
 
 #[test]
+#[ignore = "needs promtool"]
 fn alerts_are_valid_and_fire_when_they_should() -> anyhow::Result<()> {
     require(&["promtool"])?;
     for (action, file) in [

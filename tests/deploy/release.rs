@@ -16,6 +16,7 @@ const IMAGE: &str = "registry.example.org:5000/team/dns";
 const URL: &str = "https://git.example.org/Team/DNS";
 
 #[test]
+#[ignore = "needs git, helm"]
 fn a_release_fills_its_names_into_the_deployment_files_and_the_chart() -> anyhow::Result<()> {
     require(&["helm"])?;
     let directory = TempDir::new()?;
@@ -126,6 +127,7 @@ fn release_notes_need_a_tag_and_a_changelog_section_for_the_version() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, busybox, dig, dnsmasq, ip"]
 fn the_smoke_test_passes_the_server_and_fails_a_command_that_exits() -> anyhow::Result<()> {
     require_root()?;
     require(&["dig", "dnsmasq", "busybox", "ip", "unshare"])?;

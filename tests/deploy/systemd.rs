@@ -11,6 +11,7 @@ use super::files::{deploy, succeed};
 const MAX_EXPOSURE: u32 = 16;
 
 #[test]
+#[ignore = "needs systemd"]
 fn the_unit_stays_hardened() -> anyhow::Result<()> {
     require(&["systemd-analyze"])?;
     let threshold = format!("--threshold={MAX_EXPOSURE}");
@@ -25,6 +26,7 @@ fn the_unit_stays_hardened() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs systemd"]
 fn systemd_recognizes_every_setting_of_the_unit() -> anyhow::Result<()> {
     require(&["systemd-analyze"])?;
     let unit = fs::read_to_string(deploy("systemd/portolan.service"))?;

@@ -80,6 +80,7 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn a_guest_gets_aliases_without_what_acl_denies() -> anyhow::Result<()> {
     require(&["dig"])?;
     let upstream = upstream()?;
@@ -116,6 +117,7 @@ fn a_guest_gets_aliases_without_what_acl_denies() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn an_alias_into_a_zone_that_needs_tsig_is_followed_only_for_signed_queries() -> anyhow::Result<()>
 {
     require(&["dig"])?;

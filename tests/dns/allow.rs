@@ -29,6 +29,7 @@ fn server(upstream: &ScriptedUpstream, allow: &str) -> anyhow::Result<TestServer
 }
 
 #[test]
+#[ignore = "needs ipv6"]
 fn other_clients_are_refused_but_still_get_local_names() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream, "allow_from 10.0.0.0/8")?;
@@ -75,6 +76,7 @@ fn cached_answers_are_not_served_to_disallowed_clients() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs ipv6"]
 fn loopback_clients_are_allowed_by_default() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     for allow in ["", "allow_from 127.0.0.0/8 ::1/128"] {

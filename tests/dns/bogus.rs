@@ -15,6 +15,7 @@ use super::unbound::Unbound;
 use crate::server::TestServer;
 
 #[test]
+#[ignore = "needs knot, unbound"]
 fn no_other_upstream_overrules_a_validator() -> anyhow::Result<()> {
     let (trust, knot) = (TestCa::new()?, Knot::start()?);
     // `ilude.com` is not signed, so a trust anchor for it makes all of its names bogus.

@@ -118,6 +118,7 @@ impl FakeClockServer {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn a_clock_that_is_set_by_a_day_changes_no_ttl() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(TTL)?;
     let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
@@ -150,6 +151,7 @@ fn a_clock_that_is_set_by_a_day_changes_no_ttl() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn cache_entries_expire_during_a_suspend() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(TTL)?;
     let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
@@ -164,6 +166,7 @@ fn cache_entries_expire_during_a_suspend() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Result<()> {
     let (trust, runtime) = (TestCa::new()?, Runtime::new()?);
     let backend = ScriptedUpstream::answering(0)?;

@@ -112,6 +112,7 @@ struct AnswerMismatch {
 }
 
 #[test]
+#[ignore = "needs knot, unbound"]
 fn answers_of_unbound_are_unchanged_by_this_server() -> anyhow::Result<()> {
     let knot = test_zones::knot()?;
     let unbound = Unbound::validating(knot.addr(), &test_zones::keys(&knot)?)?;
@@ -121,6 +122,7 @@ fn answers_of_unbound_are_unchanged_by_this_server() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, knot"]
 fn answers_of_bind_are_unchanged_by_this_server() -> anyhow::Result<()> {
     let knot = test_zones::knot()?;
     let named = validating_bind(knot.addr(), &test_zones::keys(&knot)?)?;
@@ -128,6 +130,7 @@ fn answers_of_bind_are_unchanged_by_this_server() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dnsmasq, knot, unbound"]
 fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
     let knot = test_zones::knot()?;
     let unbound = Unbound::validating(knot.addr(), &test_zones::keys(&knot)?)?;

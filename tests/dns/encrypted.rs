@@ -42,6 +42,7 @@ const QUESTIONS: &[(&str, RecordType)] = &[
 ];
 
 #[test]
+#[ignore = "needs knot, unbound"]
 fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
     let trust = TestCa::new()?;
     let knot = Knot::start()?;
@@ -84,6 +85,7 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs unbound"]
 fn an_upstream_is_queried_at_the_path_of_its_url() -> anyhow::Result<()> {
     let (trust, upstream) = (TestCa::new()?, ScriptedUpstream::answering(60)?);
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
@@ -104,6 +106,7 @@ fn an_upstream_is_queried_at_the_path_of_its_url() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs unbound"]
 fn timing_upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> {
     let trust = TestCa::new()?;
     for identity in [
@@ -134,6 +137,7 @@ fn timing_upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs unbound"]
 fn timing_an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
     let trust = TestCa::new()?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;

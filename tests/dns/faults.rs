@@ -30,6 +30,7 @@ const SECONDS: u32 = 6;
 pub(super) const PROMPT: Duration = Duration::from_millis(10);
 
 #[test]
+#[ignore = "needs knot"]
 fn timing_fault_one_upstream_is_frozen() -> anyhow::Result<()> {
     let (server, knots) = set_up()?;
     let local = start_local_load(&server)?;
@@ -39,6 +40,7 @@ fn timing_fault_one_upstream_is_frozen() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn timing_fault_one_upstream_is_killed() -> anyhow::Result<()> {
     let (server, knots) = set_up()?;
     let local = start_local_load(&server)?;
@@ -48,6 +50,7 @@ fn timing_fault_one_upstream_is_killed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn timing_fault_upstreams_fail_in_turn() -> anyhow::Result<()> {
     let (server, [first, second]) = set_up()?;
     let load = start_load(&server, &plan(8))?;
@@ -65,6 +68,7 @@ fn timing_fault_upstreams_fail_in_turn() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn timing_fault_all_upstreams_are_frozen_and_thaw() -> anyhow::Result<()> {
     let (server, knots) = set_up()?;
     let local = start_local_load(&server)?;
@@ -87,6 +91,7 @@ fn timing_fault_all_upstreams_are_frozen_and_thaw() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables, knot"]
 fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
@@ -109,6 +114,7 @@ fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot, unbound"]
 fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
     let (trust, knot) = (TestCa::new()?, Knot::start()?);
     let identity = trust.identity(NAME, CertificateValidity::Current)?;

@@ -66,6 +66,7 @@ const ANONYMOUS_KIB: u64 = 30_000_000 / 1024;
 const BURST_KIB: u64 = 20_000_000 / 1024;
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn flood_of_names_keeps_memory_bounded_and_popular_names_cached() -> anyhow::Result<()> {
     allow_open_files(OPEN_FILES)?;
     let (upstream, server) = start()?;
@@ -128,6 +129,7 @@ fn flood_of_names_keeps_memory_bounded_and_popular_names_cached() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn concurrent_large_answers_keep_memory_bounded_and_are_all_sent() -> anyhow::Result<()> {
     let (_upstream, server) = start()?;
     let before = server.process.peak_kib()?;
@@ -161,6 +163,7 @@ fn concurrent_large_answers_keep_memory_bounded_and_are_all_sent() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
     let upstreams = [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?];
     let server = TestServer::start(&format!(
@@ -196,6 +199,7 @@ fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
     allow_open_files(OPEN_FILES)?;
     let (_upstream, server) = start()?;

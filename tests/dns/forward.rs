@@ -241,6 +241,7 @@ fn each_zone_has_its_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn an_upstream_may_be_on_an_interface_with_a_dot_in_its_name() -> anyhow::Result<()> {
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;

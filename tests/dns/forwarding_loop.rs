@@ -47,6 +47,7 @@ fn servers_that_forward_to_each_other_fail_fast() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dnsmasq"]
 fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result<()> {
     // The router sends from its listening address in the first case, and from another address in
     // the second.

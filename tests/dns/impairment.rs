@@ -124,6 +124,7 @@ fn run_impaired(
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn timing_fault_all_packets_are_delayed() -> anyhow::Result<()> {
     let mut rng = SeededRng::new(1);
     let decide = move |_: &CapturedPacket| {
@@ -135,6 +136,7 @@ fn timing_fault_all_packets_are_delayed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn timing_fault_answers_overtake_each_other() -> anyhow::Result<()> {
     for (what, settings) in [("UDP", ""), ("TCP", "  force_tcp\n")] {
         let mut rng = SeededRng::new(2);
@@ -151,6 +153,7 @@ fn timing_fault_answers_overtake_each_other() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn timing_fault_one_packet_in_twenty_is_damaged() -> anyhow::Result<()> {
     for (what, settings) in [("UDP", ""), ("TCP", "  force_tcp\n")] {
         let mut lottery = PacketLottery::new(3);
@@ -166,6 +169,7 @@ fn timing_fault_one_packet_in_twenty_is_damaged() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn timing_fault_damage_that_the_checksum_misses_causes_no_wrong_answers() -> anyhow::Result<()> {
     let mut lottery = PacketLottery::new(4);
     // One packet in ten gets a different ID or question.
@@ -181,6 +185,7 @@ fn timing_fault_damage_that_the_checksum_misses_causes_no_wrong_answers() -> any
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn timing_fault_damage_anywhere_breaks_nothing() -> anyhow::Result<()> {
     let mut rng = SeededRng::new(5);
     let decide = move |packet: &CapturedPacket| match rng.below(5) {

@@ -98,6 +98,7 @@ fn logged_queries(server: &TestServer, name: &str, qtype: &str) -> usize {
 }
 
 #[test]
+#[ignore = "needs dnsmasq, knot"]
 fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
     let (knot, engine) = (Knot::start()?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, knot.addr())?;
@@ -148,6 +149,7 @@ fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dnsmasq"]
 fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
     let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, upstream.addr())?;
@@ -191,6 +193,7 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dnsmasq"]
 fn all_queries_succeed_during_container_churn() -> anyhow::Result<()> {
     for further in [&[][..], &["--cache-size=0"]] {
         let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);

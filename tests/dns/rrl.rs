@@ -157,6 +157,7 @@ fn www(_: usize) -> Query {
 }
 
 #[test]
+#[ignore = "needs namespaces, ipv6, dig, ip"]
 fn remote_clients_are_limited_by_default_and_local_ones_never_timing() -> anyhow::Result<()> {
     with_server("", |site| {
         for local in ["127.0.0.1", "::1", "192.168.9.9"] {
@@ -179,6 +180,7 @@ fn remote_clients_are_limited_by_default_and_local_ones_never_timing() -> anyhow
 }
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn an_account_is_shared_by_a_network_and_not_by_other_answers() -> anyhow::Result<()> {
     with_server(
         &format!("rrl {{\n{FIVE_AT_ONCE}\nslip-ratio 1\n}}"),
@@ -195,6 +197,7 @@ fn an_account_is_shared_by_a_network_and_not_by_other_answers() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn random_names_do_not_evade_the_limit() -> anyhow::Result<()> {
     with_server(
         &format!("rrl {{\n{FIVE_AT_ONCE}\nslip-ratio 0\n}}"),
@@ -219,6 +222,7 @@ fn random_names_do_not_evade_the_limit() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn limits_apply_by_zone_and_can_be_turned_off_or_only_reported() -> anyhow::Result<()> {
     let lines = "rrl {\nrequests-per-second 5\n}
         rrl example.org {\nresponses-per-second 0\n}
@@ -240,6 +244,7 @@ fn limits_apply_by_zone_and_can_be_turned_off_or_only_reported() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn a_valid_cookie_is_exempt_and_is_learned_from_a_truncated_response() -> anyhow::Result<()> {
     with_server(
         &format!("rrl {{\n{FIVE_AT_ONCE}\nslip-ratio 1\n}}"),
@@ -274,6 +279,7 @@ fn a_valid_cookie_is_exempt_and_is_learned_from_a_truncated_response() -> anyhow
 }
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn cookies_fit_the_response_or_truncate_it_and_bad_ones_are_refused() -> anyhow::Result<()> {
     with_server("", |site| {
         let forwarded = dig_from(site, REMOTE, &["www.example.net"])?;

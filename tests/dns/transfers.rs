@@ -80,11 +80,13 @@ fn await_sum(port: u16, family: &str, labels: &[&str], least: f64) -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, nsd"]
 fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
     PeerKind::test_each(|kind| ensure_changes_are_followed(kind, false))
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, nsd"]
 fn timing_secondaries_with_a_key_follow_each_change() -> anyhow::Result<()> {
     PeerKind::test_each(|kind| ensure_changes_are_followed(kind, true))
 }
@@ -136,6 +138,7 @@ fn secondary_added_by_a_reload_is_notified() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, faketime, knot"]
 fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
     require(&["dig", "kdig", "faketime"])?;
     let hosts: String = (0..2000).fold(String::new(), |mut text, n| {
@@ -192,6 +195,7 @@ fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     require(&["dig"])?;
     let (server, metrics) = serve(ZONE, "transfer {\n to 127.0.0.7\n }")?;
@@ -251,6 +255,7 @@ fn count_records(server: &TestServer, most: usize) -> anyhow::Result<usize> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn silent_secondary_does_not_block_transfers() -> anyhow::Result<()> {
     require(&["dig"])?;
     // This secondary never answers the query for its serial.

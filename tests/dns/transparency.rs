@@ -70,6 +70,7 @@ fn variants(name: &str, qtype: RecordType) -> [Query; 5] {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn a_response_passes_unchanged() -> anyhow::Result<()> {
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
@@ -97,6 +98,7 @@ fn a_response_passes_unchanged() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn a_record_without_data_passes() -> anyhow::Result<()> {
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(
@@ -117,6 +119,7 @@ fn a_record_without_data_passes() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
     let knot = Knot::start()?;
     let corefile = format!(
@@ -154,6 +157,7 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
     let knot = Knot::start()?;
     for cache in ["", "cache"] {
@@ -179,6 +183,7 @@ fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(
@@ -203,6 +208,7 @@ fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
     let knot = Knot::start()?;
     let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
@@ -223,6 +229,7 @@ fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot, unbound"]
 fn ad_bit_of_a_validating_upstream_is_relayed() -> anyhow::Result<()> {
     require(&["keymgr"])?;
     let knot = Knot::start()?;

@@ -27,6 +27,7 @@ fn client_of(message: &Message) -> Option<(IpAddr, String, u16)> {
 }
 
 #[test]
+#[ignore = "needs ipv6"]
 fn whoami_reports_address_port_and_transport() -> anyhow::Result<()> {
     let server = TestServer::start(".:@dns {\n whoami\n}\n")?;
     let v6 = server.at("::1")?;

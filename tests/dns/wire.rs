@@ -48,6 +48,7 @@ fn upstream_packets(
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, unbound"]
 fn timing_query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result<()> {
     require_root()?;
     require(&["ip"])?;

@@ -60,6 +60,7 @@ fn set_addresses(host: &NetworkNamespace, addresses: &[&str]) -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result<()> {
     let host = bare_host()?;
     let directory = TempDir::new()?;
@@ -111,6 +112,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs docker, namespaces"]
 fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
     require_root()?;
     let engine = DockerEngine::connect()?;
@@ -131,6 +133,7 @@ fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ipv6, ip"]
 fn only_local_networks_may_recurse_and_refusals_are_logged_once() -> anyhow::Result<()> {
     let host = bare_host()?;
     let server = host.enter(|| {

@@ -62,6 +62,7 @@ services:
 const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, current-compose, dig, dnsmasq, ip, iptables"]
 fn no_answer_is_wrong_during_an_update_with_a_slow_dependency() -> anyhow::Result<()> {
     let house = House::start()?;
     let mut update = house.compose(NAS, 15)?;
@@ -97,6 +98,7 @@ fn no_answer_is_wrong_during_an_update_with_a_slow_dependency() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, current-compose, dig, dnsmasq, ip, iptables"]
 fn timing_a_moved_name_is_right_within_its_ttl() -> anyhow::Result<()> {
     let mut house = House::start()?;
     let [cached, held] = NAMES;
@@ -112,6 +114,7 @@ fn timing_a_moved_name_is_right_within_its_ttl() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, current-compose, dig, dnsmasq, ip, iptables"]
 fn timing_names_are_right_soon_after_a_power_cut_in_both_orders_of_booting() -> anyhow::Result<()> {
     let mut house = House::start()?;
 

@@ -59,6 +59,7 @@ const MAX_GROWTH_KIB: u64 = 4 * 1024;
 type GenerationStartTimes = Vec<Instant>;
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
     let (engine, pair) = (FakeEngine::in_temp_dir()?, FakeEngine::in_temp_dir()?);
     let control = engine.control();

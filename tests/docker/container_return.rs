@@ -24,6 +24,7 @@ const ROUNDING: Duration = Duration::from_millis(1_500);
 const PUBLIC: [u8; 4] = [203, 0, 113, 5];
 
 #[test]
+#[ignore = "needs dnsmasq"]
 fn timing_a_container_that_returns_is_back_within_the_negative_ttl() -> anyhow::Result<()> {
     // The public zone denies the first name, and has another address for the second.
     let names = ["denied.ilude.com", "public.ilude.com"];

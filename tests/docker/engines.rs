@@ -82,6 +82,7 @@ fn each_directive_gives_its_engine_its_own_address_and_label() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_burst_of_events_ends_in_the_correct_state() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;

@@ -48,6 +48,7 @@ fn await_cause(
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
@@ -101,6 +102,7 @@ fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
@@ -136,6 +138,7 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn near_misses_are_explained() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let healthy = COREFILE.replace("linger", "healthy_only\n        linger");
@@ -173,6 +176,7 @@ fn near_misses_are_explained() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let others = "sub.example.org:@dns {
@@ -196,6 +200,7 @@ fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn control_characters_in_labels_are_escaped() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;

@@ -26,6 +26,7 @@ struct EnginePair {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn containers_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
     let pair = EnginePair::start()?;
     let control = pair.fake.control();
@@ -91,6 +92,7 @@ fn containers_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn services_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
     let pair = EnginePair::start()?;
     let control = pair.fake.control();
@@ -116,6 +118,7 @@ fn services_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn version_and_errors_agree_with_a_real_engine() -> anyhow::Result<()> {
     let pair = EnginePair::start()?;
     let version = pair.agreed(EngineReader::version)?;

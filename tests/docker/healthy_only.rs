@@ -22,6 +22,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
+#[ignore = "needs docker"]
 fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start_server(COREFILE)?;
@@ -45,6 +46,7 @@ fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let well = run_checked(&engine, "well.example.org")?;

@@ -40,6 +40,7 @@ struct ComposeScenario {
 }
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn nginx_proxy() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "nginx",
@@ -55,6 +56,7 @@ fn nginx_proxy() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn caddy() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "caddy",
@@ -70,6 +72,7 @@ fn caddy() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn traefik_with_a_default_rule() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "traefik",
@@ -84,6 +87,7 @@ fn traefik_with_a_default_rule() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn plain_compose() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "plain",
@@ -98,6 +102,7 @@ fn plain_compose() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn own_addresses_on_a_bridge() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "bridge",

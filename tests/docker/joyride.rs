@@ -74,6 +74,7 @@ const HOSTS: &str = "\
 const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
+#[ignore = "needs docker"]
 fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _new = engine.run_labelled(&[("coredns.host.name", "new.example.com")])?;
@@ -108,6 +109,7 @@ fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
@@ -149,6 +151,7 @@ fn environment_overrides_the_corefile() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
@@ -176,6 +179,7 @@ fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn dropped_query_leaves_the_connection_open() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
@@ -190,6 +194,7 @@ fn dropped_query_leaves_the_connection_open() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn dig_times_out_for_an_unknown_name() -> anyhow::Result<()> {
     require(&["dig"])?;
     let engine = FakeEngine::in_temp_dir()?;

@@ -8,6 +8,7 @@ use crate::cli::fixture::run_with_input;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn only_the_pattern_names_of_a_container_in_a_macvlan_network_point_to_it() -> anyhow::Result<()> {
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];

@@ -33,6 +33,7 @@ const APP: &str = "app.example.org";
 const DOWNTIME: Duration = Duration::from_secs(8);
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn no_answer_is_wrong_across_an_engine_restart_an_upgrade_and_a_crash() -> anyhow::Result<()> {
     let mut site = SimulatedLan::start(1)?;
     let (address, engine) = (

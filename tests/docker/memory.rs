@@ -59,6 +59,7 @@ const MAX_LEFTOVER_SECRETS: usize = 30;
 const ANONYMOUS_KIB: u64 = 12 * 1024;
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_thousand_names_stay_small() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
@@ -83,6 +84,7 @@ fn a_thousand_names_stay_small() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_variables_of_a_thousand_containers_are_read_soon_and_secrets_not_kept()
 -> anyhow::Result<()> {
     let directory = TempDir::new()?;

@@ -81,6 +81,7 @@ fn own_name(label: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn names_in_labels_have_the_address_of_the_host() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     let server = &fixture.server;
@@ -102,6 +103,7 @@ fn names_in_labels_have_the_address_of_the_host() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     for client in [fixture.server.udp(), fixture.server.tcp()] {
@@ -122,6 +124,7 @@ fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn other_names_of_the_zone_come_from_the_upstream() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     let server = &fixture.server;
@@ -141,6 +144,7 @@ fn other_names_of_the_zone_come_from_the_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, idle-cores"]
 fn a_removed_container_lingers_and_then_is_forwarded_timing() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     let start = clock();

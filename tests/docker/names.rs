@@ -54,6 +54,7 @@ services:
 ";
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
     let project = ComposeProject::new("a", COMPOSE_FILE)?;
     let server = start("{service}.{project}.lan *.{service}.{project}.lan")?;
@@ -73,6 +74,7 @@ fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
     let project = ComposeProject::new("b", COMPOSE_FILE)?;
     let server = start("{service}.{project}.lan {container}.lan")?;
@@ -91,6 +93,7 @@ fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
     let project = ComposeProject::new("c", COMPOSE_FILE)?;
     let server = start("{container}.lan\nlinger 10m")?;
@@ -120,6 +123,7 @@ fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{container}.lan")?;
@@ -140,6 +144,7 @@ fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn hostnames_and_network_aliases_become_names() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "d")?;
@@ -167,6 +172,7 @@ fn hostnames_and_network_aliases_become_names() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "e")?;
@@ -192,6 +198,7 @@ fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{container}.lan\nlinger until-removed")?;
@@ -210,6 +217,7 @@ fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let container = engine.run(&["--hostname", "stopped"])?;
@@ -218,6 +226,7 @@ fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyho
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{service}.lan")?;
@@ -250,6 +259,7 @@ fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{container}.x\nnames_of nginx-proxy caddy traefik")?;
@@ -287,6 +297,7 @@ fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn members_of_a_cluster_share_names_by_patterns() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let ports = [free_port(), free_port()];

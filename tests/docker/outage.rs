@@ -107,16 +107,19 @@ fn a_reload_keeps_the_names_of_an_engine_that_is_away() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox"]
 fn an_engine_that_restarts_loses_no_query_timing() -> anyhow::Result<()> {
     run_outage(ShutdownMode::Stopped)
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox"]
 fn an_engine_that_is_killed_loses_no_query_timing() -> anyhow::Result<()> {
     run_outage(ShutdownMode::Killed)
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox"]
 fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Result<()> {
     let mut dockerd = Dockerd::start(false)?;
     let engine = dockerd.engine();
@@ -141,6 +144,7 @@ fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox"]
 fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
     let dockerd = Dockerd::start(true)?;
     let engine = dockerd.engine();

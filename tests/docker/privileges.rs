@@ -38,6 +38,7 @@ const BLOCK: &str = "\
 ";
 
 #[test]
+#[ignore = "needs root"]
 fn all_threads_drop_root_and_keep_only_net_bind_service() -> anyhow::Result<()> {
     require_root()?;
     let directory = open_directory()?;
@@ -87,6 +88,7 @@ fn all_threads_drop_root_and_keep_only_net_bind_service() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs root"]
 fn paths_that_the_new_user_cannot_open_are_logged_at_startup() -> anyhow::Result<()> {
     require_root()?;
     let directory = open_directory()?;
@@ -118,6 +120,7 @@ fn paths_that_the_new_user_cannot_open_are_logged_at_startup() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_is_kept_unless_another_user_is_configured() -> anyhow::Result<()> {
     require_root()?;
     for arguments in [&[][..], &["--user", "root"], &["-user=0:0"]] {
@@ -134,6 +137,7 @@ fn root_is_kept_unless_another_user_is_configured() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_user_that_does_not_exist_is_an_error_at_the_start() -> anyhow::Result<()> {
     require_root()?;
     let mut process = portolan()

@@ -35,6 +35,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
+#[ignore = "needs docker, haproxy"]
 fn read_only_socket_proxy_is_sufficient() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let listed = engine.run_named("listed.example.org")?;

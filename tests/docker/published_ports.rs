@@ -16,6 +16,7 @@ use crate::support::portolan;
 const COREFILE: &str = ".:54 {\n hosts /dev/null {\n 192.0.2.10 app.example.org\n }\n}\n";
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn other_containers_the_host_and_the_lan_get_answers_over_udp() -> anyhow::Result<()> {
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];

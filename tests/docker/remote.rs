@@ -20,6 +20,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn docker_variables_configure_a_tls_connection() -> anyhow::Result<()> {
     let (ours, theirs) = (TempDir::new()?, TempDir::new()?);
     write_certificates(&ours)?;

@@ -15,6 +15,7 @@ use crate::support::{portolan, portolan_after_boot};
 const RETRY_TIME: Duration = Duration::from_secs(6);
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> {
     let mut site = SimulatedLan::start(1)?;
     let (machine, engine) = (&site.machines[0], site.machines[0].engine());
@@ -49,6 +50,7 @@ fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn the_version_endpoint_has_its_port_until_a_container_publishes_it() -> anyhow::Result<()> {
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
@@ -61,6 +63,7 @@ fn the_version_endpoint_has_its_port_until_a_container_publishes_it() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, time-namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn a_server_that_boots_before_the_engine_leaves_port_8081_closed() -> anyhow::Result<()> {
     let mut site = SimulatedLan::start(1)?;
     let machine = &mut site.machines[0];

@@ -80,11 +80,13 @@ const RESTARTS: usize = 20;
 const PUBLIC_LATENCY: Duration = Duration::from_millis(50);
 
 #[test]
+#[ignore = "needs dnsmasq"]
 fn router_resolves_every_query_timing() -> anyhow::Result<()> {
     under_restarts(FORWARDS, &[], Duration::ZERO)
 }
 
 #[test]
+#[ignore = "needs dnsmasq"]
 fn router_with_all_servers_resolves_every_query_timing() -> anyhow::Result<()> {
     under_restarts(FORWARDS, &["--all-servers"], Duration::ZERO)
 }
@@ -92,6 +94,7 @@ fn router_with_all_servers_resolves_every_query_timing() -> anyhow::Result<()> {
 /// The usual Joyride setup: the router also sends the zone's queries to a public server, which has
 /// no container names.
 #[test]
+#[ignore = "needs dnsmasq"]
 fn router_that_also_queries_a_public_server_resolves_every_query_timing() -> anyhow::Result<()> {
     let further = ["--all-servers", "--server=/ilude.com/127.0.0.1#PUBLIC"];
     for corefile in [FORWARDS, JOYRIDE] {

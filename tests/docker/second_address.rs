@@ -10,6 +10,7 @@ use crate::support::portolan;
 const SECOND: &str = "198.51.100.33";
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn names_point_to_the_address_at_which_their_ports_are_published() -> anyhow::Result<()> {
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];

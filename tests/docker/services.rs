@@ -202,6 +202,7 @@ fn names_stay_while_a_manager_cannot_list_services() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn published_names_outlive_a_start_without_a_leader() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;

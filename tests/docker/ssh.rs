@@ -20,6 +20,7 @@ use crate::support::portolan;
 const APP: &str = "app.example.org";
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, ssh"]
 fn docker_host_reaches_a_real_engine_with_a_bounded_number_of_logins() -> anyhow::Result<()> {
     let dockerd = Dockerd::start(false)?;
     let engine = dockerd.engine();
@@ -46,6 +47,7 @@ fn docker_host_reaches_a_real_engine_with_a_bounded_number_of_logins() -> anyhow
 }
 
 #[test]
+#[ignore = "needs docker, mounts, ssh"]
 fn a_path_in_the_url_selects_the_socket() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
     let sshd = Sshd::start("unix:///nonexistent")?;
@@ -55,6 +57,7 @@ fn a_path_in_the_url_selects_the_socket() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, mounts, ssh"]
 fn ssh_runs_only_as_the_user_that_the_server_switches_to() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
     let sshd = Sshd::start(&engine.host())?;
@@ -68,6 +71,7 @@ fn ssh_runs_only_as_the_user_that_the_server_switches_to() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs docker, mounts, ssh"]
 fn ssh_is_restarted_if_it_dies_and_killed_if_it_hangs_at_a_reload() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
     let sshd = Sshd::start(&engine.host())?;
@@ -85,6 +89,7 @@ fn ssh_is_restarted_if_it_dies_and_killed_if_it_hangs_at_a_reload() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs docker, mounts, ssh"]
 fn an_unknown_host_key_is_reported_until_it_is_added() -> anyhow::Result<()> {
     ensure_reported(
         "known_hosts",
@@ -94,6 +99,7 @@ fn an_unknown_host_key_is_reported_until_it_is_added() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, mounts, ssh"]
 fn a_refused_key_is_reported_until_it_is_authorized() -> anyhow::Result<()> {
     ensure_reported(
         "authorized_keys",
@@ -103,6 +109,7 @@ fn a_refused_key_is_reported_until_it_is_authorized() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, mounts, ssh"]
 fn a_failing_docker_command_is_reported_with_its_output() -> anyhow::Result<()> {
     ensure_reported(
         "authorized_keys",
@@ -112,6 +119,7 @@ fn a_failing_docker_command_is_reported_with_its_output() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs docker, mounts, ssh"]
 fn a_shell_that_prints_text_is_reported() -> anyhow::Result<()> {
     ensure_reported(
         "authorized_keys",

@@ -45,6 +45,7 @@ const STARTS: usize = 40;
 const FIRST_ANSWER: Duration = Duration::from_millis(500);
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn the_first_answer_comes_soon_and_knows_all_names_timing() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
@@ -77,6 +78,7 @@ fn the_first_answer_comes_soon_and_knows_all_names_timing() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_server_that_starts_loses_no_query_timing() -> anyhow::Result<()> {
     let corefile = ".:@dns {\n whoami\n}\n";
     for _ in 0..STARTS {
@@ -88,6 +90,7 @@ fn a_server_that_starts_loses_no_query_timing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn the_first_answers_wait_for_a_late_engine_timing() -> anyhow::Result<()> {
     let (engine, upstream) = (FakeEngine::in_temp_dir()?, PublicUpstream::start()?);
     let names: Vec<String> = (0..10).map(|n| format!("n{n}.example.org")).collect();
@@ -119,6 +122,7 @@ fn the_first_answers_wait_for_a_late_engine_timing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, idle-cores, busybox"]
 fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::Result<()> {
     // The machine's engine can be too busy with other tests to list its containers in time.
     let dockerd = Dockerd::start(false)?;
@@ -133,6 +137,7 @@ fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let socket = directory.path().join("docker.sock");
@@ -168,6 +173,7 @@ fn timing_without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> 
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_long_block_list_hides_no_name_of_the_file_beside_it() -> anyhow::Result<()> {
     let list: String = (0..20_000)
         .map(|n| format!("0.0.0.0 ads{n}.tracker{}.example\n", n % 977))

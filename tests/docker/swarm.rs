@@ -11,6 +11,7 @@ use crate::releases::with_each_release;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn service_name_resolves_on_all_nodes_and_follows_its_tasks() -> anyhow::Result<()> {
     follow_a_service(portolan())
 }

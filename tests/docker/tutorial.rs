@@ -34,6 +34,7 @@ trap 'pwd > ~/directory' EXIT
 ";
 
 #[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, dnsmasq, ip, iptables"]
 fn the_tutorial_works_from_start_to_end() -> anyhow::Result<()> {
     require(&["bash", "dnsmasq", "hostname"])?;
     let site = SimulatedLan::start(HOSTS.len())?;

@@ -31,6 +31,7 @@ struct AcmeFixture {
 }
 
 #[test]
+#[ignore = "needs namespaces, ipv6, certbot, ip, openssl, pebble"]
 fn certbot_gets_a_certificate_for_the_apex_and_a_wildcard() -> anyhow::Result<()> {
     for rule in ["allow acme _acme-challenge", "allow acme @"] {
         let fixture = AcmeFixture::start("certbot", rule)?;
@@ -42,6 +43,7 @@ fn certbot_gets_a_certificate_for_the_apex_and_a_wildcard() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs namespaces, ipv6, certbot, ip, openssl, pebble"]
 fn certbot_without_an_algorithm_fails_and_the_log_names_the_setting() -> anyhow::Result<()> {
     let fixture = AcmeFixture::start("certbot", "allow acme _acme-challenge")?;
     let credentials = block(GUIDE, "dns_rfc2136_server")?;
@@ -54,6 +56,7 @@ fn certbot_without_an_algorithm_fails_and_the_log_names_the_setting() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip, lego, openssl, pebble"]
 fn lego_gets_a_certificate_with_the_variables_that_traefik_uses() -> anyhow::Result<()> {
     let fixture = AcmeFixture::start("lego", "allow acme _acme-challenge")?;
     let options = format!("lego --server {DIRECTORY} --accept-tos --key-type ec256 ");

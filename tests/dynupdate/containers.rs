@@ -53,6 +53,7 @@ fn prerequisites_see_a_container_and_updates_cannot_change_it() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn a_txt_record_beside_a_container_is_served_and_transferred() -> anyhow::Result<()> {
     require(&["dig"])?;
     let (server, _engine) = start()?;
@@ -92,6 +93,7 @@ fn a_container_hides_a_dynamic_address_only_while_it_runs() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow::Result<()> {
     require(&["dig"])?;
     let (server, _engine) = start()?;
@@ -130,6 +132,7 @@ fn publish_creates_changes_and_deletes_its_records_in_a_dynamic_zone() -> anyhow
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn a_transfer_contains_every_update_that_was_acknowledged_before_it() -> anyhow::Result<()> {
     require(&["dig"])?;
     let (server, _engine) = start()?;

@@ -33,6 +33,7 @@ struct Lease {
 }
 
 #[test]
+#[ignore = "needs namespaces, busybox, ip, kea"]
 fn timing_kea_registers_devices_keeps_names_with_their_owners_and_removes_them()
 -> anyhow::Result<()> {
     let fixture = DhcpFixture::start(&["kea-dhcp4", "kea-dhcp-ddns", "busybox"])?;
@@ -77,6 +78,7 @@ fn timing_kea_registers_devices_keeps_names_with_their_owners_and_removes_them()
 }
 
 #[test]
+#[ignore = "needs namespaces, ipv6, busybox, dhcpd, ip"]
 fn isc_dhcp_registers_a_device_and_removes_it() -> anyhow::Result<()> {
     let fixture = DhcpFixture::start(&["dhcpd", "busybox"])?;
     let configuration = block(GUIDE, "ddns-update-style")?.replace("/etc/dhcp/", "");

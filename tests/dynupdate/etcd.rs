@@ -28,6 +28,7 @@ const PREFIX: &str = "/portolan/v1/example.org/";
 const STORE_FAILED: &str = "dynupdate_store_failed";
 
 #[test]
+#[ignore = "needs etcd"]
 fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let hosts = [start_host(&etcd)?, start_host(&etcd)?];
@@ -64,6 +65,7 @@ fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn another_host_serves_and_deletes_a_record_whose_host_is_down() -> anyhow::Result<()> {
     require(&["nsupdate"])?;
     let etcd = EtcdCluster::start(1)?;
@@ -78,6 +80,7 @@ fn another_host_serves_and_deletes_a_record_whose_host_is_down() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_host_with_another_seed_serves_the_zone_from_etcd() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     // This seed needs several transactions.
@@ -96,6 +99,7 @@ fn a_host_with_another_seed_serves_the_zone_from_etcd() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_seed_that_a_dead_host_left_incomplete_is_replaced() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     etcd.put(&format!("{PREFIX}incomplete"), "")?;
@@ -109,6 +113,7 @@ fn a_seed_that_a_dead_host_left_incomplete_is_replaced() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs idle-cores, etcd"]
 fn an_update_beyond_the_limits_of_a_transaction_is_refused() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
@@ -137,6 +142,7 @@ fn an_update_beyond_the_limits_of_a_transaction_is_refused() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn the_store_uses_a_client_certificate_and_a_password() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start_with_tls()?;
     etcd.enable_auth("open sesame")?;

@@ -14,6 +14,7 @@ use crate::dns::answer::rcode;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs dig, knot"]
 fn nsupdate_and_knsupdate_add_and_delete_records() -> anyhow::Result<()> {
     require(&["nsupdate", "knsupdate"])?;
     let server = UpdateServer::start()?;
@@ -40,6 +41,7 @@ fn nsupdate_and_knsupdate_add_and_delete_records() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn each_failed_prerequisite_has_its_own_response_code() -> anyhow::Result<()> {
     require(&["nsupdate"])?;
     let server = UpdateServer::seeded(&format!("{SEED}*.wild A 192.0.2.7\na.b A 192.0.2.8\n"))?;
@@ -217,6 +219,7 @@ fn an_update_of_more_than_four_kibibytes_is_accepted_over_udp() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn a_new_delegation_hides_the_names_of_other_sources_until_it_is_deleted() -> anyhow::Result<()> {
     let hosts = "hosts {\n192.0.2.7 nas.lab.example.org\nfallthrough\n}";
     let corefile = corefile(ALLOW_ADMIN, hosts);

@@ -19,6 +19,7 @@ use crate::dns::transfers::peer::PeerKind;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn the_secondary_of_the_guide_serves_the_records_while_the_primary_is_down() -> anyhow::Result<()> {
     const GUIDE: &str = "secondary.md";
     const PRINTER: &str = "printer.lan.example.org.";
@@ -61,6 +62,7 @@ fn the_secondary_of_the_guide_serves_the_records_while_the_primary_is_down() -> 
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn an_update_of_a_signed_zone_validates_on_the_primary_and_on_bind() -> anyhow::Result<()> {
     program::require(&["delv"])?;
     let (key, at) = (DnssecKeyFiles::recommended()?, free_address());
@@ -113,6 +115,7 @@ fn delv(server: SocketAddr, anchor: &NamedTempFile, name: &str) -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn a_server_without_dynupdate_signs_its_refusal_and_logs_a_refused_transfer() -> anyhow::Result<()>
 {
     let corefile = corefile("", "zone").replace("dynupdate {\n\n}\n", "");

@@ -56,11 +56,13 @@ struct Setup {
 }
 
 #[test]
+#[ignore = "needs bind, dig, faketime"]
 fn no_serial_has_two_contents_with_a_database() -> anyhow::Result<()> {
     run_seeds(false)
 }
 
 #[test]
+#[ignore = "needs bind, dig, etcd, faketime"]
 fn no_serial_has_two_contents_with_etcd() -> anyhow::Result<()> {
     run_seeds(true)
 }

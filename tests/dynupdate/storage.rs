@@ -69,6 +69,7 @@ fn timing_stored_updates_are_acknowledged_within_the_timeout_of_kea() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs mounts"]
 fn a_full_disk_fails_the_update_and_changes_nothing() -> anyhow::Result<()> {
     require_root()?;
     let script = r#"mkdir disk && mount -t tmpfs -o size=4m tmpfs disk && exec "$0""#;
@@ -159,6 +160,7 @@ fn a_damaged_database_costs_only_its_zone_and_is_not_replaced_by_the_seed() -> a
 }
 
 #[test]
+#[ignore = "needs mounts"]
 fn a_database_on_a_read_only_disk_is_served_even_after_a_crash() -> anyhow::Result<()> {
     require_root()?;
     let mut writable = UpdateServer::start()?;

@@ -23,6 +23,7 @@ use crate::cli::fixture::run;
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_a_certificate_is_renewed_under_load_without_a_failed_query() -> anyhow::Result<()> {
     let fixture = EncryptedFixture::start("")?;
     let mut open = fixture.connect(NAME)?;
@@ -120,6 +121,7 @@ fn an_expired_certificate_of_a_proxy_is_a_warning_only_once_a_client_needs_it() 
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_only_file_is_still_followed_after_dropping_privileges() -> anyhow::Result<()> {
     require_root()?;
     let private = tempfile::tempdir()?;
@@ -154,6 +156,7 @@ fn root_only_file_is_still_followed_after_dropping_privileges() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn self_signed_certificate_works_for_clients_that_do_not_verify() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let fixture = EncryptedFixture::start_with(
@@ -170,6 +173,7 @@ fn self_signed_certificate_works_for_clients_that_do_not_verify() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn client_auth_rejects_clients_without_a_certificate() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let directive = format!("{TLS} {{\n client_ca ca.pem\n client_auth require_and_verify\n}}");

@@ -15,6 +15,7 @@ use super::fixture::{ADDRESS, EncryptedFixture, NAME, WEB, ensure_contains};
 use crate::support::dig;
 
 #[test]
+#[ignore = "needs knot"]
 fn kdig_queries_over_each_transport_and_the_log_names_it() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let fixture = EncryptedFixture::start("log . {proto}-query")?;
@@ -40,6 +41,7 @@ fn kdig_queries_over_each_transport_and_the_log_names_it() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs dnsperf"]
 fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
     require(&["dnsperf"])?;
     let fixture = EncryptedFixture::start("")?;
@@ -59,6 +61,7 @@ fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, unbound"]
 fn unbound_forwards_over_tls() -> anyhow::Result<()> {
     require(&["dig"])?;
     let fixture = EncryptedFixture::start("")?;
@@ -72,6 +75,7 @@ fn unbound_forwards_over_tls() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, curl, ip"]
 fn curl_finds_a_container() -> anyhow::Result<()> {
     require(&["curl", "ip"])?;
     require_root()?;
@@ -84,6 +88,7 @@ fn curl_finds_a_container() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, chromium, ip"]
 fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
     require(&["chromium", "certutil", "ip"])?;
     require_root()?;

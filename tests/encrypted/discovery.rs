@@ -13,6 +13,7 @@ use crate::support::dig;
 const NODATA: &str = "ANSWER: 0, AUTHORITY: 1";
 
 #[test]
+#[ignore = "needs dig"]
 fn listeners_are_advertised_if_the_certificate_covers_the_address() -> anyhow::Result<()> {
     require(&["dig"])?;
     let fixture = EncryptedFixture::start("")?;
@@ -35,6 +36,7 @@ fn listeners_are_advertised_if_the_certificate_covers_the_address() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn all_else_is_nodata_and_nothing_goes_upstream() -> anyhow::Result<()> {
     require(&["dig"])?;
     let runtime = Runtime::new()?;
@@ -60,6 +62,7 @@ fn all_else_is_nodata_and_nothing_goes_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn designated_controls_what_is_advertised() -> anyhow::Result<()> {
     require(&["dig"])?;
     for (words, asked, expected) in [

@@ -11,6 +11,7 @@ use super::fixture::{ADDRESS, EncryptedFixture, WEB, ensure_contains, ensure_res
 use crate::cli::fixture::run;
 
 #[test]
+#[ignore = "needs dig, knot"]
 fn a_file_has_the_queries_across_reloads_and_restarts() -> anyhow::Result<()> {
     require(&["dnstap-read", "kdig"])?;
     let runtime = Runtime::new()?;
@@ -41,6 +42,7 @@ fn a_file_has_the_queries_across_reloads_and_restarts() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, fstrm"]
 fn late_or_restarted_collector_receives_buffered_frames() -> anyhow::Result<()> {
     require(&["dnstap-read", "fstrm_capture"])?;
     let (directory, port) = (tempfile::tempdir()?, free_port());

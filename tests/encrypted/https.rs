@@ -34,6 +34,7 @@ enum Http2FrameType {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn both_methods_and_versions_give_the_same_whatever_the_host() -> anyhow::Result<()> {
     require(&["curl"])?;
     let runtime = Runtime::new()?;
@@ -69,6 +70,7 @@ fn both_methods_and_versions_give_the_same_whatever_the_host() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_client_that_keeps_using_the_wrong_path_is_reported() -> anyhow::Result<()> {
     require(&["curl"])?;
     let fixture = EncryptedFixture::start("")?;
@@ -79,6 +81,7 @@ fn a_client_that_keeps_using_the_wrong_path_is_reported() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn each_bad_request_has_its_status() -> anyhow::Result<()> {
     require(&["curl"])?;
     let fixture = EncryptedFixture::start("")?;
@@ -103,6 +106,7 @@ fn each_bad_request_has_its_status() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn timing_a_dropped_query_has_its_status_at_once() -> anyhow::Result<()> {
     require(&["curl"])?;
     let fixture = EncryptedFixture::start("")?;

@@ -29,6 +29,7 @@ const WHO: &str = "who.example.net";
 const HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x12\0\x0c\xcb\0\x71\x07\x7f\0\0\x01\0\x09\0\x35";
 
 #[test]
+#[ignore = "needs haproxy, knot"]
 fn haproxy_passes_client_addresses_with_both_protocol_versions() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let fixture = EncryptedFixture::start(TRUST_LOCAL_PROXY)?;
@@ -107,6 +108,7 @@ fn header_from_an_untrusted_source_follows_the_default_action() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn only_the_last_forwarded_address_from_a_trusted_proxy_is_used() -> anyhow::Result<()> {
     require(&["curl"])?;
     let fixture = EncryptedFixture::start_with(
@@ -132,6 +134,7 @@ fn only_the_last_forwarded_address_from_a_trusted_proxy_is_used() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs caddy, curl, dig"]
 fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<()> {
     require(&["curl", "dig"])?;
     let data = tempfile::tempdir()?;

@@ -9,6 +9,7 @@ use super::fixture::{ADDRESS, EncryptedFixture, ensure_contains};
 use crate::querylog::fixture::{column, command, is_stored};
 
 #[test]
+#[ignore = "needs knot"]
 fn an_excluded_client_is_not_recorded_over_any_transport() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let mut fixture = EncryptedFixture::start(&format!(

@@ -62,6 +62,7 @@ fn a_connection_outlives_a_dropped_query_and_a_reload() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let zone = "$TTL 60\n@ SOA ns admin 1 60 60 60 60\n@ NS ns\n$GENERATE 1-20000 h$ A 192.0.2.1\n";
@@ -90,6 +91,7 @@ fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn wildcard_listener_responds_from_the_queried_address() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let site = TestServer::start("quic://.:@dns {\n tls self\n whoami\n}")?;

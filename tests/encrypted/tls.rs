@@ -53,6 +53,7 @@ fn records_of_tls_need_not_end_with_messages() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn responses_are_padded_for_encrypted_clients_that_pad() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let fixture = EncryptedFixture::start("")?;
@@ -89,6 +90,7 @@ fn a_session_is_resumed_without_early_data() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs knot"]
 fn allow_from_applies_to_encrypted_clients() -> anyhow::Result<()> {
     require(&["kdig"])?;
     let fixture = EncryptedFixture::start("forward . 127.0.0.1:9 {\n allow_from 192.0.2.0/24\n}")?;

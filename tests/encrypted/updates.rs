@@ -19,6 +19,7 @@ use crate::dynupdate::fixture::{ALLOW_ADMIN, ZONE, key_file, values};
 type SendMessage = fn(&EncryptedFixture, &[u8]) -> anyhow::Result<Vec<u8>>;
 
 #[test]
+#[ignore = "needs curl"]
 fn a_large_update_is_applied_and_logged_on_each_transport() -> anyhow::Result<()> {
     require(&["curl"])?;
     let directives = format!(

@@ -8,6 +8,7 @@ use portolan_testkit::wait::clock;
 use super::fixture::{Site, host, key};
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn a_name_has_the_records_of_its_key_and_of_the_keys_below_it() -> anyhow::Result<()> {
     let site = Site::start(&[
         ("web/x1", &host("192.0.2.1")),
@@ -49,6 +50,7 @@ fn a_name_has_the_records_of_its_key_and_of_the_keys_below_it() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn patterns_match_any_label_and_wildcard_keys_answer_for_unknown_names() -> anyhow::Result<()> {
     let site = Site::start(&[
         ("prod/east/db", &host("192.0.2.1")),
@@ -67,6 +69,7 @@ fn patterns_match_any_label_and_wildcard_keys_answer_for_unknown_names() -> anyh
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn a_name_in_host_makes_one_alias_that_is_followed() -> anyhow::Result<()> {
     let keys = [
         ("web", r#"{"host":"192.0.2.1"}"#),
@@ -102,6 +105,7 @@ fn a_name_in_host_makes_one_alias_that_is_followed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn srv_weights_are_percentages_within_a_priority() -> anyhow::Result<()> {
     let site = Site::start(&[
         ("api/a", r#"{"host":"192.0.2.1","port":80,"weight":30}"#),
@@ -124,6 +128,7 @@ fn srv_weights_are_percentages_within_a_priority() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn an_alias_below_a_name_does_not_hide_its_services() -> anyhow::Result<()> {
     let site = Site::start(&[
         ("api/a", r#"{"host":"192.0.2.1","port":80}"#),
@@ -133,6 +138,7 @@ fn an_alias_below_a_name_does_not_hide_its_services() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn hosts_come_first_and_only_names_without_keys_fall_through() -> anyhow::Result<()> {
     let keys = [("web", &*host("192.0.2.1")), ("nas", &*host("192.0.2.2"))];
     let others = "hosts {\n192.0.2.9 nas.example.org\nfallthrough\n}\nerratic {\ndelay 1000 1ms\n}";
@@ -148,6 +154,7 @@ fn hosts_come_first_and_only_names_without_keys_fall_through() -> anyhow::Result
 
 /// `ETCD_APEX_QUERIES=100000` runs the long form.
 #[test]
+#[ignore = "needs dig, etcd"]
 fn queries_at_the_apex_have_limited_answers_and_send_no_request_to_etcd() -> anyhow::Result<()> {
     let queries = std::env::var("ETCD_APEX_QUERIES").map_or(Ok(200), |it| it.parse::<u32>())?;
     let etcd = EtcdCluster::start(1)?;

@@ -7,6 +7,7 @@ use super::fixture::{Site, corefile, host, key};
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn a_wrong_password_is_a_problem_and_no_password_is_shown() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     etcd.put(&key("web"), &host("192.0.2.1"))?;
@@ -29,6 +30,7 @@ fn a_wrong_password_is_a_problem_and_no_password_is_shown() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn tls_uses_the_client_certificate_and_the_authority() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start_with_tls()?;
     etcd.put(&key("web"), &host("192.0.2.1"))?;

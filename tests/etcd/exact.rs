@@ -8,6 +8,7 @@ use super::fixture::{Site, host, key};
 use crate::dns::dnssec::keys::{DnssecKeyFiles, run};
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn a_key_belongs_only_to_its_own_name() -> anyhow::Result<()> {
     let keys = [
         ("parent", r#"{"host":"192.0.2.1"}"#),
@@ -65,6 +66,7 @@ fn a_key_belongs_only_to_its_own_name() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, etcd"]
 fn the_zone_is_signed_and_transferred_with_its_changes() -> anyhow::Result<()> {
     require(&["dnssec-keygen", "dnssec-verify"])?;
     let signing = DnssecKeyFiles::recommended()?;

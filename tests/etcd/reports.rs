@@ -6,6 +6,7 @@ use super::fixture::{Site, host, key};
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn a_bad_key_is_skipped_and_reported_once() -> anyhow::Result<()> {
     let large = format!(r#"{{"host":"192.0.2.4","x":"{}"}}"#, "x".repeat(64 << 10));
     let site = Site::start(&[
@@ -40,6 +41,7 @@ fn a_bad_key_is_skipped_and_reported_once() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn status_explain_and_records_name_the_keys() -> anyhow::Result<()> {
     let site = Site::start(&[
         ("web/x1", r#"{"host":"192.0.2.21","targetstrip":1}"#),

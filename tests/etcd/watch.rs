@@ -10,6 +10,7 @@ use super::fixture::{Site, corefile, host, key};
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn timing_changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow::Result<()> {
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
     let (ports, limit) = (site.server.ports, time_limit(Duration::from_secs(1)));
@@ -36,6 +37,7 @@ fn timing_changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn the_ttl_of_a_leased_key_is_the_granted_time_within_the_limits() -> anyhow::Result<()> {
     let site = Site::start_with(&[], "min-lease-ttl 200\nmax-lease-ttl 1h", "")?;
     for (name, granted, ttl) in [
@@ -60,6 +62,7 @@ fn the_ttl_of_a_leased_key_is_the_granted_time_within_the_limits() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn all_names_are_answered_while_etcd_is_frozen_and_across_a_reload() -> anyhow::Result<()> {
     let mut site = Site::start(&[("web", &host("192.0.2.1"))])?;
     let lease = site.etcd.grant_lease(600)?;
@@ -89,6 +92,7 @@ fn all_names_are_answered_while_etcd_is_frozen_and_across_a_reload() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn deletions_that_were_compacted_during_a_disconnect_apply_without_a_gap() -> anyhow::Result<()> {
     let mut site = Site::start(&[("kept", &host("192.0.2.1")), ("old", &host("192.0.2.2"))])?;
     let ports = site.server.ports;
@@ -111,6 +115,7 @@ fn deletions_that_were_compacted_during_a_disconnect_apply_without_a_gap() -> an
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn until_the_first_load_queries_fail_and_the_server_is_not_ready() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     etcd.put(&key("web"), &host("192.0.2.1"))?;
@@ -133,6 +138,7 @@ fn until_the_first_load_queries_fail_and_the_server_is_not_ready() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn a_reload_with_another_path_replaces_the_copy() -> anyhow::Result<()> {
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
     site.etcd.put("/dns/org/example/web", &host("192.0.2.2"))?;

@@ -81,6 +81,7 @@ impl ContainerNames {
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn stored_records_are_held_until_the_engine_lists_its_containers() -> anyhow::Result<()> {
     let (mut store, mut host) = ContainerNames::fill()?;
     await_ttl(&host.server, WIKI, 5)?;
@@ -100,6 +101,7 @@ fn stored_records_are_held_until_the_engine_lists_its_containers() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn records_are_found_after_a_reload_has_changed_their_block() -> anyhow::Result<()> {
     let (mut store, mut host) = ContainerNames::fill()?;
     host.corefile = host
@@ -112,6 +114,7 @@ fn records_are_found_after_a_reload_has_changed_their_block() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn an_old_file_only_shortens_the_ttl_of_its_names() -> anyhow::Result<()> {
     let (mut store, mut host) = ContainerNames::fill()?;
     host.kill()?;
@@ -125,6 +128,7 @@ fn an_old_file_only_shortens_the_ttl_of_its_names() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_restart_without_a_change_writes_nothing() -> anyhow::Result<()> {
     let today = || unix_time().as_secs() / DAY.unsigned_abs();
     let day = today();
@@ -140,6 +144,7 @@ fn a_restart_without_a_change_writes_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs time-namespaces"]
 fn without_a_state_directory_forwarded_ttls_are_short_only_after_a_boot() -> anyhow::Result<()> {
     let (upstream, engine) = (ScriptedUpstream::answering(1_800)?, EngineFixture::start()?);
     let corefile = format!(

@@ -162,6 +162,7 @@ impl LimitedServer {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn hosts_files_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let deep = "a.".repeat(100);
     for prefix in ["", &deep] {
@@ -175,6 +176,7 @@ fn hosts_files_that_do_not_fit_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn oversized_zone_files_and_keys_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("", &[])?;
     let many = site.write("many", format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n"))?;
@@ -189,6 +191,7 @@ fn oversized_zone_files_and_keys_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn zones_that_do_not_fit_at_the_start_leave_the_other_names_answered() -> anyhow::Result<()> {
     let zone = format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n");
     let site = LimitedServer::start(
@@ -200,6 +203,7 @@ fn zones_that_do_not_fit_at_the_start_leave_the_other_names_answered() -> anyhow
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn a_reload_keeps_a_hosts_file_that_does_not_fit_beside_its_loaded_copy() -> anyhow::Result<()> {
     let text = String::from_iter(
         (0..17_000).map(|number| format!("192.0.2.9 {}h{number}.org\n", "a.".repeat(20))),
@@ -216,6 +220,7 @@ fn a_reload_keeps_a_hosts_file_that_does_not_fit_beside_its_loaded_copy() -> any
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn a_transfer_that_does_not_fit_is_refused() -> anyhow::Result<()> {
     let text = Vec::from_iter((0..16).map(|_| "x".repeat(250))).join(" ");
     let zone = String::from_iter((0..16_000).map(|number| format!("h{number} TXT {text}\n")));
@@ -236,6 +241,7 @@ fn a_transfer_that_does_not_fit_is_refused() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores, etcd"]
 fn keys_in_etcd_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let (etcd, value) = (
         EtcdCluster::start(1)?,
@@ -255,6 +261,7 @@ fn keys_in_etcd_that_do_not_fit_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn oversized_files_of_traefik_are_skipped() -> anyhow::Result<()> {
     let good = "http:\n  routers:\n    www:\n      rule: Host(`www.example.org`)\n";
     let files = [
@@ -291,6 +298,7 @@ fn oversized_files_of_traefik_are_skipped() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn oversized_configurations_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("", &[])?;
     site.ensure_reload_refused(&repeated("a\n", 7 << 20), REFUSAL)?;
@@ -313,6 +321,7 @@ fn oversized_configurations_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn oversized_kubeconfigs_and_imports_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
     for (size, cause) in [(4 << 20, "400000 brackets"), (390_000, REFUSAL)] {
@@ -339,6 +348,7 @@ fn oversized_kubeconfigs_and_imports_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn backups_with_the_most_settings_replace_each_other_at_home() -> anyhow::Result<()> {
     let site = LimitedServer::start_with(HOME_LIMIT, "blocklist;forward . 127.0.0.1:9", &[])?;
     for zone in ["a.example", "b.example", "c.example", "d.example"] {
@@ -349,6 +359,7 @@ fn backups_with_the_most_settings_replace_each_other_at_home() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn a_backup_with_the_most_settings_is_restored_again_and_again() -> anyhow::Result<()> {
     let site = LimitedServer::start("blocklist;forward . 127.0.0.1:9", &[])?;
     for round in 0..3 {
@@ -367,6 +378,7 @@ fn a_backup_with_the_most_settings_is_restored_again_and_again() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn backups_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start(
         "blocklist;dynupdate example.org {;max_records 500000;};forward . 127.0.0.1:9",

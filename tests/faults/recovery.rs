@@ -19,6 +19,7 @@ use crate::problems::{await_cleared, await_raised};
 const DAMAGE: &[u8] = b"not a database";
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn the_newest_good_of_three_backups_takes_over_and_is_reported_until_it_is_dismissed()
 -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
@@ -55,6 +56,7 @@ fn the_newest_good_of_three_backups_takes_over_and_is_reported_until_it_is_dismi
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_backup_applies_even_if_the_damaged_file_is_on_a_read_only_disk() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.output("block deny ads.example.net")?;
@@ -70,6 +72,7 @@ fn a_backup_applies_even_if_the_damaged_file_is_on_a_read_only_disk() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_stop_makes_a_backup_and_a_nearly_full_disk_leaves_no_empty_database() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.output("block deny first.example.net")?;
@@ -90,6 +93,7 @@ fn a_stop_makes_a_backup_and_a_nearly_full_disk_leaves_no_empty_database() -> an
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn deleted_settings_whose_backups_are_damaged_are_reported_until_a_restore() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.output("block deny ads.example.net")?;
@@ -108,6 +112,7 @@ fn deleted_settings_whose_backups_are_damaged_are_reported_until_a_restore() -> 
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn settings_that_are_deleted_or_overwritten_under_a_running_server_are_stored_again()
 -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
@@ -128,6 +133,7 @@ fn settings_that_are_deleted_or_overwritten_under_a_running_server_are_stored_ag
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn the_password_logs_in_on_a_read_only_disk() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.run("password", "correct-horse\n")?.ensure_code(0)?;
@@ -145,6 +151,7 @@ fn the_password_logs_in_on_a_read_only_disk() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_restore_does_not_empty_a_zone_that_shares_its_damaged_database() -> anyhow::Result<()> {
     let mut host = Host::start(
         "dynupdate example.org {;database @disk/both;};dynupdate example.net {;database @disk/both;}",
@@ -168,6 +175,7 @@ fn a_restore_does_not_empty_a_zone_that_shares_its_damaged_database() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_restore_sets_damaged_settings_aside_but_a_dry_run_or_a_bad_file_does_not() -> anyhow::Result<()>
 {
     let mut host = Host::start("blocklist")?;
@@ -190,6 +198,7 @@ fn a_restore_sets_damaged_settings_aside_but_a_dry_run_or_a_bad_file_does_not() 
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn databases_that_are_damaged_under_a_running_server_are_written_again_from_memory()
 -> anyhow::Result<()> {
     let mut host = Host::start("blocklist;dynupdate example.org")?;
@@ -207,6 +216,7 @@ fn databases_that_are_damaged_under_a_running_server_are_written_again_from_memo
 }
 
 #[test]
+#[ignore = "needs mounts, etcd, faketime"]
 fn a_restore_that_is_cut_off_is_reported_by_the_command_and_at_the_next_start() -> anyhow::Result<()>
 {
     let mut etcd = EtcdCluster::start(1)?;
@@ -261,6 +271,7 @@ fn serial_with(host: &Host, name: &str) -> anyhow::Result<u32> {
 }
 
 #[test]
+#[ignore = "needs mounts, dig, faketime"]
 fn a_serial_that_a_wrong_clock_has_raised_never_falls_even_on_a_new_host() -> anyhow::Result<()> {
     let mut host = Host::start(TRANSFERRED)?;
     host.clock.shift(400 * DAY)?;
@@ -282,6 +293,7 @@ fn a_serial_that_a_wrong_clock_has_raised_never_falls_even_on_a_new_host() -> an
 }
 
 #[test]
+#[ignore = "needs mounts, dig, faketime"]
 fn the_serial_of_a_seeded_zone_is_passed_on_a_host_without_the_seed() -> anyhow::Result<()> {
     let started: u32 = UNIX_EPOCH.elapsed()?.as_secs().try_into()?;
     let host = Host::start(TRANSFERRED)?;
@@ -296,6 +308,7 @@ fn the_serial_of_a_seeded_zone_is_passed_on_a_host_without_the_seed() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn serials_that_cannot_be_stored_any_more_are_a_problem() -> anyhow::Result<()> {
     let mut host =
         Host::start("zone example.org {;ns ns.example.net;};transfer example.org {;to *;}")?;

@@ -17,9 +17,9 @@ use crate::server::{ServerPorts, TestServer};
 use crate::support::portolan;
 
 macro_rules! stores {
-    ($($module:ident => $store:ident,)*) => {
+    ($($module:ident => $store:ident $needs:literal,)*) => {
         $(mod $module {
-            stores!(@tests $store:
+            stores!(@tests $store $needs:
                 it_is_served_and_backed_up_from_a_read_only_disk
                 it_is_served_from_a_full_disk_and_written_when_there_is_room
                 it_recovers_from_zeros
@@ -30,8 +30,9 @@ macro_rules! stores {
             );
         })*
     };
-    (@tests $store:ident: $($row:ident)*) => {
+    (@tests $store:ident $needs:literal: $($row:ident)*) => {
         $(#[test]
+        #[ignore = $needs]
         fn $row() -> anyhow::Result<()> {
             crate::faults::rows::$row::<super::$store>()
         })*
@@ -39,13 +40,13 @@ macro_rules! stores {
 }
 
 stores! {
-    settings => Settings,
-    lists => Lists,
-    query_log => QueryLog,
-    statistics => Statistics,
-    dynamic_zones => DynamicZones,
-    secondary_zones => SecondaryZones,
-    container_names => ContainerNames,
+    settings => Settings "needs mounts, faketime",
+    lists => Lists "needs mounts, faketime, nginx",
+    query_log => QueryLog "needs mounts, faketime",
+    statistics => Statistics "needs mounts, faketime",
+    dynamic_zones => DynamicZones "needs mounts, faketime",
+    secondary_zones => SecondaryZones "needs mounts, faketime",
+    container_names => ContainerNames "needs mounts, faketime",
 }
 
 /// Something that the server keeps on a disk.

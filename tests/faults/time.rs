@@ -25,6 +25,7 @@ fn reboot(host: &mut Host, shift: i64) -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn offline_time_stays_under_any_clock_and_ends_when_a_right_one_says_so() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.output("group offline default 4h")?;
@@ -44,6 +45,7 @@ fn offline_time_stays_under_any_clock_and_ends_when_a_right_one_says_so() -> any
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_pause_ends_while_the_clock_is_in_doubt() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.output(&format!("block deny {ADS}"))?;
@@ -55,6 +57,7 @@ fn a_pause_ends_while_the_clock_is_in_doubt() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn offline_time_that_was_set_under_a_wrong_clock_is_stored_again_after_the_correction()
 -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
@@ -70,6 +73,7 @@ fn offline_time_that_was_set_under_a_wrong_clock_is_stored_again_after_the_corre
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn offline_time_that_was_set_under_a_clock_far_ahead_does_not_begin_anew_at_each_start()
 -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
@@ -82,6 +86,7 @@ fn offline_time_that_was_set_under_a_clock_far_ahead_does_not_begin_anew_at_each
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_restore_under_a_clock_that_is_ahead_keeps_offline_time() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.output("group offline default 4h")?;
@@ -93,6 +98,7 @@ fn a_restore_under_a_clock_that_is_ahead_keeps_offline_time() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn a_schedule_keeps_a_group_offline_while_a_wrong_clock_shows_another_time() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     let hour = std::time::UNIX_EPOCH.elapsed()?.as_secs() / 3_600;
@@ -112,6 +118,7 @@ fn a_schedule_keeps_a_group_offline_while_a_wrong_clock_shows_another_time() -> 
 }
 
 #[test]
+#[ignore = "needs mounts, faketime, nginx"]
 fn a_clock_that_is_ahead_lets_no_list_shrink() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
     let names = Vec::from_iter((0..500).map(|number| format!("n{number}.example.net\n")));
@@ -125,6 +132,7 @@ fn a_clock_that_is_ahead_lets_no_list_shrink() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs mounts, faketime"]
 fn queries_under_a_clock_that_is_behind_stay_in_the_log_after_the_correction() -> anyhow::Result<()>
 {
     let mut host = Host::start("querylog")?;

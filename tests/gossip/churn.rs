@@ -39,6 +39,7 @@ fn stopped_containers_never_come_back() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn lost_packets_lose_no_name_and_bring_none_back() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_hosts(6)?, LONG_HOLD);
     cluster.network()?.lose(0.02)?;

@@ -217,6 +217,7 @@ fn label(number: usize) -> String {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, idle-cores"]
 fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
     let cluster = ContainerCluster::start()?;
     let one = cluster
@@ -243,6 +244,7 @@ fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, idle-cores, busybox"]
 fn a_node_in_a_paused_or_killed_container_is_withdrawn_until_it_is_back() -> anyhow::Result<()> {
     let cluster = ContainerCluster::start()?;
     let _both = cluster.engine.run_labelled(&[
@@ -282,6 +284,7 @@ fn as_joyride(number: usize) -> NodeContainerConfig {
 }
 
 #[test]
+#[ignore = "needs docker, namespaces, idle-cores"]
 fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
     let cluster = ContainerCluster::with(as_joyride)?;
     let name = format!("joyride{}.example.org", std::process::id());

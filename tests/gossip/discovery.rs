@@ -15,6 +15,7 @@ fn without_seeds(count: usize) -> anyhow::Result<TestCluster> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn broadcasts_make_a_cluster() -> anyhow::Result<()> {
     let mut cluster = without_seeds(3)?;
     cluster.start()?;
@@ -22,6 +23,7 @@ fn broadcasts_make_a_cluster() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn two_clusters_merge_when_they_discover_each_other() -> anyhow::Result<()> {
     let mut cluster = without_seeds(4)?;
     cluster.network()?.split(2)?;

@@ -163,6 +163,7 @@ impl FailoverSite {
 }
 
 #[test]
+#[ignore = "needs namespaces, curl, ip, iptables, keepalived"]
 fn timing_a_fault_on_either_host_costs_clients_at_most_five_seconds() -> anyhow::Result<()> {
     let mut site = FailoverSite::start()?;
     site.ask_until_owned_by(0, PUBLIC_NAME)?;
@@ -191,6 +192,7 @@ fn timing_a_fault_on_either_host_costs_clients_at_most_five_seconds() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs namespaces, curl, ip, iptables, keepalived"]
 fn the_last_host_that_runs_keeps_the_address_without_an_upstream() -> anyhow::Result<()> {
     let mut site = FailoverSite::start()?;
     site.await_both_serving()?;

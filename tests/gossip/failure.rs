@@ -72,6 +72,7 @@ fn frozen_node_is_withdrawn_until_it_resumes() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn a_node_whose_cable_is_pulled_is_withdrawn_until_it_is_back() -> anyhow::Result<()> {
     let mut cluster = on_hosts(3)?;
     cluster.start()?;

@@ -51,6 +51,7 @@ fn a_member_that_returns_under_another_name_replaces_its_held_names() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn held_names_are_withdrawn_when_the_host_goes_silent() -> anyhow::Result<()> {
     let mut cluster = on_hosts(2)?;
     cluster.start()?;
@@ -63,6 +64,7 @@ fn held_names_are_withdrawn_when_the_host_goes_silent() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn names_behind_a_firewall_that_rejects_are_held_until_it_opens() -> anyhow::Result<()> {
     let mut cluster = on_hosts(2)?;
     cluster.start()?;

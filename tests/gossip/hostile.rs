@@ -43,6 +43,7 @@ fn cpu_times(cluster: &TestCluster) -> anyhow::Result<Vec<Duration>> {
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn malformed_payloads_and_garbage_do_not_affect_any_node() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
     cluster.start()?;

@@ -124,6 +124,7 @@ fn two_nodes_with_the_same_name_both_work_and_log_a_warning() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn unless_clustering_is_enabled_nodes_share_nothing() -> anyhow::Result<()> {
     let mut cluster = on_hosts(2)?;
     for node in cluster.nodes_mut() {
@@ -144,6 +145,7 @@ fn unless_clustering_is_enabled_nodes_share_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn timing_a_node_that_is_alone_does_not_wait_for_others() -> anyhow::Result<()> {
     let mut cluster = on_hosts(1)?;
     let mut series = DurationSeries::default();

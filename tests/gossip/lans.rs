@@ -51,6 +51,7 @@ fn without_seeds(others: &str) -> anyhow::Result<TestCluster> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn members_of_one_network_find_each_other_whatever_the_default_route() -> anyhow::Result<()> {
     for (what, others) in HOSTS {
         let mut cluster = without_seeds(others)?;
@@ -67,6 +68,7 @@ fn members_of_one_network_find_each_other_whatever_the_default_route() -> anyhow
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn broadcast_failure_is_logged_once() -> anyhow::Result<()> {
     let mut cluster = without_seeds("route add default dev eth0\n")?;
     let host = cluster.network()?.namespace(0);

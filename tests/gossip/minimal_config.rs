@@ -64,6 +64,7 @@ fn cluster() -> anyhow::Result<TestCluster> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn typical_corefile_forms_a_cluster() -> anyhow::Result<()> {
     let mut cluster = cluster()?;
     for number in cluster.all() {

@@ -62,6 +62,7 @@ fn resolve(cluster: &TestCluster, node: usize, name: &str) -> anyhow::Result<Vec
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
     let mut cluster = on_hosts(2)?;
     for (number, node) in cluster.nodes_mut().iter_mut().enumerate() {
@@ -128,6 +129,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn each_reason_for_not_joining_yet_is_logged_once_timing() -> anyhow::Result<()> {
     let mut cluster = on_hosts(2)?;
     let late = cluster.network()?.namespace(1);

@@ -8,6 +8,7 @@ use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 use super::fixture::{LONG_HOLD, on_hosts, report, with_dead_hold};
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
     let mut cluster = on_hosts(3)?;
     cluster.start()?;
@@ -29,6 +30,7 @@ fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn nodes_without_a_direct_link_sync_through_others() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_hosts(3)?, LONG_HOLD);
     cluster.start()?;

@@ -15,6 +15,7 @@ const ACCOUNT: &str = "webhook";
 const ALL: &str = "A 10.0.0.1 A 10.0.0.2 A 10.0.0.3";
 
 #[test]
+#[ignore = "needs python"]
 fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let mut cluster = on_loopback(3)?;
@@ -77,6 +78,7 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs python"]
 fn held_names_stay_published_unless_a_live_member_has_them() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let mut cluster = on_loopback(2)?;
@@ -98,6 +100,7 @@ fn held_names_stay_published_unless_a_live_member_has_them() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control(ACCOUNT, "add n2.example.org A 10.0.0.2")?;
@@ -130,6 +133,7 @@ fn a_member_that_starts_alone_or_without_its_engine_deletes_nothing() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables, python"]
 fn a_partition_deletes_nothing() -> anyhow::Result<()> {
     let mut cluster = on_hosts(4)?;
     // The last host runs the mock provider instead of a member.
@@ -186,6 +190,7 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn foreign_record_is_not_adopted_while_a_member_is_missing() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control(ACCOUNT, "set rival n1.example.org A 203.0.113.1")?;
@@ -199,6 +204,7 @@ fn foreign_record_is_not_adopted_while_a_member_is_missing() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs python"]
 fn publishers_with_different_names_are_elected_separately() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let mut cluster = on_loopback(2)?;
@@ -220,6 +226,7 @@ fn publishers_with_different_names_are_elected_separately() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs python"]
 fn names_of_the_files_of_a_standby_are_published() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let mut cluster = on_loopback(2)?;

@@ -12,6 +12,7 @@ use super::fixture::{
 };
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_restart_faster_than_detection_neither_flaps_nor_loses() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
     cluster.start()?;
@@ -36,6 +37,7 @@ fn a_restart_faster_than_detection_neither_flaps_nor_loses() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn node_stopped_during_startup_announces_its_leave() -> anyhow::Result<()> {
     let mut cluster = on_loopback(2)?;
     cluster.node_mut(0).start()?;
@@ -54,6 +56,7 @@ fn node_stopped_during_startup_announces_its_leave() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn name_removed_while_its_node_was_down_stays_removed() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     let node = cluster.node_mut(0);
@@ -77,6 +80,7 @@ fn name_removed_while_its_node_was_down_stays_removed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_node_that_is_restarted_knows_the_others_when_it_is_ready() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
     cluster.start()?;

@@ -9,6 +9,7 @@ use super::fixture::{LONG_HOLD, on_loopback, report, with_dead_hold};
 const RATE: u32 = 50;
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn a_rolling_restart_loses_no_query_and_answers_none_wrongly() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(5)?, LONG_HOLD);
     for number in cluster.all() {

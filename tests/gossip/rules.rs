@@ -66,6 +66,7 @@ fn timing_a_returning_member_catches_up_within_two_seconds_and_revives_no_delete
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn after_a_partition_both_sides_have_all_rules_and_the_same_winner() -> anyhow::Result<()> {
     let cluster = on_hosts(3)?;
     let mut site = BlockingCluster::new(cluster)?;

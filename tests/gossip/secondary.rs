@@ -24,6 +24,7 @@ struct IxfrSecondary {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Result<()> {
     require(&["dig"])?;
     let mut cluster = with_dead_hold(on_loopback(2)?, LONG_HOLD);

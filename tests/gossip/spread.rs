@@ -42,21 +42,25 @@ fn names_come_and_go(nodes: usize, rounds: usize, limit: Duration) -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_a_name_comes_and_goes_at_3_nodes() -> anyhow::Result<()> {
     names_come_and_go(3, 9, Duration::from_secs(1))
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_a_name_comes_and_goes_at_10_nodes() -> anyhow::Result<()> {
     names_come_and_go(10, 6, Duration::from_secs(2))
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_a_name_comes_and_goes_at_30_nodes() -> anyhow::Result<()> {
     names_come_and_go(30, 3, Duration::from_secs(5))
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_a_node_with_10000_names_shares_them_all() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(10)?, LONG_HOLD);
     cluster.start()?;

@@ -102,6 +102,7 @@ fn with_a_key_nodes_share_names_as_without() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn from_outside_the_networks_no_name_crosses() -> anyhow::Result<()> {
     let mut cluster = on_hosts(3)?;
     for number in [0, 1] {

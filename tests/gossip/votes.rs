@@ -12,6 +12,7 @@ use super::fixture::on_hosts;
 use crate::pools::service::FakeHttpService;
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {
     let mut cluster = on_hosts(3)?;
     let (far, address) = (cluster.network()?.namespace(2), cluster.node(2).host().ip);
@@ -80,6 +81,7 @@ fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn name_on_two_hosts_drops_a_dead_host_and_keeps_both_if_both_are_dead() -> anyhow::Result<()> {
     let mut cluster = on_hosts(2)?;
     let service = cluster

@@ -47,6 +47,7 @@ ln -s "$PWD" /var/run/secrets/kubernetes.io/serviceaccount
 exec "$@""#;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs mounts"]
 async fn the_corefile_of_the_chart_runs_in_a_pod_whose_token_is_renewed() -> anyhow::Result<()> {
     require_root()?;
     require(&["unshare"])?;
@@ -123,6 +124,7 @@ fn the_server_has_to_prove_its_name_and_the_token_stays_out_of_the_log() -> anyh
 }
 
 #[test]
+#[ignore = "needs haproxy, openssl"]
 fn a_version_1_client_certificate_works_and_can_be_replaced_by_a_token() -> anyhow::Result<()> {
     require(&["openssl"])?;
     let client = PemIdentity::version_1("first")?;
@@ -138,6 +140,7 @@ fn a_version_1_client_certificate_works_and_can_be_replaced_by_a_token() -> anyh
 }
 
 #[test]
+#[ignore = "needs haproxy"]
 fn the_fields_of_a_user_become_headers() -> anyhow::Result<()> {
     let impersonating = "token: first, as: dns, as-uid: '7', as-groups: [a, b], \
                          as-user-extra: {example.org/scope: [c]}";

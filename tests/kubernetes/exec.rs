@@ -28,6 +28,7 @@ const SCRIPT: &str = r#"cd "$HERE"; printf %s "$KUBERNETES_EXEC_INFO" > request;
 echo s3cret >&2; cat output"#;
 
 #[test]
+#[ignore = "needs haproxy"]
 fn all_watchers_share_a_token_that_is_renewed_when_it_is_refused() -> anyhow::Result<()> {
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     plugin.prints(&json!({"token": "first", "expirationTimestamp": "2200-01-01T00:00:00Z"}))?;
@@ -54,6 +55,7 @@ fn all_watchers_share_a_token_that_is_renewed_when_it_is_refused() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs haproxy, openssl"]
 fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
     require(&["openssl"])?;
     let first = PemIdentity::version_1("first")?;
@@ -70,6 +72,7 @@ fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs haproxy"]
 fn a_failing_plugin_is_a_problem_until_it_works() -> anyhow::Result<()> {
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
     let server = watch_services(&secure.kubeconfig(&plugin.user("sh")))?;
@@ -109,6 +112,7 @@ fn no_plugin_runs_for_check_or_for_plain_http() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, haproxy"]
 fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::Result<()> {
     require_root()?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
@@ -135,6 +139,7 @@ fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs haproxy, python"]
 fn publish_once_runs_the_plugin() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);

@@ -71,6 +71,7 @@ extraArgs:
 ";
 
 #[test]
+#[ignore = "needs python"]
 fn the_corefile_publishes_the_names_that_the_flags_select_in_all_domains() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let named = |name, key, host| service(name, A1).annotated(key, host);

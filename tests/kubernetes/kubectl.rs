@@ -7,6 +7,7 @@ use portolan_testkit::process::ProcessBuilder;
 use super::fixture::{A1, api};
 
 #[test]
+#[ignore = "needs kubectl"]
 fn kubectl_lists_and_watches_at_the_fake() -> anyhow::Result<()> {
     let api = api(&[
         service("one", A1),

@@ -13,6 +13,7 @@ use super::secure_api::{SecureApi, watch_services};
 use crate::server::TestServer;
 
 #[test]
+#[ignore = "needs haproxy"]
 fn requests_pass_the_proxy_of_the_kubeconfig() -> anyhow::Result<()> {
     let (secure, runtime) = (SecureApi::start(&[])?, Runtime::new()?);
     let proxy = start_proxy(&runtime, secure.port)?;
@@ -35,6 +36,7 @@ fn requests_pass_the_proxy_of_the_kubeconfig() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs haproxy"]
 fn an_unusable_proxy_in_the_environment_is_ignored() -> anyhow::Result<()> {
     let secure = SecureApi::start(&[])?;
     let corefile = format!("example.org:@dns {{; bind 127.0.0.1; {} }}", directive(""));

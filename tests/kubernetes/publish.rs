@@ -16,6 +16,7 @@ use crate::publish::fixture::container;
 use crate::publish::mock::{MockProviders, TOKEN};
 
 #[test]
+#[ignore = "needs python"]
 fn coredns_annotation_is_served_but_not_published() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [service("web", A1)
@@ -29,6 +30,7 @@ fn coredns_annotation_is_served_but_not_published() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn bad_target_is_counted_and_the_others_are_published() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [ingress("a", "a.example.org", A1).annotated("target", "192.0.2.300, 192.0.2.9")];
@@ -38,6 +40,7 @@ fn bad_target_is_counted_and_the_others_are_published() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn internal_name_has_all_cluster_addresses() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [service("web", A1)
@@ -50,6 +53,7 @@ fn internal_name_has_all_cluster_addresses() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn address_is_published_instead_of_a_host_name() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [ingress("a", "a.example.org", "lb.example.net 192.0.2.1")];
@@ -58,6 +62,7 @@ fn address_is_published_instead_of_a_host_name() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn emptied_status_deletes_nothing() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [ingress("a", "a.example.org", A1)];
@@ -72,6 +77,7 @@ fn emptied_status_deletes_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn first_kind_answers_and_all_kinds_are_published() -> anyhow::Result<()> {
     let route = route("a", "a.example.org", "g");
     let mock = MockProviders::start()?;
@@ -91,6 +97,7 @@ fn first_kind_answers_and_all_kinds_are_published() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn records_of_several_objects_are_merged_with_the_lowest_ttl() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [
@@ -109,6 +116,7 @@ fn records_of_several_objects_are_merged_with_the_lowest_ttl() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs python"]
 fn annotation_names_a_route_and_the_wildcard_is_not_published() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [
@@ -126,6 +134,7 @@ fn annotation_names_a_route_and_the_wildcard_is_not_published() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs python"]
 fn gateway_target_affects_only_publishers() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [
@@ -142,6 +151,7 @@ fn gateway_target_affects_only_publishers() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn route_target_overrides_the_gateway_target() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [
@@ -154,6 +164,7 @@ fn route_target_overrides_the_gateway_target() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn private_address_is_replaced_by_the_wan_address() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     // With a fixed response body, a second fake API server acts as the public-address service.
@@ -187,6 +198,7 @@ fn private_address_is_replaced_by_the_wan_address() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn annotations_exclude_a_name_from_publishing() -> anyhow::Result<()> {
     let of =
         |name, key, value| ingress(name, &format!("{name}.example.org"), A1).annotated(key, value);
@@ -210,6 +222,7 @@ fn annotations_exclude_a_name_from_publishing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn alias_is_served_by_precedence_but_the_address_is_published() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = [
@@ -223,6 +236,7 @@ fn alias_is_served_by_precedence_but_the_address_is_published() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_node_port_is_published_with_the_addresses_of_nodes() -> anyhow::Result<()> {
     let of = |name| {
         service(name, "")
@@ -246,6 +260,7 @@ fn a_node_port_is_published_with_the_addresses_of_nodes() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs python"]
 fn publish_only_changes_no_answer_and_deletes_nothing_before_all_lists() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let api = api(&[
@@ -290,6 +305,7 @@ fn publish_only_changes_no_answer_and_deletes_nothing_before_all_lists() -> anyh
 }
 
 #[test]
+#[ignore = "needs python"]
 fn containers_and_objects_share_a_publisher_and_names_all_adds_the_answers() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let api = api(&[ingress("a", "a.example.org", A1), service("web", A2)])?;

@@ -222,6 +222,7 @@ fn each_listener_has_its_own_accepted_status() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn gateway_wide_status_applies_to_the_listeners_that_admit_the_route() -> anyhow::Result<()> {
     let selecting = |selector| json!({"from": "Selector", "selector": selector});
     let public =

@@ -96,6 +96,7 @@ fn other_types_come_and_go_also_in_the_zone_of_another_directive() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn ns_records_delegate_and_the_zone_is_transferred() -> anyhow::Result<()> {
     require(&["dig"])?;
     let api = api(&[service("web", A1)])?;

@@ -69,6 +69,7 @@ fn a_console_whose_port_is_in_use_is_logged_when_the_port_is_free() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs cc, curl, git"]
 fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
     // The script would install these.
     require(&["cc", "curl", "git"])?;

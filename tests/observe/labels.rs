@@ -99,6 +99,7 @@ async fn responses_carry_their_code_and_the_directive_that_answered() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs ipv6"]
 fn requests_carry_transport_family_and_type() -> anyhow::Result<()> {
     let site = TestServer::start(
         "example.org:@dns {\n bind 127.0.0.1 ::1\n prometheus 127.0.0.1:@metrics\n whoami\n}\n",

@@ -96,6 +96,7 @@ fn long_name() -> String {
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_a_reader_that_stalls_does_not_block_queries() -> anyhow::Result<()> {
     // The pipe stays open and is never read.
     let mut server = UncapturedServer::start(Stdio::piped())?;

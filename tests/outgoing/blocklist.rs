@@ -13,6 +13,7 @@ use crate::dns::upstream::ScriptedUpstream;
 use crate::problems::await_raised;
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip, nginx"]
 fn a_list_is_downloaded_even_if_the_only_resolver_blocks_its_host() -> anyhow::Result<()> {
     isolated("", || {
         let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);
@@ -32,6 +33,7 @@ fn a_list_is_downloaded_even_if_the_only_resolver_blocks_its_host() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip, nginx"]
 fn a_list_of_the_catalog_comes_from_a_mirror_while_its_account_is_locked() -> anyhow::Result<()> {
     isolated("", || {
         let (authority, directory) = (TestAuthority::new()?, TempDir::new()?);

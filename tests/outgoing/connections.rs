@@ -25,6 +25,7 @@ const PROXY: &str = "http://user:se%40cret@127.0.0.1:3128";
 const CREDENTIALS: &str = "Basic dXNlcjpzZUBjcmV0";
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip, python"]
 fn providers_with_a_silent_ipv6_address_are_reached_over_ipv4() -> anyhow::Result<()> {
     let setup = "link add eth0 type veth peer name other\nlink set other up\nlink set eth0 up\n\
                  address add 2001:db8::1/64 dev eth0 nodad\naddress add 192.0.2.2/32 dev lo\n\
@@ -47,6 +48,7 @@ fn providers_with_a_silent_ipv6_address_are_reached_over_ipv4() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip, python"]
 fn providers_are_reached_through_a_proxy_that_resolves_their_names() -> anyhow::Result<()> {
     isolated("", || {
         let mock = MockProviders::start()?;
@@ -72,6 +74,7 @@ fn providers_are_reached_through_a_proxy_that_resolves_their_names() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip, python"]
 fn a_failing_proxy_is_reported_without_its_credentials() -> anyhow::Result<()> {
     for (url, symptoms) in [
         (

@@ -15,6 +15,7 @@ use crate::dns::upstream::ScriptedUpstream;
 const POOL: &str = "pool www.example.org {; target web; interval 1s; }";
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn changes_to_the_files_of_the_system_take_effect() -> anyhow::Result<()> {
     isolated("", || {
         let _first = name_server([127, 0, 0, 2], [192, 0, 2, 1])?;
@@ -42,6 +43,7 @@ fn changes_to_the_files_of_the_system_take_effect() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ipv6, ip"]
 fn a_link_local_name_server_is_reached_over_udp_and_tcp() -> anyhow::Result<()> {
     let setup = "link add eth0.10 type veth peer name other\nlink set other up\n\
                  link set eth0.10 up\naddress add fe80::53/64 dev eth0.10 nodad";
@@ -61,6 +63,7 @@ fn a_link_local_name_server_is_reached_over_udp_and_tcp() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn an_endpoint_listens_on_the_ipv4_address_of_a_host_name() -> anyhow::Result<()> {
     isolated("", || {
         let hosts = "::1 admin.test\n127.0.0.7 admin.test";

@@ -24,6 +24,7 @@ const ANSWER: [u8; 4] = [192, 0, 2, 1];
 const LOCAL_NAME: &str = "hosts /dev/null {; 192.0.2.7 nas.example.org; fallthrough; }";
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn local_names_are_served_while_the_only_upstream_has_no_address() -> anyhow::Result<()> {
     isolated("", || {
         let _upstream = name_server(UPSTREAM, ANSWER)?;
@@ -42,6 +43,7 @@ fn local_names_are_served_while_the_only_upstream_has_no_address() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn local_names_are_served_while_an_encrypted_upstream_has_no_address() -> anyhow::Result<()> {
     isolated("", || {
         let authority = TestAuthority::new()?;
@@ -56,6 +58,7 @@ fn local_names_are_served_while_an_encrypted_upstream_has_no_address() -> anyhow
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn an_upstream_with_an_address_resolves_the_name_of_another() -> anyhow::Result<()> {
     isolated("", || {
         let _named = name_server(UPSTREAM, ANSWER)?;
@@ -70,6 +73,7 @@ fn an_upstream_with_an_address_resolves_the_name_of_another() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn the_hosts_of_the_block_resolve_an_upstream_even_without_resolv_conf() -> anyhow::Result<()> {
     let directives =
         "hosts /dev/null {; 127.0.0.2 dns.example.net; fallthrough; }; forward . dns.example.net";
@@ -84,6 +88,7 @@ fn the_hosts_of_the_block_resolve_an_upstream_even_without_resolv_conf() -> anyh
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn an_upstream_is_used_once_its_resolver_is_reachable() -> anyhow::Result<()> {
     isolated("", || {
         let _upstream = name_server(UPSTREAM, ANSWER)?;
@@ -104,6 +109,7 @@ fn an_upstream_is_used_once_its_resolver_is_reachable() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip, python"]
 fn engines_providers_and_other_servers_are_found_by_name() -> anyhow::Result<()> {
     isolated("", || {
         let mock = MockProviders::start()?;

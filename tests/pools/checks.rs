@@ -29,6 +29,7 @@ fn port_that_closes_at_once_is_down() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
     let (authority, good, expired) = (TestAuthority::new()?, free_port(), free_port());
     let mut launch = servers::nginx().config(
@@ -75,6 +76,7 @@ fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, knot"]
 fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
     let (knot, silent) = (
         UpdateServerKind::Knot.start()?,

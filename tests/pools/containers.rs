@@ -52,6 +52,7 @@ fn failing_check_of_the_only_container_is_reported_with_its_cause() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs docker"]
 fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let port = free_port();
@@ -80,6 +81,7 @@ fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> a
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Result<()> {
     require(&["ip"])?;
     require_root()?;

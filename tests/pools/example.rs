@@ -14,6 +14,7 @@ const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/pools");
 struct ExampleServices(String);
 
 #[test]
+#[ignore = "needs docker, ipv6, compose"]
 fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<()> {
     program::require(&["docker-compose"])?;
     // This imports the image of the services.
@@ -44,6 +45,7 @@ fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs kubectl"]
 fn the_manifests_have_the_same_corefile() -> anyhow::Result<()> {
     program::require(&["kubectl"])?;
     let output = program::command("kubectl")

@@ -15,6 +15,7 @@ use crate::cli::fixture::BINARY;
 use crate::server::{ServerPorts, TestServer};
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn a_pool_follows_and_checks_the_addresses_of_a_host_name() -> anyhow::Result<()> {
     let pool = corefile(&format!(
         "pool www.example.org {{; target web; backup spare; check tcp 80; {QUICK}; }}"
@@ -47,6 +48,7 @@ fn a_pool_follows_and_checks_the_addresses_of_a_host_name() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn the_last_addresses_outlast_a_failed_lookup_and_a_reload() -> anyhow::Result<()> {
     let pool = |ttl| {
         corefile(&format!(
@@ -68,6 +70,7 @@ fn the_last_addresses_outlast_a_failed_lookup_and_a_reload() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn weights_off_and_all_down_apply_to_host_names() -> anyhow::Result<()> {
     let pools = corefile(
         "pool www.example.org {; target big weight 9; target small; answer 1; }; \

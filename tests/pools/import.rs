@@ -45,6 +45,7 @@ fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn host_names_and_addresses_with_leading_zeros_become_targets() -> anyhow::Result<()> {
     let imported = import(r#"{"www":{"ips":["192.0.2.010","Web_1","backup"],"health_port":80}}"#)?;
     imported.ensure_code(0)?;

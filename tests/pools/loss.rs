@@ -13,6 +13,7 @@ use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn timing_dead_targets_go_in_time() -> anyhow::Result<()> {
     let network = start_network()?;
     let (far, address) = (network.namespace(1), network.address(1).to_string());

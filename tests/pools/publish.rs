@@ -12,6 +12,7 @@ use crate::publish::mock::{MockProviders, TOKEN};
 use crate::server::{ServerPorts, TestServer};
 
 #[test]
+#[ignore = "needs python"]
 fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
@@ -49,6 +50,7 @@ fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs python"]
 fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
@@ -98,6 +100,7 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
     for (target, more) in [("wan4", ""), ("192.168.1.2", "target wan")] {
         let mock = MockProviders::start()?;
@@ -123,6 +126,7 @@ fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Result<()> {
     for (target, more, waits) in [
         ("wan", "", false),
@@ -150,6 +154,7 @@ fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_name_of_traefik_waits_for_the_public_address_and_holds_up_no_other() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let directory = tempfile::tempdir()?;

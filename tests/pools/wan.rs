@@ -21,6 +21,7 @@ use crate::server::{ServerPorts, TestServer, sum_series};
 const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";
 
 #[test]
+#[ignore = "needs namespaces, ip, strace"]
 fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
     require(&["ip", "strace"])?;
     require_root()?;
@@ -88,6 +89,7 @@ fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs ipv6, coturn"]
 fn stun_detects_both_families_and_they_fail_independently() -> anyhow::Result<()> {
     require(&["turnserver"])?;
     let port = free_port();

@@ -92,6 +92,7 @@ fn a_member_is_alone_until_another_joins_and_reports_its_failure() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_member_that_is_left_alone_names_the_member_that_has_stopped() -> anyhow::Result<()> {
     require(&["ip"])?;
     require_root()?;
@@ -327,6 +328,7 @@ fn names_that_containers_on_two_hosts_share_are_mentioned_without_an_alarm() -> 
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_member_without_a_working_network_reports_each_obstacle() -> anyhow::Result<()> {
     require(&["ip"])?;
     require_root()?;

@@ -29,6 +29,7 @@ pub(super) const LABEL: &str = "coredns.host.name";
 pub(super) const APP: &str = "app.example.org";
 
 #[test]
+#[ignore = "needs mounts"]
 fn the_remedy_for_a_missing_socket_names_that_of_podman_if_the_host_has_it() -> anyhow::Result<()> {
     require_root()?;
     for (directory, remedy) in [
@@ -103,6 +104,7 @@ fn an_engine_that_does_not_send_its_list_is_reported_before_the_request_times_ou
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn names_of_a_remote_engine_that_point_to_this_host_are_mentioned() -> anyhow::Result<()> {
     let (host, engine) = (isolated_host()?, EngineFixture::start()?);
     engine.run("web", APP);
@@ -130,6 +132,7 @@ fn names_of_a_remote_engine_that_point_to_this_host_are_mentioned() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<()> {
     require_root()?;
     let mut engine = EngineFixture::start()?;
@@ -354,6 +357,7 @@ fn a_name_that_two_projects_have_is_a_notice() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_check_is_a_problem_while_it_fails_or_is_not_run() -> anyhow::Result<()> {
     let (engine, port) = (EngineFixture::start()?, free_port());
     let check = format!("tcp:{port} interval=1s rise=1 fall=1");
@@ -402,6 +406,7 @@ fn checks_beyond_the_limits_are_reported() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn names_that_wait_for_the_public_address_are_a_notice() -> anyhow::Result<()> {
     let host = isolated_host()?;
     host.enter(|| {
@@ -415,6 +420,7 @@ fn names_that_wait_for_the_public_address_are_a_notice() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyhow::Result<()> {
     let host = isolated_host()?;
     let engine = EngineFixture::start()?;
@@ -446,6 +452,7 @@ fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyho
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn the_address_of_a_vpn_or_of_a_rootless_container_is_a_problem() -> anyhow::Result<()> {
     for (mode, address, text) in [
         ("tun", "10.64.3.7", "the VPN interface"),
@@ -467,6 +474,7 @@ fn the_address_of_a_vpn_or_of_a_rootless_container_is_a_problem() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_configured_address_that_this_host_lacks_is_mentioned() -> anyhow::Result<()> {
     let (host, engine) = (isolated_host()?, EngineFixture::start()?);
     add_uplink(&host, "eth0", "192.168.1.57")?;
@@ -525,6 +533,7 @@ fn until_removed_covers_a_container_that_was_never_started() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set()
 -> anyhow::Result<()> {
     let host = isolated_host()?;
@@ -544,6 +553,7 @@ fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set(
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn with_target_container_the_host_address_is_a_problem_while_a_name_uses_it() -> anyhow::Result<()>
 {
     let host = isolated_host()?;

@@ -52,6 +52,7 @@ fn check_reports_a_bad_seed_file_and_creates_no_database() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_server_that_starts_as_root_opens_the_database_as_its_final_user() -> anyhow::Result<()> {
     require_root()?;
     let directory = TempDir::new()?;

@@ -132,6 +132,7 @@ fn a_file_that_is_too_large_is_a_problem_until_it_is_removed() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_file_that_the_server_may_not_read_is_a_problem() -> anyhow::Result<()> {
     require_root()?;
     let directory = TempDir::new()?;
@@ -145,6 +146,7 @@ fn a_file_that_the_server_may_not_read_is_a_problem() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_directory_that_cannot_be_watched_is_mentioned() -> anyhow::Result<()> {
     require_root()?;
     let directory = TempDir::new()?;
@@ -165,6 +167,7 @@ fn a_directory_that_cannot_be_watched_is_mentioned() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs perl"]
 fn a_file_that_takes_long_to_load_is_a_problem_meanwhile() -> anyhow::Result<()> {
     require(&["perl"])?;
     let directory = TempDir::new()?;
@@ -308,6 +311,7 @@ fn routers_at_the_top_level_are_a_notice_unless_they_are_anchors() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs mounts"]
 fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<()> {
     require_root()?;
     require(&["unshare", "nsenter", "mount", "umount"])?;

@@ -329,6 +329,7 @@ fn a_loop_is_a_problem_until_the_upstream_is_replaced() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dnsmasq"]
 fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Result<()> {
     let router = free_address();
     let site = start(&format!("forward . {router}"))?;
@@ -446,6 +447,7 @@ fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs ipv6"]
 fn refused_clients_are_a_warning_only_while_no_other_is_served() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let forward = |allowed: &str| {

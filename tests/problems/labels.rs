@@ -123,6 +123,7 @@ fn allowed_zones_lift_the_refusal_and_exclude_other_names() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()> {
     let host = isolated_host()?;
     let engine = EngineFixture::start()?;

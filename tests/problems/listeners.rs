@@ -20,6 +20,7 @@ use crate::server::TestServer;
 const NAME: &str = "dns.example.org";
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_server_for_a_home_that_listens_only_on_loopback_is_a_problem() -> anyhow::Result<()> {
     isolated(|_| {
         let home = |bind: &str, console: &str| {
@@ -45,6 +46,7 @@ fn a_server_for_a_home_that_listens_only_on_loopback_is_a_problem() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_floating_address_may_be_listed_beside_a_wildcard() -> anyhow::Result<()> {
     isolated(|ip| {
         let site = TestServer::start(&corefile("bind 0.0.0.0 :: 127.0.0.53\nwhoami"))?;
@@ -54,6 +56,7 @@ fn a_floating_address_may_be_listed_beside_a_wildcard() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ipv6, ip"]
 fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
     isolated(|ip| {
         let site = TestServer::start(&corefile(
@@ -75,6 +78,7 @@ fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn an_interface_is_served_once_it_exists_and_has_an_address() -> anyhow::Result<()> {
     isolated(|ip| {
         let site =
@@ -204,6 +208,7 @@ fn a_certificate_without_its_chain_is_mentioned_but_healthy() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs fstrm"]
 fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<()> {
     require(&["fstrm_capture"])?;
     let port = free_port();

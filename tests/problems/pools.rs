@@ -34,6 +34,7 @@ fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> any
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn a_host_name_that_does_not_resolve_is_a_problem_at_start_and_later() -> anyhow::Result<()> {
     let pool = corefile("pool www.example.org {; target web; interval 1s; }");
     with_hosts("", &pool, |site| {
@@ -49,6 +50,7 @@ fn a_host_name_that_does_not_resolve_is_a_problem_at_start_and_later() -> anyhow
 }
 
 #[test]
+#[ignore = "needs namespaces, mounts, ip"]
 fn a_host_name_with_more_than_32_addresses_is_truncated() -> anyhow::Result<()> {
     let hosts = |count: u8| {
         Vec::from_iter((1..=count).map(|last| format!("192.0.2.{last} web"))).join("\n")

@@ -157,6 +157,7 @@ fn a_directive_without_effect_is_a_notice_that_quotes_only_its_name() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow::Result<()> {
     require_root()?;
     let directory = tempfile::tempdir()?;
@@ -321,6 +322,7 @@ impl IsolatedServer {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn endpoints_wait_for_the_network_of_the_host() -> anyhow::Result<()> {
     let corefile = ".:54 {\nhealth :8080\nready 192.0.2.77:8181\nwhoami\n}\n";
     // Linux binds to any address until an interface has been up once.
@@ -341,6 +343,7 @@ fn endpoints_wait_for_the_network_of_the_host() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, procps"]
 fn the_default_version_port_is_tried_again_on_reload() -> anyhow::Result<()> {
     let corefile = ".:54 {
     docker-cluster {
@@ -372,6 +375,7 @@ fn the_default_version_port_is_tried_again_on_reload() -> anyhow::Result<()> {
 
 /// Only a restart with the missing capabilities ends this state.
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn container_that_cannot_change_its_user_reports_it() -> anyhow::Result<()> {
     let wrapper = [
         "--pid",
@@ -386,6 +390,7 @@ fn container_that_cannot_change_its_user_reports_it() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn status_reports_that_no_server_is_running() -> anyhow::Result<()> {
     require_root()?;
     require(&["unshare"])?;
@@ -421,6 +426,7 @@ fn commands_reach_a_server_whose_health_endpoint_has_no_console() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_command_for_a_stopped_configuration_does_not_reach_another_server() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         let _site = TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n}\n")?;
@@ -432,6 +438,7 @@ fn a_command_for_a_stopped_configuration_does_not_reach_another_server() -> anyh
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn commands_reach_the_only_server_if_they_cannot_load_its_configuration() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
         let _site = TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n}\n")?;

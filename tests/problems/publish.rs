@@ -16,6 +16,7 @@ const ADDRESS: &str = "198.51.100.7";
 const ZONE: &str = "zone example.org";
 
 #[test]
+#[ignore = "needs python"]
 fn a_provider_that_fails_is_a_problem_until_it_recovers() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("gandi", "set limit 1")?;
@@ -27,6 +28,7 @@ fn a_provider_that_fails_is_a_problem_until_it_recovers() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs python"]
 fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("webhook", "add hand.example.org A 198.51.100.1")?;
@@ -55,6 +57,7 @@ fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyho
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_provider_that_drops_ownership_records_is_a_problem_and_stays_up_to_date() -> anyhow::Result<()>
 {
     let mock = MockProviders::start()?;
@@ -74,6 +77,7 @@ fn a_provider_that_drops_ownership_records_is_a_problem_and_stays_up_to_date() -
 }
 
 #[test]
+#[ignore = "needs python"]
 fn names_that_are_excluded_or_published_elsewhere_are_no_problem() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let directives = [
@@ -91,6 +95,7 @@ fn names_that_are_excluded_or_published_elsewhere_are_no_problem() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs python"]
 fn many_deletions_are_a_problem_until_the_names_are_wanted_again() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let names: Vec<_> = (0..6).map(|n| format!("n{n}.example.org")).collect();
@@ -105,6 +110,7 @@ fn many_deletions_are_a_problem_until_the_names_are_wanted_again() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_name_that_comes_back_after_each_deletion_is_a_problem() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let PublisherFixture { site, engine } =
@@ -131,6 +137,7 @@ fn a_name_that_comes_back_after_each_deletion_is_a_problem() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_publisher_that_waits_for_a_source_is_a_problem() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let publisher = mock.directive("webhook", &format!("{ZONE}\nnames all"));
@@ -144,6 +151,7 @@ fn a_publisher_that_waits_for_a_source_is_a_problem() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn a_server_that_refuses_transfers_is_reported_until_that_is_configured() -> anyhow::Result<()> {
     let zone = "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 127.0.0.1\n";
     let named = servers::bind()

@@ -175,6 +175,7 @@ fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs namespaces, ip"]
 fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<()> {
     let host = isolated_host()?;
     let change = |verb, address| host.run(&["ip", "addr", verb, address, "dev", "eth0"], "");

@@ -97,6 +97,7 @@ fn repeated_crashes_are_a_problem_until_a_clean_stop() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs mounts"]
 fn a_full_disk_refuses_the_change_and_queries_are_still_answered() -> anyhow::Result<()> {
     require_root()?;
     require(&["unshare"])?;
@@ -194,6 +195,7 @@ fn the_directory_is_used_only_while_a_directive_needs_it() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_server_that_starts_as_root_stores_its_state_as_its_final_user() -> anyhow::Result<()> {
     require_root()?;
     let fixture = StateFixture::new()?;

@@ -274,6 +274,7 @@ fn a_serial_that_a_restart_would_lower_is_a_problem() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs mounts"]
 fn a_full_disk_is_a_problem_and_keeps_no_partial_copy() -> anyhow::Result<()> {
     require_root()?;
     require(&["unshare"])?;
@@ -378,6 +379,7 @@ fn a_secondary_that_acknowledges_notify_but_cannot_transfer_is_stale() -> anyhow
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn keys_that_are_inactive_broken_or_exposed_are_problems() -> anyhow::Result<()> {
     require(&["dnssec-keygen", "dnssec-settime"])?;
     let key = DnssecKeyFiles::new("-a 13 -G example.org")?;
@@ -450,6 +452,7 @@ fn signatures_that_expire_are_a_problem_for_a_file_and_its_copy() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn the_remedy_for_a_key_that_does_not_sign_makes_it_sign() -> anyhow::Result<()> {
     require(&["dnssec-keygen", "dnssec-settime"])?;
     let key = DnssecKeyFiles::new("-a 13 -f KSK -P now-9d -A now-9d example.org")?;

@@ -9,6 +9,7 @@ use super::mock::MockProviders;
 use super::once::publish;
 
 #[test]
+#[ignore = "needs python"]
 fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let file = tempfile::NamedTempFile::new()?;
@@ -55,6 +56,7 @@ fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> a
 }
 
 #[test]
+#[ignore = "needs python"]
 fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let directory = tempfile::tempdir()?;
@@ -81,6 +83,7 @@ fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs python"]
 fn publisher_with_new_zones_waits_until_their_names_are_collected() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let directory = tempfile::tempdir()?;

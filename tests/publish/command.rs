@@ -27,6 +27,7 @@ fn zone() -> String {
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn names_are_listed_and_mass_deletions_wait_for_confirmation() -> anyhow::Result<()> {
     let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let publisher = PublisherFixture::start(peer.addr(), "")?;

@@ -11,6 +11,7 @@ use crate::docker::fake::FakeEngine;
 const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner";
 
 #[test]
+#[ignore = "needs python"]
 fn a_dry_run_shows_the_old_and_the_new_state_of_each_record() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;

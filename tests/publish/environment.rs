@@ -24,6 +24,7 @@ update add old.example.org 300 A 198.51.100.8
 update add external-dns-docker-owner.old.example.org 300 TXT \"heritage=external-dns-docker,external-dns-docker/owner=dock\"";
 
 #[test]
+#[ignore = "needs bind, dig, knot, powerdns"]
 fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;

@@ -18,6 +18,7 @@ use crate::problems::await_raised;
 use crate::server::TestServer;
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn each_unpublished_name_is_explained() -> anyhow::Result<()> {
     let peer = UpdateServerKind::Bind.start()?;
     let PublisherFixture { site, engine } = &PublisherFixture::start(peer.addr(), "")?;
@@ -107,6 +108,7 @@ fn invalid_target_is_reported_as_the_reason() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn dry_run_is_not_reported_as_published() -> anyhow::Result<()> {
     let peer = UpdateServerKind::Bind.start()?;
     let PublisherFixture { site, engine } = &PublisherFixture::start(peer.addr(), "dry_run")?;
@@ -139,6 +141,7 @@ fn unreachable_server_is_a_reason_and_a_problem() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn names_are_explained_in_zones_that_the_provider_lists() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for account in PROVIDERS {

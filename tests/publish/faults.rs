@@ -133,6 +133,7 @@ fn zone() -> String {
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Result<()> {
     let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let serial = peer.look_up("example.org", "SOA")?;
@@ -172,6 +173,7 @@ fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn unreachable_engine_deletes_nothing() -> anyhow::Result<()> {
     let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let serial = peer.look_up("example.org", "SOA")?;

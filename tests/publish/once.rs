@@ -10,6 +10,7 @@ use crate::docker::fake::FakeEngine;
 use crate::server::ServerPorts;
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::Result<()> {
     let (peer, mut engine) = (UpdateServerKind::Bind.start()?, FakeEngine::in_temp_dir()?);
     let before = peer.records()?;
@@ -67,6 +68,7 @@ fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;
@@ -103,6 +105,7 @@ fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;

@@ -19,6 +19,7 @@ fn others(peer: &UpdateServer) -> anyhow::Result<BTreeSet<String>> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, powerdns"]
 fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
@@ -87,6 +88,7 @@ fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, powerdns"]
 fn zone_is_queried_name_by_name_without_axfr() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
@@ -111,6 +113,7 @@ fn zone_is_queried_name_by_name_without_axfr() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, powerdns"]
 fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
@@ -134,6 +137,7 @@ fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()> {
     let peer = UpdateServerKind::Bind.start()?;
     // Use a linger time, as the default configuration does.
@@ -152,6 +156,7 @@ fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn address_gets_a_ptr_record_for_one_of_its_names() -> anyhow::Result<()> {
     let peer = UpdateServerKind::bind_with_reverse()?;
     for line in ["", "no_axfr"] {

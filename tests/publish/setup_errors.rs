@@ -16,6 +16,7 @@ fn key(name: &str, algorithm: &str, secret: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs bind, dig, faketime, knot, powerdns"]
 fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
     let good = key("portolan", "hmac-sha256", SECRET);
     let library = faketime_library()?;
@@ -95,6 +96,7 @@ fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn unreachable_server_is_named_and_the_next_one_is_tried() -> anyhow::Result<()> {
     let peer = UpdateServerKind::Bind.start()?;
     let nowhere = format!("127.0.0.1:{}", free_port());

@@ -25,6 +25,7 @@ const FAULTS: [&str; 4] = ["hang", "refuse", "lie", "lose"];
 const TARGET: &str = "198.51.100.1";
 
 #[test]
+#[ignore = "needs bind, dig, python"]
 fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let (peer, is_faulty) = (

@@ -11,6 +11,7 @@ use crate::docker::fake::FakeEngine;
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
+#[ignore = "needs python"]
 fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for account in PROVIDERS {
@@ -62,6 +63,7 @@ fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, powerdns"]
 fn real_servers_take_addresses_and_aliases_over_in_one_update() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
@@ -87,6 +89,7 @@ fn real_servers_take_addresses_and_aliases_over_in_one_update() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_takeover_does_not_switch_the_proxy_off() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("cloudflare", "add home.example.org A 203.0.113.1")?;
@@ -105,6 +108,7 @@ fn a_takeover_does_not_switch_the_proxy_off() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_takeover_works_without_a_server_and_has_a_dry_run() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("gandi", "add home.example.org A 203.0.113.1")?;

@@ -13,6 +13,7 @@ use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
 
 #[test]
+#[ignore = "needs bind, dig, python"]
 fn updates_go_only_to_servers_with_a_trusted_certificate() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let (authority, stranger, runtime) = (

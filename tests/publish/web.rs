@@ -16,6 +16,7 @@ use super::mock::{MockProviders, PROVIDERS, TOKEN};
 const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner=home";
 
 #[test]
+#[ignore = "needs python"]
 fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for (account, lines) in [
@@ -77,6 +78,7 @@ fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for account in PROVIDERS {
@@ -100,6 +102,7 @@ fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn record_created_between_listing_and_write_is_not_adopted() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for account in PROVIDERS {
@@ -123,6 +126,7 @@ fn record_created_between_listing_and_write_is_not_adopted() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for account in PROVIDERS {
@@ -148,6 +152,7 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs python"]
 fn identical_record_of_another_writer_is_neither_rolled_back_nor_claimed() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for (when, count) in [("early", 1), ("early", 2), ("late", 1)] {
@@ -167,6 +172,7 @@ fn identical_record_of_another_writer_is_neither_rolled_back_nor_claimed() -> an
 }
 
 #[test]
+#[ignore = "needs python"]
 fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let targets = [
@@ -192,6 +198,7 @@ fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn cloudflare_proxies_requested_names_but_no_private_address() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let direct =
@@ -223,6 +230,7 @@ fn cloudflare_proxies_requested_names_but_no_private_address() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs python"]
 fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("cloudflare-full", "set quota 200")?;
@@ -242,6 +250,7 @@ fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs python"]
 fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("webhook", "set simple")?;
@@ -269,6 +278,7 @@ fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn webhook_receives_only_what_it_reports_as_supported() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("webhook", "set simple")?;
@@ -285,6 +295,7 @@ fn webhook_receives_only_what_it_reports_as_supported() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("cloudflare", "set limit 300")?;
@@ -300,6 +311,7 @@ fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs python"]
 fn wrong_permission_zone_or_url_is_named_without_showing_the_token() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for (account, lines, path, wanted) in [
@@ -337,6 +349,7 @@ fn wrong_permission_zone_or_url_is_named_without_showing_the_token() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs python"]
 fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for account in ["cloudflare", "gandi"] {
@@ -362,6 +375,7 @@ fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs ipv6, octodns_gandi"]
 fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let modules = program::python_modules("octodns_gandi")?;
@@ -392,6 +406,7 @@ fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs python"]
 fn events_and_bad_labels_are_reported_as_in_external_dns_docker() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let publisher = PublisherFixture::with(&mock.directive("webhook", ""), [])?;
@@ -410,6 +425,7 @@ fn events_and_bad_labels_are_reported_as_in_external_dns_docker() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs python"]
 fn alias_that_loses_to_addresses_is_logged() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let containers = [
@@ -422,6 +438,7 @@ fn alias_that_loses_to_addresses_is_logged() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let publisher = PublisherFixture::with(
@@ -438,6 +455,7 @@ fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for (account, lines) in [("cloudflare", ""), ("cloudflare-2", "zone example.org")] {
@@ -453,6 +471,7 @@ fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("cloudflare", "set scarce 3")?;
@@ -471,6 +490,7 @@ fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs python"]
 fn provider_that_refuses_all_names_is_not_retried_for_each() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let lines = format!("backoff 1h 1h\ncomment {}", "x".repeat(90));
@@ -483,6 +503,7 @@ fn provider_that_refuses_all_names_is_not_retried_for_each() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("webhook", "set simple")?;
@@ -494,6 +515,7 @@ fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
@@ -515,6 +537,7 @@ fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn ownership_records_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for (account, suffix, ownership_name) in [

@@ -22,6 +22,7 @@ const NAMES: u8 = 16;
 const ROUNDS: u32 = 5;
 
 #[test]
+#[ignore = "needs python"]
 fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let rounds = std::env::var("PORTOLAN_WEBHOOK_ROUNDS").map_or(Ok(ROUNDS), |it| it.parse())?;
@@ -65,6 +66,7 @@ fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_refused_wildcard_alias_is_set_aside_without_a_failure() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let account = "webhook-unifi";
@@ -78,6 +80,7 @@ fn a_refused_wildcard_alias_is_set_aside_without_a_failure() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_name_that_is_stored_before_a_refused_one_is_also_served() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let account = "webhook-opnsense";
@@ -88,6 +91,7 @@ fn a_name_that_is_stored_before_a_refused_one_is_also_served() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_name_that_is_stored_before_a_failed_reload_is_also_served() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let account = "webhook-opnsense";
@@ -98,6 +102,7 @@ fn a_name_that_is_stored_before_a_failed_reload_is_also_served() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     for (outage, error) in [("all", "answers 500"), ("writes", "fails to write any")] {
@@ -116,6 +121,7 @@ fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_single_name_is_retried_soon_after_an_error() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("webhook", "set outage writes")?;
@@ -127,6 +133,7 @@ fn a_single_name_is_retried_soon_after_an_error() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn write_that_succeeds_despite_an_error_keeps_its_ownership_record() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     mock.control("webhook", "set late")?;
@@ -138,6 +145,7 @@ fn write_that_succeeds_despite_an_error_keeps_its_ownership_record() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_router_that_only_deletes_is_not_sent_all_updates() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let names: Vec<String> = (0..10).map(|n| format!("n{n}.example.org")).collect();
@@ -154,6 +162,7 @@ fn a_router_that_only_deletes_is_not_sent_all_updates() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs python"]
 fn a_name_whose_second_value_is_refused_gets_its_old_record_back() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let directive = mock.directive("webhook", "backoff 1h 1h");

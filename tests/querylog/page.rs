@@ -10,6 +10,7 @@ use super::fixture::{QueryLogFixture, TABLET, TELEVISION, TOKEN, page};
 use crate::console::browser::BrowserSession;
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn a_block_through_an_alias_is_found_and_allowed_in_the_browser() -> anyhow::Result<()> {
     let fixture = QueryLogFixture::start("querylog\nblocklist ads.txt")?;
     let await_rcode = |name, expected| fixture.await_rcode(TABLET, name, expected);

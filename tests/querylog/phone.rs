@@ -16,6 +16,7 @@ fn url(fixture: &QueryLogFixture) -> String {
 }
 
 #[test]
+#[ignore = "needs root, chromium, nginx, playwright"]
 fn each_weekly_job_takes_at_most_four_taps_and_reaches_the_other_member() -> anyhow::Result<()> {
     let [nas, attic] = QueryLogFixture::start_pair("blocklist ads.txt\ncustom-records")?;
     let lists = ListServer::start()?;
@@ -112,6 +113,7 @@ fn ensure_done(phone: &mut BrowserSession, job: &str, text: &str) -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn the_live_page_shows_a_query_of_the_other_member() -> anyhow::Result<()> {
     let [nas, attic] = QueryLogFixture::start_pair("")?;
     let mut phone =
@@ -123,6 +125,7 @@ fn the_live_page_shows_a_query_of_the_other_member() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn the_chart_has_local_times_and_shows_values_on_touch_and_by_keyboard() -> anyhow::Result<()> {
     let fixture = QueryLogFixture::start("querylog")?;
     fixture.ask(TABLET, "www.example.com")?;
@@ -145,11 +148,13 @@ fn the_chart_has_local_times_and_shows_values_on_touch_and_by_keyboard() -> anyh
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn the_pages_about_clients_are_accessible() -> anyhow::Result<()> {
     check_pages(&["", "clients", "client?client=phone", "group?name=kids"])
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn the_pages_about_lists_members_and_the_api_are_accessible() -> anyhow::Result<()> {
     check_pages(&["lists", "list?name=ads.txt", "cluster", "api", "backup"])
 }

@@ -25,23 +25,34 @@ use crate::server::TestServer;
 use crate::support::portolan;
 
 /// Creates the tests of each directive from the function that sets it up.
+/// A directive whose set-up has needs gives them twice: as they are, and for the scenario that also needs root.
 macro_rules! directives {
-    ($($name:literal => $setup:ident,)*) => {
+    ($($name:literal => $setup:ident $($needs:literal)*,)*) => {
         const LISTED: &[&str] = &[$($name),*];
         $(mod $setup {
-            directives!(@tests $setup:
-                reloads_under_load_lose_no_query
-                it_ends_when_removed_and_starts_when_added_again
-                twin_blocks_keep_their_own_state
-                it_works_after_a_switch_of_users
-                it_applies_to_a_rewritten_name
-                it_outlives_the_deletion_of_the_state_directory
-                silent_peers_of_other_directives_do_not_hold_it_up
-            );
+            directives!(@needs $setup $($needs)*);
         })*
     };
-    (@tests $setup:ident: $($scenario:ident)*) => {
+    (@needs $setup:ident) => {
+        directives!(@scenarios $setup [] ["needs root"]);
+    };
+    (@needs $setup:ident $needs:literal $with_root:literal) => {
+        directives!(@scenarios $setup [$needs] [$with_root]);
+    };
+    (@scenarios $setup:ident $needs:tt $with_root:tt) => {
+        directives!(@tests $setup:
+            reloads_under_load_lose_no_query $needs
+            it_ends_when_removed_and_starts_when_added_again $needs
+            twin_blocks_keep_their_own_state $needs
+            it_works_after_a_switch_of_users $with_root
+            it_applies_to_a_rewritten_name $needs
+            it_outlives_the_deletion_of_the_state_directory $needs
+            silent_peers_of_other_directives_do_not_hold_it_up $needs
+        );
+    };
+    (@tests $setup:ident: $($scenario:ident [$($needs:literal)?])*) => {
         $(#[test]
+        $(#[ignore = $needs])?
         fn $scenario() -> anyhow::Result<()> {
             super::scenarios::$scenario(super::$setup)
         })*
@@ -52,22 +63,22 @@ directives! {
     "auto" => auto,
     "blocklist" => blocklist,
     "cache" => cache,
-    "custom-records" => custom_records,
-    "dnssec" => dnssec,
-    "dnstap" => dnstap,
+    "custom-records" => custom_records "needs dig" "needs root, dig",
+    "dnssec" => dnssec "needs dig" "needs root, dig",
+    "dnstap" => dnstap "needs dig" "needs root, dig",
     "docker-cluster" => docker_cluster,
     "dynupdate" => dynupdate,
-    "etcd" => etcd,
+    "etcd" => etcd "needs etcd" "needs root, etcd",
     "file" => file,
     "forward" => forward,
     "hosts" => hosts,
     "k8s_gateway" => k8s_gateway,
     "pool" => pool,
-    "publish" => publish,
-    "querylog" => querylog,
+    "publish" => publish "needs python" "needs root, python",
+    "querylog" => querylog "needs dig" "needs root, dig",
     "secondary" => secondary,
     "traefik-externals" => traefik_externals,
-    "transfer" => transfer,
+    "transfer" => transfer "needs dig" "needs root, dig",
     "zone" => zone,
 }
 

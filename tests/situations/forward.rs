@@ -31,6 +31,7 @@ fn a_query_on_an_upstream_connection_outlives_a_reload() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn allow_from_applies_to_a_forward_that_next_reaches() -> anyhow::Result<()> {
     let first = ScriptedUpstream::start(|query| {
         ReplyBuilder::to(query)

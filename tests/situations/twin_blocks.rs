@@ -11,6 +11,7 @@ use crate::server::TestServer;
 use crate::support::{dig, portolan};
 
 #[test]
+#[ignore = "needs dig"]
 fn an_incremental_transfer_has_no_records_of_the_other_block() -> anyhow::Result<()> {
     for ([inside, outside], outside_ip) in SELECTORS {
         let corefile = block(inside, "file inside") + &block(outside, "file outside");
@@ -46,6 +47,7 @@ fn an_incremental_transfer_has_no_records_of_the_other_block() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn a_new_secondary_does_not_start_with_the_zone_of_the_other_block() -> anyhow::Result<()> {
     let command = portolan().file("inside", &zone(1, "10.0.0.1"));
     let primary = TestServer::launch(command, &block("bind 127.0.0.1", "file inside"))?;
@@ -63,6 +65,7 @@ fn a_new_secondary_does_not_start_with_the_zone_of_the_other_block() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn secondaries_with_one_store_keep_their_own_zones_after_a_restart() -> anyhow::Result<()> {
     for ([inside, outside], outside_ip) in SELECTORS {
         let store = tempfile::tempdir()?;

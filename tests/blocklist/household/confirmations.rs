@@ -127,6 +127,7 @@ fn a_confirmation_names_each_audience_that_gets_no_other_answer() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_list_for_a_group_without_filtering_is_not_confirmed() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
     lists.put("ads.txt", "||ads.example.org^\n")?;
@@ -167,6 +168,7 @@ fn what_people_type_is_accepted_and_shown_as_it_is_stored() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_confirmation_names_single_clients_that_the_corefile_treats_differently() -> anyhow::Result<()>
 {
     let lists = ListServer::start()?;

@@ -39,6 +39,7 @@ fn cookie_of(response: &HttpResponse) -> anyhow::Result<String> {
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn on_a_phone_the_log_and_the_browser_are_enough_to_set_and_change_the_password()
 -> anyhow::Result<()> {
     let state = TempDir::new()?;

@@ -70,6 +70,7 @@ fn safe_search_answers_with_an_alias_and_its_address() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn a_schedule_follows_the_local_time_across_a_change_of_daylight_saving_time() -> anyhow::Result<()>
 {
     let directory = TempDir::new()?;

@@ -8,6 +8,7 @@ use crate::blocklist::fixture::FilteringServer;
 use crate::blocklist::nginx::ListServer;
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_list_applies_to_its_groups_when_it_is_confirmed_and_after_a_restart() -> anyhow::Result<()> {
     let (lists, state) = (ListServer::start()?, TempDir::new()?);
     lists.put("ads.txt", "||ads.example.org^\n")?;
@@ -44,6 +45,7 @@ fn a_list_applies_to_its_groups_when_it_is_confirmed_and_after_a_restart() -> an
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_list_that_fails_or_is_in_the_corefile_is_not_confirmed() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
     lists.put("ads.txt", "||ads.example.org^\n")?;
@@ -68,6 +70,7 @@ fn a_list_that_fails_or_is_in_the_corefile_is_not_confirmed() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_list_with_exceptions_keeps_exempt_clients_and_reaches_later_groups() -> anyhow::Result<()> {
     const EXEMPT: u8 = 5;
     let lists = ListServer::start()?;

@@ -23,6 +23,7 @@ fn start(ads: &str) -> anyhow::Result<(FilteringServer, ListServer)> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_pause_lifts_only_what_is_not_marked_and_says_so() -> anyhow::Result<()> {
     let (site, lists) =
         start("||ads.example.org^\n||adult.example.org^\n||use-application-dns.net^\n")?;
@@ -48,6 +49,7 @@ fn a_pause_lifts_only_what_is_not_marked_and_says_so() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn only_a_person_can_allow_a_name_on_a_marked_list() -> anyhow::Result<()> {
     let (site, _lists) = start(
         "||ads.example.org^\n@@||adult.example.org^$important\n@@||alias.example.org^\n||t.example.net^$badfilter\n",
@@ -137,6 +139,7 @@ fn a_time_that_a_rule_cannot_have_is_refused() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_move_says_what_the_device_loses_and_gains() -> anyhow::Result<()> {
     let (site, _lists) = start("||ads.example.org^\n")?;
     site.change(&[
@@ -163,6 +166,7 @@ fn a_move_says_what_the_device_loses_and_gains() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_visitor_learns_nothing_about_the_lists_of_a_group() -> anyhow::Result<()> {
     let (site, _lists) = start("||ads.example.org^\n")?;
     site.expect_from(TABLET, "adult.example.org", "")?;
@@ -184,6 +188,7 @@ fn a_visitor_learns_nothing_about_the_lists_of_a_group() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_change_that_takes_protection_from_a_group_says_so() -> anyhow::Result<()> {
     let (site, lists) = start("||ads.example.org^\n")?;
     site.change(&[
@@ -228,6 +233,7 @@ fn a_change_that_takes_protection_from_a_group_says_so() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn the_exception_of_a_list_does_not_lift_a_marked_rule_through_an_alias() -> anyhow::Result<()> {
     let (site, _lists) = start("||ads.example.org^\n@@||alias.example.org^\n")?;
     site.change(&["block deny t.example.net --always"])?;

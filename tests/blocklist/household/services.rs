@@ -16,6 +16,7 @@ fn catalog(ids: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_service_ranks_between_names_and_lists() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
     lists.put("services.json", catalog(&["tube", "chat"]))?;
@@ -78,6 +79,7 @@ fn a_service_ranks_between_names_and_lists() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_rule_outlasts_a_catalog_that_is_missing_damaged_or_without_its_service() -> anyhow::Result<()>
 {
     let (lists, state) = (ListServer::start()?, TempDir::new()?);

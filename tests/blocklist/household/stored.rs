@@ -115,6 +115,7 @@ fn the_sample_with_exceptions_and_a_lost_change_opens_whole() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn the_backup_of_a_family_is_restored_whole_and_has_the_same_effect() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
     lists.put("adult", "||adult.example^\n")?;
@@ -148,6 +149,7 @@ fn the_backup_of_a_family_is_restored_whole_and_has_the_same_effect() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn a_temporary_rule_keeps_its_end_across_a_restart_and_a_restore() -> anyhow::Result<()> {
     let clock = ShiftedClock::new()?;
     let start = |state: &TempDir| {

@@ -23,6 +23,7 @@ const NOTES: &str = "Differs: upstream 127.0.0.1:
     Not imported: rewrite of disabled.example.org";
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_configuration_gives_the_answers_of_adguard_home_or_names_the_entry() -> anyhow::Result<()> {
     let network = HomeNetwork::start()?;
     let import = ImportRun::new(
@@ -87,6 +88,7 @@ fn partly_selected_clients_and_loopback_upstreams_are_named() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn an_old_schema_with_crlf_and_a_byte_order_mark_is_read() -> anyhow::Result<()> {
     let network = HomeNetwork::start()?;
     let text = network

@@ -30,6 +30,7 @@ const NOTES: &str = r"Differs: upstream 127.0.0.1#
     Not imported: rule stats.school.example.org for the group default;";
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn an_archive_gives_the_answers_of_pi_hole_or_names_the_entry() -> anyhow::Result<()> {
     let network = HomeNetwork::start()?;
     let import = ImportRun::new(
@@ -105,6 +106,7 @@ fn an_archive_gives_the_answers_of_pi_hole_or_names_the_entry() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_corefile_from_the_import_of_release_4f1e10cf_answers_as_it_did() -> anyhow::Result<()> {
     let network = HomeNetwork::start()?;
     let import = ImportRun::new(
@@ -131,6 +133,7 @@ fn a_corefile_from_the_import_of_release_4f1e10cf_answers_as_it_did() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn rules_and_records_keep_their_effect_beside_the_ready_set_up() -> anyhow::Result<()> {
     let network = HomeNetwork::start()?;
     let config = "[dns]\nupstreams = ['127.0.0.1#UPSTREAM_PORT']\ndomainNeeded = true\nhosts = ['192.0.2.20 nas.apps.example.org']\n\

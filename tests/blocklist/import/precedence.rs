@@ -41,6 +41,7 @@ struct RandomRule {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn the_rule_that_won_still_wins_or_is_named() -> anyhow::Result<()> {
     let mut random = SeededRng::new(1);
     let mut rule = |case| {

@@ -8,6 +8,7 @@ use crate::console::browser::BrowserSession;
 use crate::console::proxy::start_proxy;
 
 #[test]
+#[ignore = "needs chromium, haproxy, playwright"]
 fn without_scripts_a_user_logs_in_and_allows_a_name_for_one_device() -> anyhow::Result<()> {
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
     ensure!(fixture.is_blocked("shop.example.org")?);
@@ -47,6 +48,7 @@ fn without_scripts_a_user_logs_in_and_allows_a_name_for_one_device() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn the_pages_for_login_and_blocking_are_accessible() -> anyhow::Result<()> {
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
     fixture.output("block allow shop.example.org --client kids-tablet")?;

@@ -20,6 +20,7 @@ fn edit_path(list: &str) -> anyhow::Result<String> {
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn without_scripts_a_user_adds_edits_and_deletes_a_record() -> anyhow::Result<()> {
     let fixture = DynamicFixture::start(WITH_TOKEN)?;
     let key = format!("v=DKIM1; k=rsa; p={}", "MIIBIjANBgkq".repeat(30));

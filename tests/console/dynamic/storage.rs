@@ -17,6 +17,7 @@ use crate::server::TestServer;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs mounts"]
 fn a_change_that_does_not_fit_on_the_disk_gets_status_507() -> anyhow::Result<()> {
     require_root()?;
     require(&["unshare"])?;

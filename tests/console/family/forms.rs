@@ -7,6 +7,7 @@ use crate::blocklist::nginx::ListServer;
 use crate::querylog::fixture::BEARER;
 
 #[test]
+#[ignore = "needs faketime"]
 fn several_names_can_be_pasted_at_once() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     let names = "a.example,b.example+https://www.c.example/x,y%0Ad.example";
@@ -24,6 +25,7 @@ fn several_names_can_be_pasted_at_once() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, faketime, nginx"]
 fn several_urls_of_lists_can_be_pasted_at_once() -> anyhow::Result<()> {
     let (family, lists) = (FamilyFixture::start(&["nas"])?, ListServer::start()?);
     lists.put("one.txt", "one.example\n")?;
@@ -38,6 +40,7 @@ fn several_urls_of_lists_can_be_pasted_at_once() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn a_device_can_be_added_before_its_first_query() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     family.change("deny?name=games.example&group=kids")?;
@@ -49,6 +52,7 @@ fn a_device_can_be_added_before_its_first_query() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn what_is_blocked_for_a_group_or_a_device_stays_blocked_during_a_pause() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     for fields in [
@@ -75,6 +79,7 @@ fn what_is_blocked_for_a_group_or_a_device_stays_blocked_during_a_pause() -> any
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn allow_lifts_bedtime_only_if_that_is_asked_for() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     family.set_time(21, 5)?;
@@ -102,6 +107,7 @@ fn allow_lifts_bedtime_only_if_that_is_asked_for() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, faketime, nginx"]
 fn the_form_and_the_banner_of_a_pause_name_what_stays_on_only_after_a_login() -> anyhow::Result<()>
 {
     let (family, lists) = (FamilyFixture::start(&["nas"])?, ListServer::start()?);
@@ -141,6 +147,7 @@ fn the_form_and_the_banner_of_a_pause_name_what_stays_on_only_after_a_login() ->
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn the_overview_says_when_all_lists_are_switched_off() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     for group in ["kids", "default"] {
@@ -156,6 +163,7 @@ fn the_overview_says_when_all_lists_are_switched_off() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn markup_in_the_names_of_devices_and_services_stays_text() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     family.change("deny?name=service:markup&group=kids")?;

@@ -13,6 +13,7 @@ const SITE: &str = "www.example.com";
 const LISTED: &str = "ads.example.net";
 
 #[test]
+#[ignore = "needs chromium, faketime, playwright"]
 fn each_job_of_a_parent_takes_at_most_four_taps_and_reaches_the_other_member() -> anyhow::Result<()>
 {
     let family = FamilyFixture::start(&["nas", "attic"])?;
@@ -78,6 +79,7 @@ fn ensure_ends(family: &FamilyFixture, list: &str, name: &str, minutes: u64) -> 
 }
 
 #[test]
+#[ignore = "needs chromium, faketime, playwright"]
 fn an_open_overview_stops_saying_that_blocking_is_on_when_its_server_is_killed()
 -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
@@ -97,6 +99,7 @@ fn an_open_overview_stops_saying_that_blocking_is_on_when_its_server_is_killed()
 }
 
 #[test]
+#[ignore = "needs chromium, faketime, playwright"]
 fn the_pages_of_a_family_are_accessible() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     for change in [

@@ -24,6 +24,7 @@ data:
 "#;
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn a_parent_chart_can_use_enabled_as_a_condition_and_set_global_values() -> anyhow::Result<()> {
     for is_enabled in [true, false] {
         let objects = render_parent(json!({"enabled": is_enabled}))?;
@@ -34,6 +35,7 @@ fn a_parent_chart_can_use_enabled_as_a_condition_and_set_global_values() -> anyh
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn the_notes_warn_about_state_that_ends_with_its_pod() -> anyhow::Result<()> {
     for (directive, is_persistent, warns) in [
         ("custom-records", false, true),

@@ -21,6 +21,7 @@ use crate::server::TestServer;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn the_gateway_serves_its_zones_and_resolves_aliases() -> anyhow::Result<()> {
     let upstream =
         ScriptedUpstream::start(|query| ReplyBuilder::to(query).a([198, 51, 100, 1], 60).send())?;
@@ -44,6 +45,7 @@ fn the_gateway_serves_its_zones_and_resolves_aliases() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn a_gateway_without_upstreams_does_not_resolve_other_names() -> anyhow::Result<()> {
     let objects = render(&json!({"gateway": {"upstreams": []}}))?;
     ensure!(!corefile(&objects, GATEWAY)?.contains("forward"));
@@ -58,6 +60,7 @@ fn a_gateway_without_upstreams_does_not_resolve_other_names() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn the_publisher_publishes_with_the_token_of_its_secret() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let objects = render(&publishing_to(&mock))?;
@@ -68,6 +71,7 @@ fn the_publisher_publishes_with_the_token_of_its_secret() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn the_cluster_role_grants_exactly_what_the_gateway_requests() -> anyhow::Result<()> {
     for kinds in [
         "Ingress DNSEndpoint Gateway",
@@ -84,6 +88,7 @@ fn the_cluster_role_grants_exactly_what_the_gateway_requests() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn the_roles_of_namespaces_grant_exactly_what_the_publisher_requests() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let values = publishing_to(&mock)

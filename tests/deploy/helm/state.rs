@@ -11,6 +11,7 @@ use crate::deploy::python::items;
 const CLAIM: &str = "PersistentVolumeClaim";
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn only_a_corefile_that_stores_something_gets_a_state_volume() -> anyhow::Result<()> {
     let temporary = [json!({"name": "state-directory", "emptyDir": {}})];
     let own = [json!({"name": "own", "emptyDir": {}})];
@@ -33,6 +34,7 @@ fn only_a_corefile_that_stores_something_gets_a_state_volume() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn persistence_gives_the_gateway_a_claim_that_outlives_the_release() -> anyhow::Result<()> {
     let values = both_components()
         .with("gateway.replicaCount", 1)
@@ -56,6 +58,7 @@ fn persistence_gives_the_gateway_a_claim_that_outlives_the_release() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn the_values_of_persistence_reach_the_claim() -> anyhow::Result<()> {
     for (class, class_name) in [("fast", "fast"), ("-", "")] {
         let objects = render(&json!({"gateway": {"persistence": {
@@ -79,6 +82,7 @@ fn the_values_of_persistence_reach_the_claim() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn an_existing_claim_is_mounted_and_not_created() -> anyhow::Result<()> {
     let objects = render(&persistent().with("gateway.persistence.existingClaim", "mine"))?;
     ensure!(state_volumes(&objects, GATEWAY)? == [claim_volume("mine")]);
@@ -87,6 +91,7 @@ fn an_existing_claim_is_mounted_and_not_created() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn a_new_pod_waits_until_the_old_one_has_released_the_claim() -> anyhow::Result<()> {
     let required = "requiredDuringSchedulingIgnoredDuringExecution";
     let own_term = json!({"topologyKey": "rack"});
@@ -107,6 +112,7 @@ fn a_new_pod_waits_until_the_old_one_has_released_the_claim() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn persistence_rejects_several_replicas_and_a_second_state_volume() -> anyhow::Result<()> {
     let replicas = |count: u8| persistent().with("gateway.replicaCount", count);
     ensure_rejected(&replicas(2), "set gateway.replicaCount to 1")?;

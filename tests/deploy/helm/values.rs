@@ -11,6 +11,7 @@ use super::chart::{GATEWAY, PUBLISHER, corefile, ensure_rejected, ensure_valid_c
 use crate::deploy::files::deploy;
 
 #[test]
+#[ignore = "needs helm"]
 fn a_misspelled_or_missing_value_is_an_error_that_names_it() -> anyhow::Result<()> {
     let provider = |kind| json!({"type": kind, "properties": {"owner": "home"}});
     for (path, value, message) in [
@@ -36,6 +37,7 @@ fn a_misspelled_or_missing_value_is_an_error_that_names_it() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn a_whole_corefile_cannot_hide_values_or_publish_from_the_gateway() -> anyhow::Result<()> {
     for component in ["gateway", "publisher"] {
         let values = json!({component: {"corefile": ". { whoami }", "properties": {"ttl": 5}}});
@@ -49,6 +51,7 @@ fn a_whole_corefile_cannot_hide_values_or_publish_from_the_gateway() -> anyhow::
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn text_that_would_be_corefile_syntax_is_rejected() -> anyhow::Result<()> {
     for text in ["a\nlog", "a\rlog", "a\" b", "a\\", "{$HOME}", "{%HOME%}"] {
         let values = json!({"gateway": {"properties": {"labels": text}}});
@@ -58,6 +61,7 @@ fn text_that_would_be_corefile_syntax_is_rejected() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs helm, kubernetes_validate"]
 fn each_value_becomes_one_argument() -> anyhow::Result<()> {
     let objects = render(&json!({
         "zones": ["example.org", "example.net."],

@@ -32,6 +32,7 @@ pub(super) const RECORDS: [(&str, &str); 13] = [
 ];
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
     let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     fixture.run("app")?;
@@ -52,6 +53,7 @@ fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn names_in_mixed_case_validate() -> anyhow::Result<()> {
     let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     let validators = Validators::new(fixture.addr(), &key)?;
@@ -62,6 +64,7 @@ fn names_in_mixed_case_validate() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn a_denied_type_hides_no_other_one() -> anyhow::Result<()> {
     let key = DnssecKeyFiles::recommended()?;
     for dnssec in ["denial nsec", "denial compact"] {
@@ -79,6 +82,7 @@ fn a_denied_type_hides_no_other_one() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn timing_a_denied_name_resolves_within_five_seconds_of_being_added() -> anyhow::Result<()> {
     let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     let validators = Validators::new(fixture.addr(), &key)?;
@@ -91,6 +95,7 @@ fn timing_a_denied_name_resolves_within_five_seconds_of_being_added() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()> {
     let (key, child) = (
         DnssecKeyFiles::recommended()?,
@@ -127,6 +132,7 @@ fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyhow::Result<()> {
     let zone = format!("{ZONE}*.far CNAME mail.example.net.\n");
     let launch = |launch: ProcessBuilder| launch.file("db", &zone);
@@ -142,6 +148,7 @@ fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyho
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Result<()> {
     let (fixture, key) = SignedZoneFixture::with_default_key("minimal\nloadbalance")?;
     // The signature is that of the wildcard, whatever the name.
@@ -160,6 +167,7 @@ fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Result<()> {
     let (key, docker) = (
         DnssecKeyFiles::recommended()?,
@@ -179,6 +187,7 @@ fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn a_pool_chooses_among_the_addresses_of_a_clients_network() -> anyhow::Result<()> {
     let plan = SignedZoneOptions {
         docker: "localise_queries 127.0.0.0/8",
@@ -192,6 +201,7 @@ fn a_pool_chooses_among_the_addresses_of_a_clients_network() -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn random_names_cost_one_signature_for_each_gap_at_most() -> anyhow::Result<()> {
     let (fixture, _key) = SignedZoneFixture::with_default_key("")?;
     fixture.check_response("mail A", &["192.0.2.2"])?;
@@ -216,6 +226,7 @@ fn random_names_cost_one_signature_for_each_gap_at_most() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn the_types_of_dnssec_are_answered_with_and_without_do() -> anyhow::Result<()> {
     let key = DnssecKeyFiles::recommended()?;
     let fixture = SignedZoneFixture::with_properties(&[&key], "cds")?;

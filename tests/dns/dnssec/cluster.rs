@@ -9,6 +9,7 @@ use super::keys::DnssecKeyFiles;
 use super::validators::transfer_and_verify;
 
 #[test]
+#[ignore = "needs bind, dig, ldns"]
 fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() -> anyhow::Result<()>
 {
     let (key, ports) = (DnssecKeyFiles::recommended()?, [free_port(), free_port()]);

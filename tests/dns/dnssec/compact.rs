@@ -12,6 +12,7 @@ use super::keys::DnssecKeyFiles;
 use super::validators::{Validators, transfer_and_verify};
 
 #[test]
+#[ignore = "needs bind, dig, ldns, unbound"]
 fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
     // Two adjacent names of 255 bytes, with no possible name between them.
     let tail = format!("{0}.{0}.{0}", "x".repeat(63));

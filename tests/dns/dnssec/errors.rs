@@ -39,6 +39,7 @@ fn assert_exits(
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn an_unsignable_key_or_zone_is_rejected_with_its_position() -> anyhow::Result<()> {
     let (key, weak) = (
         DnssecKeyFiles::recommended()?,
@@ -101,6 +102,7 @@ fn check_warns_of_updates_to_a_zone_that_was_signed_elsewhere() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn a_key_whose_file_is_damaged_keeps_signing() -> anyhow::Result<()> {
     let (fixture, key) = SignedZoneFixture::with_default_key("")?;
     key.edit("private", "Activate: ", "Activate: soon")?;
@@ -112,6 +114,7 @@ fn a_key_whose_file_is_damaged_keeps_signing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, bind, dig"]
 fn a_reload_keeps_the_keys_that_only_root_may_read() -> anyhow::Result<()> {
     require_root()?;
     let key = DnssecKeyFiles::recommended()?;

@@ -16,6 +16,7 @@ fn api_get(fixture: &SignedZoneFixture, path: &str) -> anyhow::Result<Value> {
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn explanations_agree_with_the_answers_of_a_signed_zone() -> anyhow::Result<()> {
     let key = DnssecKeyFiles::recommended()?;
     let fixture = SignedZoneFixture::with_properties(&[&key], "denial compact")?;
@@ -57,6 +58,7 @@ fn explanations_agree_with_the_answers_of_a_signed_zone() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs bind, dig"]
 fn a_zone_without_an_active_key_is_a_problem_until_one_is() -> anyhow::Result<()> {
     let key = DnssecKeyFiles::new("-a 13 -G example.org")?;
     let fixture = SignedZoneFixture::with(&[&key], "")?;

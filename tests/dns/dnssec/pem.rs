@@ -18,6 +18,7 @@ use crate::cli::fixture::run;
 use crate::server::TestServer;
 
 #[test]
+#[ignore = "needs bind, dig, openssl, unbound"]
 fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow::Result<()> {
     for (name, number, generate) in [
         ("RSASHA256", 8, "genrsa -out key.pem 2048"),
@@ -56,6 +57,7 @@ fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn a_private_file_of_dnssec_keygen_signs_without_its_public_file() -> anyhow::Result<()> {
     for (algorithm, file) in [
         ("RSASHA256", "zone.key"),
@@ -75,6 +77,7 @@ fn a_private_file_of_dnssec_keygen_signs_without_its_public_file() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn a_private_file_that_cannot_sign_alone_gets_a_remedy() -> anyhow::Result<()> {
     for (generated, given, remedy) in [
         ("ECDSAP256SHA256", "ECDSAP256SHA256", "its .key file too"),
@@ -91,6 +94,7 @@ fn a_private_file_that_cannot_sign_alone_gets_a_remedy() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, openssl, unbound"]
 fn a_pem_key_keeps_signing_alongside_its_successor() -> anyhow::Result<()> {
     let old = public_key(openssl("genrsa -out key.pem 2048")?, 8)?;
     let new = DnssecKeyFiles::recommended()?;
@@ -112,6 +116,7 @@ fn a_pem_key_keeps_signing_alongside_its_successor() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn an_unusable_pem_key_is_refused_without_being_quoted() -> anyhow::Result<()> {
     require(&["openssl"])?;
     for (generate, algorithm, message) in [

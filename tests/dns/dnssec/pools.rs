@@ -16,6 +16,7 @@ use crate::dns::answer::addresses;
 const TARGETS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn timing_each_address_of_a_pool_is_signed_once_whatever_its_ttl() -> anyhow::Result<()> {
     let (key, port) = (DnssecKeyFiles::recommended()?, free_port());
     let listeners = TARGETS

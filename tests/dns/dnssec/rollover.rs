@@ -47,6 +47,7 @@ fn ds(fixture: &SignedZoneFixture) -> anyhow::Result<String> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, ldns, unbound"]
 fn timing_a_zone_signing_key_is_published_activated_and_retired() -> anyhow::Result<()> {
     let entry = DnssecKeyFiles::new("-a 13 -L 1 -f KSK example.org")?;
     let (old, new) = (
@@ -74,6 +75,7 @@ fn timing_a_zone_signing_key_is_published_activated_and_retired() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs bind, dig, ldns, unbound"]
 fn timing_a_single_key_is_replaced_and_cds_signals_the_parent() -> anyhow::Result<()> {
     let (old, new) = (
         DnssecKeyFiles::recommended()?,

@@ -21,6 +21,7 @@ use crate::server::TestServer;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs bind, dig, ldns"]
 fn a_transfer_is_complete_and_a_container_costs_four_signatures() -> anyhow::Result<()> {
     let (fixture, key) = SignedZoneFixture::with_default_key(TRANSFER)?;
     let first = eventually(|| transfer_and_verify(fixture.addr()))?;
@@ -43,6 +44,7 @@ fn a_transfer_is_complete_and_a_container_costs_four_signatures() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs bind, dig, ldns"]
 fn each_algorithm_signs_the_whole_zone() -> anyhow::Result<()> {
     let mut keys = vec![DnssecKeyFiles::generate_with(
         "ldns-keygen",
@@ -62,6 +64,7 @@ fn each_algorithm_signs_the_whole_zone() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, ldns, unbound"]
 fn secondary_and_synthesized_zones_are_signed() -> anyhow::Result<()> {
     let key = DnssecKeyFiles::recommended()?;
     let corefile = format!("example.org:@dns {{\nfile db\n{TRANSFER}\n}}");
@@ -85,6 +88,7 @@ fn secondary_and_synthesized_zones_are_signed() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, ldns, nsd, unbound"]
 fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Result<()> {
     let kinds = PeerKind::ALL.map(|kind| (kind, free_address()));
     let to: String = kinds.iter().map(|(_, at)| format!(" {at}")).collect();
@@ -164,6 +168,7 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs bind, dig, faketime, knot, ldns"]
 fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow::Result<()> {
     let library = program::faketime_library()?;
     let (key, at) = (DnssecKeyFiles::recommended()?, free_address());

@@ -26,6 +26,7 @@ use crate::support::{dig, portolan};
 const CONTAINER_COUNT: u32 = 600;
 
 #[test]
+#[ignore = "needs idle-cores, bind, dig, knot, nsd"]
 fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
     let kinds = PeerKind::ALL.map(|kind| (kind, free_address()));
     let (engine, metrics) = (FakeEngine::in_temp_dir()?, free_port());
@@ -92,6 +93,7 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()> {
     // This secondary never answers the initial query for its serial.
     let silent = UdpSocket::bind("127.0.0.1:0")?;
@@ -116,6 +118,7 @@ fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn timing_serial_after_a_restart_exceeds_those_of_secondaries() -> anyhow::Result<()> {
     // The serial that the secondary reached before the restart.
     let copy = u32::try_from(std::time::UNIX_EPOCH.elapsed()?.as_secs())? + 100_000_000;

@@ -54,11 +54,13 @@ enum RunningServer {
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot"]
 fn timing_listed_secondaries_converge_after_random_restarts() -> anyhow::Result<()> {
     run(true)
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot"]
 fn timing_secondaries_in_a_network_converge_after_random_restarts() -> anyhow::Result<()> {
     run(false)
 }

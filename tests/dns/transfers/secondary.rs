@@ -59,6 +59,7 @@ fn await_address(server: &TestServer, last: u8) -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, nsd"]
 fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
     PeerKind::test_each(|kind| {
         let (at, metrics) = (free_address(), free_port());
@@ -114,6 +115,7 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, dig, knot, nsd"]
 fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
     let (at, metrics) = (free_address(), free_port());
     let hosts: String = (0..1000)
@@ -149,6 +151,7 @@ fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
     require(&["dig"])?;
     let hosts: String = (0..40_000)
@@ -204,6 +207,7 @@ fn timing_server_is_ready_once_each_first_transfer_succeeds_or_fails() -> anyhow
 }
 
 #[test]
+#[ignore = "needs dig"]
 fn timing_secondary_zone_can_be_transferred_as_soon_as_it_is_served() -> anyhow::Result<()> {
     require(&["dig"])?;
     let at = free_address();

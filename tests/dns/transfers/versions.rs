@@ -20,6 +20,7 @@ use crate::docker::fake::FakeEngine;
 use crate::support::{dig, portolan};
 
 #[test]
+#[ignore = "needs dig"]
 fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> anyhow::Result<()> {
     require(&["dig"])?;
     let engine = FakeEngine::in_temp_dir()?;
@@ -88,6 +89,7 @@ fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> any
 }
 
 #[test]
+#[ignore = "needs dig, faketime, knot"]
 fn timing_a_secondary_follows_a_restart_with_the_clock_an_hour_back() -> anyhow::Result<()> {
     let library = program::faketime_library()?;
     let (primary, at) = (free_address(), free_address());

@@ -59,11 +59,13 @@ const TYPES: [RecordType; 4] = [
 const OTHER_NAMES: &str = "minimal\nhosts {\n192.0.2.9 nas.example.net\n}";
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn unbound_validates_what_it_validates_from_bind() -> anyhow::Result<()> {
     compare_with_bind(&[])
 }
 
 #[test]
+#[ignore = "needs bind, dig, unbound"]
 fn unbound_validates_what_it_validates_from_bind_with_opt_out() -> anyhow::Result<()> {
     compare_with_bind(&["-A"])
 }
@@ -124,6 +126,7 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind, ldns, unbound"]
 fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Result<()> {
     require(&["dnssec-keygen", "ldns-signzone"])?;
     let key = DnssecKeyFiles::recommended()?;

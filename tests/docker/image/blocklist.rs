@@ -55,6 +55,7 @@ fn list(version: usize) -> anyhow::Result<String> {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn two_million_names_are_refreshed_in_128_megabytes_without_losing_a_query() -> anyhow::Result<()> {
     let (engine, image) = ready()?;
     let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);

@@ -69,6 +69,7 @@ const ROUTER: &str = "192.168.16.1";
 const UPSTREAMS: [&str; 2] = ["8.8.8.8", "1.1.1.1"];
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
     let fixture = ClusterFixture::start()?;
     let [one, two] = fixture.up(|text| text.to_owned())?;
@@ -110,6 +111,7 @@ fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn two_hosts_that_were_given_no_node_name_share_names() -> anyhow::Result<()> {
     let fixture = ClusterFixture::start()?;
     let projects = fixture.up(without_name)?;
@@ -121,6 +123,7 @@ fn two_hosts_that_were_given_no_node_name_share_names() -> anyhow::Result<()> {
 /// fresh: if a container published the port before, the kernel keeps routing an active member's
 /// packets to it.
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Result<()> {
     let fixture = ClusterFixture::start()?;
     let projects = fixture.up(|text| in_host_network(&without_name(text)))?;

@@ -14,6 +14,7 @@ const HOME_GUIDE: &str = include_str!("../../../docs/guides/home.md");
 const BACKUP_GUIDE: &str = include_str!("../../../docs/guides/backup.md");
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn a_house_starts_gains_a_second_host_and_moves_to_a_third() -> anyhow::Result<()> {
     let (site, image) = super::machines(3)?;
     let internet = FakeInternet::start(&site)?;

@@ -149,6 +149,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> {
     let (site, image) = super::machines(1)?;
     let (machine, host) = (&site.machines[0], site.machines[0].address());
@@ -200,6 +201,7 @@ fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn timing_host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Result<()> {
     let (site, image) = super::machines(2)?;
     let files = JoyrideFiles::new(&image, HOST)?;
@@ -238,6 +240,7 @@ fn timing_host_network_compose_file_forms_a_cluster_with_another_image() -> anyh
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Result<()> {
     let (site, image) = super::machines(1)?;
     let machine = &site.machines[0];

@@ -87,6 +87,7 @@ fn respond(query: &ReceivedQuery) -> UpstreamAction {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
     let (engine, image) = ready()?;
     let runtime = Runtime::new()?;

@@ -57,6 +57,7 @@ struct ServerContainer<'a> {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_image_is_healthy_with_every_example_of_the_manual() -> anyhow::Result<()> {
     let (engine, image) = super::ready()?;
     let (examples, files) = (manual_examples()?, example_files()?);
@@ -81,6 +82,7 @@ fn the_image_is_healthy_with_every_example_of_the_manual() -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn a_corefile_at_another_path_and_on_another_port_is_healthy() -> anyhow::Result<()> {
     let (engine, image) = super::ready()?;
     let server = start_on_other_port(&engine, &image, NO_NETWORK)?;
@@ -89,6 +91,7 @@ fn a_corefile_at_another_path_and_on_another_port_is_healthy() -> anyhow::Result
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn a_configuration_in_toml_is_healthy() -> anyhow::Result<()> {
     let (engine, image) = super::ready()?;
     let path = "/config/portolan.toml";
@@ -99,6 +102,7 @@ fn a_configuration_in_toml_is_healthy() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn a_stopped_server_is_unhealthy_until_it_continues() -> anyhow::Result<()> {
     let (engine, image) = super::ready()?;
     let server = ServerContainer::start(&engine, &image, &[NO_NETWORK], &[], &[])?;
@@ -110,6 +114,7 @@ fn a_stopped_server_is_unhealthy_until_it_continues() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn containers_that_share_a_network_each_check_their_own_server() -> anyhow::Result<()> {
     let (engine, image) = super::ready()?;
     let first = ServerContainer::start(&engine, &image, &[NO_NETWORK], &[], &[])?;

@@ -34,6 +34,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn a_quota_of_cores_decides_the_number_of_sockets() -> anyhow::Result<()> {
     let (engine, image) = ready()?;
     let cores = std::thread::available_parallelism()?.get();

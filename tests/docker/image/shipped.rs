@@ -24,6 +24,7 @@ const NAMES: [&str; 3] = [
 const OWN_NAME: &str = "registry.example.org/portolan:1";
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<()> {
     let (site, directory) = ready(1)?;
     let machine = &site.machines[0];
@@ -56,6 +57,7 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow::Result<()> {
     let (site, directory) = ready(2)?;
     let [one, two] = [&site.machines[0], &site.machines[1]];
@@ -100,6 +102,7 @@ pub(super) fn ensure_writable_state(machine: &SimulatedHost) -> anyhow::Result<(
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn the_compose_file_for_blocking_applies_a_rule_on_both_hosts_and_also_runs_alone()
 -> anyhow::Result<()> {
     let (site, directory) = ready(2)?;

@@ -26,6 +26,7 @@ const HOSTS: &str = "192.0.2.20 nas.example.org\n";
 const UPSTREAM: &str = ".:5300 {\n erratic {\n drop 0\n }\n}\n";
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn each_template_keeps_to_its_format_and_gives_a_working_server() -> anyhow::Result<()> {
     let (site, image) = super::machines(1)?;
     let machine = &site.machines[0];

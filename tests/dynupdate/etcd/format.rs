@@ -23,6 +23,7 @@ pub(super) const ADDRESS: &str =
     r#"[{"type":1,"ttl":60,"values":["wAACCQ=="],"author":"key admin","time":1800000000}]"#;
 
 #[test]
+#[ignore = "needs etcd"]
 fn the_sample_of_format_1_is_served_and_extended() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     etcd.put_many(SAMPLE.lines().filter_map(|line| line.split_once(' ')))?;
@@ -46,6 +47,7 @@ fn the_sample_of_format_1_is_served_and_extended() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn an_unknown_format_is_neither_read_nor_written() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let running = start_host(&etcd)?;
@@ -69,6 +71,7 @@ fn an_unknown_format_is_neither_read_nor_written() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_bad_value_costs_its_own_name_and_can_be_repaired() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
@@ -90,6 +93,7 @@ fn a_bad_value_costs_its_own_name_and_can_be_repaired() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_key_record_beside_an_alias_is_read_back() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let key = format!("\\# 36 0200030f{}", "6b".repeat(32));
@@ -100,6 +104,7 @@ fn a_key_record_beside_an_alias_is_read_back() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_lost_head_loses_no_record_and_can_be_written_by_hand() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;

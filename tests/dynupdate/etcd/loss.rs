@@ -21,6 +21,7 @@ use crate::support::portolan;
 const ADDRESS: &[&str] = &["192.0.2.9"];
 
 #[test]
+#[ignore = "needs etcd"]
 fn hosts_keep_the_records_of_an_emptied_etcd_and_one_puts_them_back() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     let seeded = || start_seeded(&etcd, "seeded A 192.0.2.1\n");
@@ -51,6 +52,7 @@ fn hosts_keep_the_records_of_an_emptied_etcd_and_one_puts_them_back() -> anyhow:
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn putting_records_back_keeps_what_a_new_host_has_added_since() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     let old = start_host(&etcd)?;
@@ -71,6 +73,7 @@ fn putting_records_back_keeps_what_a_new_host_has_added_since() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_reload_with_another_endpoint_keeps_the_records_until_they_are_put_back() -> anyhow::Result<()>
 {
     let (old, new) = (EtcdCluster::start(1)?, EtcdCluster::start(1)?);
@@ -87,6 +90,7 @@ fn a_reload_with_another_endpoint_keeps_the_records_until_they_are_put_back() ->
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_host_with_later_records_keeps_them_when_another_puts_its_own_back() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     let (ahead, behind) = (start_host(&etcd)?, start_host(&etcd)?);
@@ -108,6 +112,7 @@ fn a_host_with_later_records_keeps_them_when_another_puts_its_own_back() -> anyh
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn names_that_vanish_without_their_head_are_a_loss() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
@@ -123,6 +128,7 @@ fn names_that_vanish_without_their_head_are_a_loss() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn a_zone_file_does_not_take_the_serial_of_the_store() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let properties = format!("{ALLOW_ADMIN}\nstore etcd\n{}", etcd.endpoint_property());
@@ -140,6 +146,7 @@ fn a_zone_file_does_not_take_the_serial_of_the_store() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_host_that_starts_on_an_emptied_etcd_seeds_it_only_when_told() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     let mut host = start_seeded(&etcd, "seeded A 192.0.2.1\n")?;
@@ -164,6 +171,7 @@ fn a_host_that_starts_on_an_emptied_etcd_seeds_it_only_when_told() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn after_a_restore_the_loss_is_accepted_or_undone_for_all_hosts() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     let hosts = [start_host(&etcd)?, start_host(&etcd)?];
@@ -191,6 +199,7 @@ fn after_a_restore_the_loss_is_accepted_or_undone_for_all_hosts() -> anyhow::Res
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_full_etcd_is_a_problem_until_a_change_is_stored() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let properties = format!("{ALLOW_ADMIN}\nstore etcd\n{}", etcd.endpoint_property());
@@ -210,6 +219,7 @@ fn a_full_etcd_is_a_problem_until_a_change_is_stored() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_wildcard_does_not_answer_for_names_that_have_not_loaded() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     add("printer").apply(start_host(&etcd)?.tcp())?;

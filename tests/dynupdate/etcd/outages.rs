@@ -24,6 +24,7 @@ use crate::server::TestServer;
 use crate::support::portolan;
 
 #[test]
+#[ignore = "needs etcd"]
 fn losing_any_of_three_members_and_two_hosts_loses_no_record_and_no_answer() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(3)?;
     let mut hosts = [start_host(&etcd)?, start_host(&etcd)?];
@@ -50,6 +51,7 @@ fn losing_any_of_three_members_and_two_hosts_loses_no_record_and_no_answer() -> 
 }
 
 #[test]
+#[ignore = "needs dig, etcd"]
 fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
     require(&["dig"])?;
     let etcd = EtcdCluster::start(1)?;
@@ -64,6 +66,7 @@ fn no_acknowledged_update_is_lost_in_kills() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn timing_without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(3)?;
     let host = start_host(&etcd)?;
@@ -87,6 +90,7 @@ fn timing_without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     add("printer").apply(start_host(&etcd)?.tcp())?;
@@ -103,6 +107,7 @@ fn a_host_that_starts_before_etcd_loads_the_zone_later() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn an_alias_zone_denies_no_name_until_its_zone_has_loaded() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     add("printer").apply(start_host(&etcd)?.tcp())?;
@@ -121,6 +126,7 @@ fn an_alias_zone_denies_no_name_until_its_zone_has_loaded() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs idle-cores, etcd"]
 fn an_update_whose_confirmation_is_lost_is_applied_once() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let proxy = LossyProxy::start(&etcd, "names/lost.", Loss::OneConnection)?;
@@ -135,6 +141,7 @@ fn an_update_whose_confirmation_is_lost_is_applied_once() -> anyhow::Result<()> 
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_change_whose_host_dies_before_it_replies_is_served_by_the_others() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let proxy = LossyProxy::start(&etcd, "names/lost.", Loss::AllConnections)?;

@@ -23,6 +23,7 @@ pub(super) fn set_firewall(
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn names_and_rules_are_shared_when_one_host_accepts_only_replies() -> anyhow::Result<()> {
     for verdict in ["DROP", "REJECT"] {
         let mut site = BlockingCluster::new(on_hosts(2)?)?;
@@ -46,6 +47,7 @@ fn names_and_rules_are_shared_when_one_host_accepts_only_replies() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn many_rules_reach_a_host_that_accepts_only_replies_despite_loss() -> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_hosts(2)?)?;
     let firewall = "-A INPUT -m statistic --mode random --probability 0.05 -j DROP\n\
@@ -65,6 +67,7 @@ fn many_rules_reach_a_host_that_accepts_only_replies_despite_loss() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn data_that_does_not_arrive_is_reported_with_the_port_to_open() -> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_hosts(2)?)?;
     // Probes and checksums are short enough to pass, but fragments are not.

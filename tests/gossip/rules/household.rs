@@ -10,6 +10,7 @@ use super::{ADS, GAMES, SHOP};
 use crate::gossip::fixture::on_hosts;
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn changes_on_both_sides_of_a_partition_give_both_members_the_same_household() -> anyhow::Result<()>
 {
     let mut site = BlockingCluster::new(on_hosts(2)?)?;

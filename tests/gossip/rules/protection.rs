@@ -75,6 +75,7 @@ const FURTHER_STEPS: [Step; 7] = [
 ];
 
 #[test]
+#[ignore = "needs namespaces, ipv6, ip, iptables, nginx"]
 fn a_child_resolves_an_adult_name_only_after_a_confirmation_has_said_so() -> anyhow::Result<()> {
     let variable = |name, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
     let first: usize = variable("PROTECTION_SEED", 1)?;
@@ -93,6 +94,7 @@ fn a_child_resolves_an_adult_name_only_after_a_confirmation_has_said_so() -> any
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables, nginx"]
 fn groups_that_two_members_create_while_apart_both_keep_the_adult_list() -> anyhow::Result<()> {
     let mut home = Home::start(0, LIST_OPTIONS[2])?;
     home.site.node(1).stop()?;
@@ -107,6 +109,7 @@ fn groups_that_two_members_create_while_apart_both_keep_the_adult_list() -> anyh
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables, nginx"]
 fn the_property_does_not_hold_for_a_list_that_a_pause_lifts() -> anyhow::Result<()> {
     let mut home = Home::start(0, "--group kids --no-always")?;
     home.command(0, "block pause 1h")?;

@@ -116,6 +116,7 @@ fn a_member_that_lacks_directives_is_named_by_changes_and_by_both_members() -> a
 }
 
 #[test]
+#[ignore = "needs faketime"]
 fn clocks_that_differ_are_a_problem_on_both_members() -> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_loopback(2)?)?;
     let settings = &mut site.node(1).settings;
@@ -131,6 +132,7 @@ fn clocks_that_differ_are_a_problem_on_both_members() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_change_names_the_member_that_lacks_its_list_or_is_away() -> anyhow::Result<()> {
     let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
     site.cluster.start()?;
@@ -155,6 +157,7 @@ fn a_change_names_the_member_that_lacks_its_list_or_is_away() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn refresh_and_flush_reach_all_members() -> anyhow::Result<()> {
     let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
     lists.put("ads.txt", format!("{ADS}\n{SHOP}\n"))?;
@@ -188,6 +191,7 @@ fn refresh_and_flush_reach_all_members() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn a_member_without_clients_also_refuses_a_list_that_blocks_most_of_what_they_use()
 -> anyhow::Result<()> {
     let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
@@ -222,6 +226,7 @@ fn a_member_without_clients_also_refuses_a_list_that_blocks_most_of_what_they_us
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn a_member_whose_firewall_drops_queries_is_reported_by_the_other() -> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_hosts(2)?)?;
     site.node(1).move_to(53)?;
@@ -236,6 +241,7 @@ fn a_member_whose_firewall_drops_queries_is_reported_by_the_other() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
 fn a_member_that_listens_at_the_address_of_the_other_is_reported() -> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_hosts(2)?)?;
     let copied = format!("bind 127.0.0.1 {}", site.node(0).gossip().ip());
@@ -246,6 +252,7 @@ fn a_member_that_listens_at_the_address_of_the_other_is_reported() -> anyhow::Re
 }
 
 #[test]
+#[ignore = "needs root, nginx"]
 fn copies_of_a_list_that_differ_are_an_info() -> anyhow::Result<()> {
     let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
     for (number, text) in [(0, format!("{ADS}\n{SHOP}\n")), (1, format!("{ADS}\n"))] {

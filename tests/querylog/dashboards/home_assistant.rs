@@ -97,6 +97,7 @@ fn has_safe_search(member: &QueryLogFixture) -> anyhow::Result<bool> {
 }
 
 #[test]
+#[ignore = "needs adguardhome"]
 fn the_switches_change_the_answers_of_both_members() -> anyhow::Result<()> {
     let members = QueryLogFixture::start_pair(BLOCKLIST)?;
     let mut client = HomeAssistant::connect(&members[0], &[])?;
@@ -157,6 +158,7 @@ fn the_switches_change_the_answers_of_both_members() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, adguardhome, nginx"]
 fn the_actions_for_lists_change_the_answers_of_both_members() -> anyhow::Result<()> {
     let (members, site) = (
         QueryLogFixture::start_pair(BLOCKLIST)?,
@@ -214,6 +216,7 @@ fn the_actions_for_lists_change_the_answers_of_both_members() -> anyhow::Result<
 }
 
 #[test]
+#[ignore = "needs adguardhome"]
 fn the_sensors_count_the_queries_of_both_members_with_a_read_only_token() -> anyhow::Result<()> {
     let members = QueryLogFixture::start_pair(BLOCKLIST)?;
     let mut client = HomeAssistant::connect(&members[0], &["--read-only"])?;
@@ -243,6 +246,7 @@ fn the_sensors_count_the_queries_of_both_members_with_a_read_only_token() -> any
 }
 
 #[test]
+#[ignore = "needs adguardhome"]
 fn the_switches_work_without_querylog() -> anyhow::Result<()> {
     let mut site = QueryLogFixture::start(BLOCKLIST)?;
     site.stop()?;

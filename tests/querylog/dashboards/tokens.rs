@@ -310,6 +310,7 @@ fn names_are_unique_and_limited_and_so_is_the_number_of_tokens() -> anyhow::Resu
 }
 
 #[test]
+#[ignore = "needs chromium, playwright"]
 fn a_token_is_added_shown_once_and_removed_on_a_phone() -> anyhow::Result<()> {
     let site = QueryLogFixture::start(BLOCKLIST)?;
     let url = format!("http://127.0.0.1:{}/", site.server.ports.health);

@@ -328,6 +328,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs openssl"]
     fn an_identity_is_a_certificate_with_its_key() {
         let authority = TestAuthority::new().unwrap();
         let ours = authority
@@ -394,6 +395,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs openssl"]
     fn a_server_certificate_has_to_be_of_version_3() {
         let (old, path) = (PemIdentity::version_1("a").unwrap(), Path::new("file"));
         let paths = CertificateKeyPaths {

@@ -101,6 +101,7 @@ fn settings(etcd: &EtcdCluster) -> ConnectionSettings {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_prefix_of_several_pages_is_read_and_then_watched() {
     let etcd = EtcdCluster::start(1).unwrap();
     etcd.put_many((0..9000).map(|n| (format!("/p/{n}"), "v")))
@@ -115,6 +116,7 @@ fn a_prefix_of_several_pages_is_read_and_then_watched() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_frozen_member_is_replaced() {
     let mut etcd = EtcdCluster::start(3).unwrap();
     let running = Running::start(&settings(&etcd), MirrorLimits::DEFAULT);
@@ -127,6 +129,7 @@ fn a_frozen_member_is_replaced() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_backup_that_has_passed_the_revision_of_the_copy_is_read_again() {
     let mut etcd = EtcdCluster::start(1).unwrap();
     etcd.put("/p/a", "old").unwrap();
@@ -144,6 +147,7 @@ fn a_backup_that_has_passed_the_revision_of_the_copy_is_read_again() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn compaction_and_a_lower_revision_lead_to_a_full_read() {
     let mut etcd = EtcdCluster::start(1).unwrap();
     etcd.put("/p/a", "1").unwrap();
@@ -161,6 +165,7 @@ fn compaction_and_a_lower_revision_lead_to_a_full_read() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn beyond_a_limit_the_last_complete_copy_stays() {
     let etcd = EtcdCluster::start(1).unwrap();
     etcd.put("/p/a", "1").unwrap();
@@ -183,6 +188,7 @@ fn beyond_a_limit_the_last_complete_copy_stays() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_token_is_renewed_and_a_wrong_password_is_reported() {
     let mut etcd = EtcdCluster::start(1).unwrap();
     etcd.enable_auth("first").unwrap();
@@ -205,6 +211,7 @@ fn a_token_is_renewed_and_a_wrong_password_is_reported() {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn transactions_test_revisions_and_leases_delete_their_keys() {
     let etcd = EtcdCluster::start(1).unwrap();
     let Running {

@@ -39,6 +39,7 @@ const TYPES: [&str; 15] = [
 ];
 
 #[test]
+#[ignore = "needs bind"]
 fn answers_are_those_of_bind() -> anyhow::Result<()> {
     let text = std::fs::read_to_string(directory().join("answers.db"))?;
     let count = compare(&text, false)?;
@@ -47,16 +48,19 @@ fn answers_are_those_of_bind() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn answers_from_a_signed_zone_are_those_of_bind() -> anyhow::Result<()> {
     compare_signed(&[])
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn answers_with_nsec3_are_those_of_bind() -> anyhow::Result<()> {
     compare_signed(&["-3", "-", "-H", "0"])
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn answers_with_salted_nsec3_and_opt_out_are_those_of_bind() -> anyhow::Result<()> {
     compare_signed(&["-3", "aabbccdd", "-H", "5", "-A"])
 }

@@ -14,6 +14,7 @@ use portolan_zone::{Zone, disk};
 type ComparableRecord = (String, u16, u32, Vec<u8>);
 
 #[test]
+#[ignore = "needs bind"]
 fn files_are_read_as_bind_reads_them() {
     for (file, min_records) in [("types.db", 80), ("syntax.db", 45), ("minimum.db", 4)] {
         let expected = compiled(file);
@@ -29,6 +30,7 @@ fn files_are_read_as_bind_reads_them() {
 }
 
 #[test]
+#[ignore = "needs bind"]
 fn the_sample_file_contains_every_type_that_bind_reads() {
     let checker = program::find("named-rrchecker").expect("it is there");
     let listed = Command::new(checker).arg("-T").output().expect("it runs");
