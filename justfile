@@ -10,11 +10,12 @@ default:
 # Run the tests that need no optimized build. Arguments go to nextest.
 [group('checks'), positional-arguments]
 test *arguments:
-    cargo nextest run --workspace --locked -j "$((3 * $(nproc)))" "$@"
+    scripts/nextest "$@"
 
 # Test the image and the packages. Run `dist` first.
 [group('checks')]
-test-packaged: (test "--profile" "packaged")
+test-packaged *filter:
+    PORTOLAN_RECIPE=test-packaged scripts/nextest --profile packaged {{ filter }}
 
 # Run every check of the sources that is not a test.
 [group('checks')]
@@ -133,17 +134,18 @@ test-install *arguments:
 [group('long tests')]
 old-member:
     scripts/old-releases debug
-    PORTOLAN_RELEASES="$PWD/target/releases/debug" {{ quote(just_executable()) }} test --profile releases --run-ignored only
+    PORTOLAN_RELEASES="$PWD/target/releases/debug" PORTOLAN_RECIPE=old-member scripts/nextest --profile releases
 
-# Run the ignored tests, other than those of `old-member`. Needs root and `scripts/setup long`.
+# Run the slowest tests, and the randomized ones with all their cases. Needs root and `scripts/setup long`.
 [group('long tests')]
 test-long *filter:
-    {{ quote(just_executable()) }} test --profile long --run-ignored only --no-capture {{ filter }}
+    PORTOLAN_RECIPE=test-long scripts/nextest --profile long --no-tests warn --no-capture {{ filter }}
+    PORTOLAN_ALL_CASES=1 scripts/nextest --profile long --no-tests warn {{ filter }}
 
 # Test the promised times exactly, one test at a time. Needs root and an idle machine.
 [group('long tests')]
 strict-timing:
-    PORTOLAN_STRICT_TIMING=1 cargo nextest run --workspace --locked -j 1 -E 'binary(integration) & test(timing)'
+    PORTOLAN_STRICT_TIMING=1 scripts/nextest -j 1 -E 'binary(integration) & test(timing)'
 
 # These tests run without nextest, which would end them after five minutes.
 # Test a subject for an hour, with faults: all, zones, serials, dnssec, publish, pools or kubernetes. Needs root.
@@ -151,7 +153,7 @@ strict-timing:
 soak subject="all" $PORTOLAN_SOAK_SECONDS="3600":
     #!/usr/bin/env bash
     set -euo pipefail
-    run() { cargo test --workspace --locked --test integration -- --nocapture "$@"; }
+    run() { cargo test --workspace --locked --test integration -- --include-ignored --nocapture "$@"; }
     case {{ quote(subject) }} in
     all)
         {{ quote(just_executable()) }} dist
@@ -166,8 +168,8 @@ soak subject="all" $PORTOLAN_SOAK_SECONDS="3600":
         PORTOLAN_SOAK_SECONDS=60 run gossip::publish::a_partition
         PORTOLAN_RANDOM_ZONES=100000 cargo test --locked -p portolan-publish plan::properties
         ;;
-    pools) run --include-ignored pools::loss ;;
-    kubernetes) run --include-ignored --test-threads 4 kubernetes::outage kubernetes::client ;;
+    pools) run pools::loss ;;
+    kubernetes) run --test-threads 4 kubernetes::outage kubernetes::client ;;
     *) echo "unknown subject; use all, zones, serials, dnssec, publish, pools or kubernetes" >&2 && exit 2 ;;
     esac
 

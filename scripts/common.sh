@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# Definitions that the packaging scripts share. They read this file in the root of the checkout.
+# Definitions that the scripts share. They read this file in the root of the checkout.
 
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
 
@@ -11,10 +11,18 @@ architectures=(x86_64 aarch64 armv7)
 placeholder_image=portolan.invalid/portolan
 placeholder_url=https://portolan.invalid
 
+# Where the tests look for programs, whatever the user's PATH is.
+test_path=$PWD/target/tools/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
 # Prints an error and exits.
 fail() {
     echo "${0##*/}: $*" >&2
     exit 1
+}
+
+# Exits unless this is Linux.
+require_linux() {
+    [ "$(uname -s)" = Linux ] || fail "Portolan needs Linux, and this is $(uname -s); use a Linux virtual machine or container"
 }
 
 # Sets the names of an architecture: Rust's `target`, its `debian` name, Docker's `platform`,

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154
 # The ways in which scripts/setup installs things. It reads this file in the root of the checkout.
 #
 # Each function says what it is about to install, and leaves alone what is there. APT, Cargo, pip, rustup and
@@ -8,8 +8,6 @@ tools=$PWD/target/tools
 cargo_programs=${CARGO_HOME:-$HOME/.cargo}/bin
 export PATH="$tools/bin:$cargo_programs:$PATH:/usr/sbin:/sbin"
 export PIP_ROOT_USER_ACTION=ignore
-# Where the tests look for programs, whatever the user's PATH is.
-test_path=$tools/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
 [[ ! -e target || -w target ]] || fail "target belongs to another user; run: sudo chown -R $(id -un) $PWD/target"
 
@@ -22,8 +20,45 @@ say() { printf '== %s\n' "$*"; }
 
 has() { command -v "$1" >/dev/null; }
 
-# Returns whether a program is there and, if a version is given, is at least that new.
-has_version() { has "$1" && { [ -z "$2" ] || is_at_most "$2" "$("$1" --version | awk 'NR == 1 { print $2 }')"; }; }
+# Returns whether a program is there, and is at least as new as a version.
+has_version() { has "$1" && is_at_most "$2" "$("$1" --version | awk 'NR == 1 { sub(/^v/, "", $2); print $2 }')"; }
+
+failed_steps=()
+
+# Runs a step, and sets `step_status` to its exit code. As the condition of an `if`, the step would ignore `set -e`.
+run_step() {
+    set +e
+    (
+        set -e
+        "$@"
+    )
+    step_status=$?
+    set -e
+}
+
+# Runs a step, and adds it to `failed_steps` instead of exiting if it fails.
+attempt() {
+    run_step "$@"
+    [ "$step_status" -eq 0 ] || failed_steps+=("${2:-$1}")
+}
+
+# Installs all items in one step. If that fails, attempts each alone, so that one missing package does not keep the others away.
+#
+#   attempt_each INSTALLER ITEM...
+attempt_each() {
+    local item
+    run_step "$@"
+    case $step_status in
+    0) ;;
+    "$unusable") failed_steps+=("$1") ;;
+    *) for item in "${@:2}"; do attempt "$1" "$item"; done ;;
+    esac
+}
+
+# The exit code of an installer that can install nothing on this machine.
+unusable=3
+
+fail_as_unusable() { (fail "$@") || exit "$unusable"; }
 
 as_root() {
     if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo --preserve-env=http_proxy,https_proxy,no_proxy "$@"; fi
@@ -42,7 +77,7 @@ find_missing() {
         [[ $pair == /* && -e ${pair%%=*} ]] || PATH=$test_path has "${pair%%=*}" || missing+=("${pair#*=}")
     done
     [ "${#missing[@]}" -gt 0 ] || return 1
-    has apt-get || fail "this is not Debian; please install what Debian calls ${missing[*]}"
+    has apt-get || fail_as_unusable "this is not Debian; please install what Debian calls ${missing[*]}"
 }
 
 # Installs Debian packages on the machine. Neither they nor their dependencies may contain a service.
@@ -50,7 +85,8 @@ find_missing() {
 #   install_packages PROGRAM=PACKAGE...
 install_packages() {
     find_missing "$@" || return 0
-    [ "$(id -u)" -eq 0 ] || has sudo || fail "sudo is missing; as root, run: apt-get install ${missing[*]}"
+    [ "$(id -u)" -eq 0 ] || { has sudo && [ -z "${PORTOLAN_NO_SUDO:-}" ]; } ||
+        fail_as_unusable "some packages are missing; as root, run: apt-get install ${missing[*]}"
     say "Installing these Debian packages on this machine, with their dependencies: ${missing[*]}"
     as_root apt-get update -qq
     as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove "${missing[@]}" >/dev/null
@@ -112,6 +148,7 @@ python_modules() {
         [ -e "$tools/python/${pair%%=*}" ] || missing+=("${pair#*=}")
     done
     [ "${#missing[@]}" -gt 0 ] || return 0
+    python3 -m pip --version &>/dev/null || fail_as_unusable "pip is missing; please install what Debian calls python3-pip"
     say "Installing these Python modules into target/tools, with their dependencies: ${missing[*]}"
     python3 -m pip install --quiet --no-warn-conflicts --no-compile --upgrade --target "$tools/python" "${missing[@]}"
 }
@@ -144,7 +181,7 @@ released_program() {
     say "Installing $1 into target/tools"
     if conda_program "$1" "$2" "$tools/bin"; then return; fi
     local architecture
-    architecture=$(dpkg --print-architecture)
+    architecture=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/; s/armv7l/arm/')
     set -- "${@//ARCH/$architecture}"
     download "$3" "$4" "$scratch/download"
     if [ "$#" -eq 5 ]; then tar --extract --gzip --file "$scratch/download" --directory "$scratch" "$5"; fi
@@ -161,22 +198,24 @@ link_program() {
 # Installs a Rust program beside Cargo: conda-forge's build, a build from PyPI if one is named, or else from its source.
 # These programs do little work, so they are not optimized. One that is older than VERSION is replaced.
 #
-#   rust_program PROGRAM [VERSION PYPI_PACKAGE]
+#   rust_program PROGRAM VERSION [PYPI_PACKAGE]
 rust_program() {
-    if has_version "$1" "${2:-}"; then return; fi
-    say "Installing $1 into $cargo_programs"
-    if conda_program "$1" "$1${2:+>=$2}" "$cargo_programs" 2>/dev/null; then return; fi
-    if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3>=$2" &&
+    if has_version "$1" "$2"; then return; fi
+    say "Installing $1 $2 into $cargo_programs"
+    if conda_program "$1" "$1==$2" "$cargo_programs" 2>/dev/null; then return; fi
+    if [ "$#" -eq 3 ] && python3 -m pip install --quiet --no-deps --only-binary :all: --target "$scratch/pip-$1" "$3==$2" &&
         install -D "$scratch/pip-$1/bin/$1" "$cargo_programs/$1"; then
         return
     fi
-    cargo install --locked --force --quiet --debug --config profile.dev.debug=false "$1"
+    cargo install --locked --force --quiet --debug --config profile.dev.debug=false "$1@$2"
 }
+
+rust_version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
 
 # Returns whether Rust is as new as Cargo.toml asks for.
 has_recent_rust() {
     has cargo && has rustc || return 1
-    is_at_most "$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)" "$(rustc --version | cut -d' ' -f2)"
+    is_at_most "$rust_version" "$(rustc --version | cut -d' ' -f2)"
 }
 
 # Prints Rust's name for the system that a C compiler builds for. The compiler knows it better than the kernel does,
@@ -191,13 +230,14 @@ rust_host() {
     esac
 }
 
-# Installs or updates Rust with rustup.
+# Installs Rust with rustup. If the user has an older default toolchain, the new one applies only to this checkout.
 rust_toolchain() {
     if has_recent_rust; then return; fi
-    local toolchain=${RUST_TOOLCHAIN:-stable} installer
+    local toolchain=${RUST_TOOLCHAIN:-$rust_version} installer
     say "Installing Rust ($toolchain) with rustup, into ${RUSTUP_HOME:-$HOME/.rustup} and ${cargo_programs%/bin}"
     if has rustup; then
-        rustup update "$toolchain"
+        rustup toolchain install --profile minimal --component clippy,rustfmt "$toolchain"
+        rustup override set "$toolchain"
     else
         installer=https://static.rust-lang.org/rustup/dist/$(rust_host "$(cc -dumpmachine)")/rustup-init
         download "$installer" "$installer.sha256" "$scratch/rustup-init"

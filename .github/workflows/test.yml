@@ -22,7 +22,7 @@ jobs:
       matrix:
         include:
           - name: test
-            run: scripts/test
+            run: scripts/test --require-all
           - name: lint
             run: scripts/setup lint && just lint
           - name: packaged

@@ -9,6 +9,7 @@ use anyhow::ensure;
 use portolan_testkit::program::{self, require};
 
 #[test]
+#[ignore = "needs cc, dpkg"]
 fn a_server_is_announced_and_unpacked_without_its_maintainer_scripts() -> anyhow::Result<()> {
     require(&["cc", "dpkg-deb"])?;
     let checkout = tempfile::tempdir()?;
@@ -48,6 +49,7 @@ fn a_server_is_announced_and_unpacked_without_its_maintainer_scripts() -> anyhow
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_download_must_match_its_checksum() -> anyhow::Result<()> {
     require(&["curl"])?;
     let checkout = tempfile::tempdir()?;
@@ -84,11 +86,23 @@ fn a_program_that_the_tests_would_not_find_is_missing() -> anyhow::Result<()> {
     let checkout = tempfile::tempdir()?;
     write_script(&checkout.path().join("home/bin/sampled"), "true")?;
 
-    let commands =
-        "PATH=$PWD/home/bin:$PATH; find_missing sampled=sample sh=dash; echo ${missing[*]}";
+    let commands = "apt-get() { :; }; PATH=$PWD/home/bin:$PATH; find_missing sampled=sample sh=dash; echo ${missing[*]}";
     let output = run_installers(checkout.path(), commands)?;
 
     assert_eq!(String::from_utf8(output.stdout)?, "sample\n");
+    Ok(())
+}
+
+#[test]
+fn an_item_that_cannot_be_installed_does_not_keep_the_others_away() -> anyhow::Result<()> {
+    let checkout = tempfile::tempdir()?;
+    let commands = r#"add() { [[ $* != *broken* ]]; echo "added $*"; }
+        attempt_each add one broken two; echo "failed ${failed_steps[*]}""#;
+    let output = run_installers(checkout.path(), commands)?;
+    assert_eq!(
+        String::from_utf8(output.stdout)?,
+        "added one\nadded two\nfailed broken\n"
+    );
     Ok(())
 }
 
@@ -104,7 +118,7 @@ fn run_installers(checkout: &Path, commands: &str) -> anyhow::Result<Output> {
         .output()?)
 }
 
-fn write_script(path: &Path, commands: &str) -> anyhow::Result<()> {
+pub(super) fn write_script(path: &Path, commands: &str) -> anyhow::Result<()> {
     fs::create_dir_all(path.parent().unwrap_or(path))?;
     fs::write(path, format!("#!/bin/sh\n{commands}\n"))?;
     Ok(fs::set_permissions(path, Permissions::from_mode(0o755))?)

@@ -5,6 +5,7 @@ use std::fs;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::random::case_count;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -240,5 +241,6 @@ fn whatever_is_stored_gives_the_same_answers_after_a_round_trip_and_can_be_remov
         ensure!(found == expected, "{found:#?} {expected:#?}");
         site.remove_all()
     };
-    (0..12).try_for_each(|seed| round_trip(seed).with_context(|| format!("seed {seed}")))
+    (0..case_count(3, 12))
+        .try_for_each(|seed| round_trip(seed).with_context(|| format!("seed {seed}")))
 }

@@ -185,10 +185,14 @@ fn is_detected(bug: InjectedBug) -> bool {
 
 /// Configures `factor` times the number of cases in `PROPTEST_CASES` (256 by default). The seed is
 /// fixed, so that unrelated changes do not hit new histories; set `PROPTEST_RNG_SEED` to try
-/// others.
+/// others. Outside `just test-long`, a quarter of them run.
 fn cases(factor: f64) -> ProptestConfig {
     let config = ProptestConfig::default();
-    let cases = (f64::from(config.cases) * factor).ceil();
+    let share = match std::env::var_os("PORTOLAN_ALL_CASES") {
+        Some(_) => 1.0,
+        None => 0.25,
+    };
+    let cases = (f64::from(config.cases) * factor * share).ceil();
     ProptestConfig {
         cases: format!("{cases:.0}").parse().unwrap(),
         failure_persistence: None,
