@@ -86,8 +86,8 @@ pub use directive::reload::*;
 pub use directive::{ServerBlock, register_directives};
 pub use lint::ArgumentListKind;
 pub use load::{
-    BUILTIN_COREFILE, LoadOptions, LoadedConfig, decode_config_text, load_builtin, load_corefile,
-    load_toml,
+    BUILTIN_COREFILE, LoadOptions, LoadedConfig, builtin_corefile, decode_config_text,
+    load_builtin, load_corefile, load_toml,
 };
 pub use plugin::{
     Directive, DirectiveDefinition, DirectiveEffects, DirectivePlace, PluginDirective,

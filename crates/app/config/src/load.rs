@@ -94,6 +94,14 @@ pub fn load_toml(
         .map_err(|errors| misplaced::explain(file, text, ConfigFormat::Toml, errors))
 }
 
+/// Returns the text of the built-in configuration, with `port` in place of its own.
+pub fn builtin_corefile(port: Option<u16>) -> String {
+    match port {
+        Some(port) => BUILTIN_COREFILE.replacen(BUILTIN_KEY, &format!(".:{port}"), 1),
+        None => BUILTIN_COREFILE.to_owned(),
+    }
+}
+
 /// Loads the built-in configuration, which applies when there is no file.
 ///
 /// # Errors
@@ -101,14 +109,8 @@ pub fn load_toml(
 /// Fails if an environment variable is invalid.
 pub fn load_builtin(options: &LoadOptions<'_>) -> Result<LoadedConfig, ConfigErrors> {
     let mut sink = Diagnostics::default();
-    let mut blocks = parse(BUILTIN_NAME, BUILTIN_COREFILE, options.env, &mut sink);
-    if let Some(port) = options.default_port {
-        for key in blocks.iter_mut().flat_map(|block| &mut block.keys) {
-            if key.text == BUILTIN_KEY {
-                key.text = format!(".:{port}");
-            }
-        }
-    }
+    let text = builtin_corefile(options.default_port);
+    let blocks = parse(BUILTIN_NAME, &text, options.env, &mut sink);
     build_and_validate(BUILTIN_NAME, blocks, options, sink)
 }
 

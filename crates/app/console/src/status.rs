@@ -102,6 +102,7 @@ impl Console {
             has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),
             has_forwarded: minute.upstream > 0,
             label: layout.label(),
+            accepts_custom_records: layout.custom_records().next().is_some(),
         };
         let is_unreachable =
             |member: &&MemberStatus| member.held || matches!(&*member.state, "failed" | "silent");
@@ -135,7 +136,8 @@ impl Console {
         if request.is_some_and(|request| request.identity.is_read_only()) {
             status.hide_problems();
         }
-        TrafficHistory::fill_status(&minute, span, layout.has_block_lists(), &mut status);
+        let may_block = layout.has_block_lists() && !handles.settings.is_on_standby();
+        TrafficHistory::fill_status(&minute, span, may_block, &mut status);
         (status, name_counts, upstreams)
     }
 

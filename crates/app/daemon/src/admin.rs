@@ -1,12 +1,14 @@
 //! The routes that the admin HTTP server offers besides health, readiness and metrics.
 
 mod members;
+pub(crate) mod reload;
 mod version;
 
 use portolan_console::{wan_page_route, wan_raw_route};
 use portolan_telemetry::admin::AdminRoute;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
+use tokio::sync::mpsc;
 
 use crate::console;
 use crate::services::SharedServices;
@@ -16,10 +18,12 @@ pub(crate) fn routes(
     services: &SharedServices,
     metrics: &MetricsRegistry,
     readiness: &Readiness,
+    reloads: &mpsc::Sender<reload::ReloadReply>,
 ) -> Vec<AdminRoute> {
     let mut routes = vec![
         members::route(services.clusters.clone()),
         version::route(),
+        reload::route(reloads),
         wan_raw_route(services.sources.wan.clone()),
         wan_page_route(services.sources.wan.clone()),
     ];

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use crate::version::BUILD_TIME;
 
 /// The handle to the task that stores the trusted time and reports a wrong clock.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ClockWatch {
     is_needed: watch::Sender<bool>,
 }

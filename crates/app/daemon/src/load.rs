@@ -69,8 +69,15 @@ impl ConfigOrigin {
         match options.conf.as_deref() {
             Some(STDIN) => Ok(Self::Stdin(read_stdin()?)),
             Some(path) => Ok(Self::from_path(path)),
-            None if Path::new(DEFAULT_FILE).exists() => Ok(Self::Corefile(DEFAULT_FILE.to_owned())),
-            None => Ok(Self::BuiltIn),
+            None => Ok(Self::without_flags()),
+        }
+    }
+
+    /// Returns `./Corefile` if it exists, and otherwise the built-in configuration.
+    pub(crate) fn without_flags() -> Self {
+        match Path::new(DEFAULT_FILE).exists() {
+            true => Self::Corefile(DEFAULT_FILE.to_owned()),
+            false => Self::BuiltIn,
         }
     }
 
@@ -131,9 +138,11 @@ impl ConfigOrigin {
             Self::Corefile(path) => config::corefile_to_toml(path, &read(path)?, &options),
             Self::Toml(path) => config::toml_to_corefile(path, &read(path)?, &options),
             Self::Stdin(text) => config::corefile_to_toml(STDIN_PATH, text, &options),
-            Self::BuiltIn => {
-                config::corefile_to_toml("built-in Corefile", config::BUILTIN_COREFILE, &options)
-            }
+            Self::BuiltIn => config::corefile_to_toml(
+                "built-in Corefile",
+                &config::builtin_corefile(port),
+                &options,
+            ),
         }
         .map_err(ConfigLoadError::Invalid)
     }

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use portolan_corefile::location::ConfigLocation;
+use portolan_problems::CorefileAdvice;
 use portolan_proto::Name;
 use portolan_server::ListenAddr;
 use portolan_telemetry::admin;
@@ -34,11 +35,14 @@ impl ListenerConfigLocations {
     /// Builds the error for a DNS listener that cannot be opened, with its location and a remedy.
     pub(crate) fn dns_error(&self, error: &portolan_server::BindError) -> anyhow::Error {
         let port = error.addr.port;
+        let example = if port == 5354 { 5356 } else { 5354 };
         let remedy = remedy(
             error.source.kind(),
             &port.to_string(),
-            "by changing the server block in the Corefile (for example .:5354), or with -dns.port \
-             5354 if the block has no port",
+            &format!(
+                "by changing the server block in the Corefile (for example .:{example}), or with \
+                 -dns.port {example} if there is no Corefile or the block has no port"
+            ),
         );
         located_error(
             self.listeners.get(&error.addr),
@@ -77,7 +81,7 @@ impl ListenerConfigLocations {
                 remedy(
                     source.kind(),
                     port,
-                    "by changing the argument of the directive",
+                    &format!("by changing the argument of the directive{CorefileAdvice}"),
                 )
             }
             _ => String::new(),

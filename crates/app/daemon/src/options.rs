@@ -18,7 +18,13 @@ pub struct ServerOptions {
     pub config: Option<String>,
     /// Port for server blocks that do not specify one [default: 53; 54 for the built-in
     /// configuration]
-    #[arg(short = 'p', long = "dns.port", global = true, value_name = "PORT")]
+    #[arg(
+        short = 'p',
+        long = "dns.port",
+        alias = "port",
+        global = true,
+        value_name = "PORT"
+    )]
     pub port: Option<u16>,
     /// File to write the process ID to, once all ports are open
     #[arg(long, global = true, value_name = "FILE")]
@@ -35,7 +41,7 @@ pub struct ServerOptions {
     #[arg(long, global = true)]
     pub quiet: bool,
     /// Print the version and exit
-    #[arg(long)]
+    #[arg(short = 'V', long)]
     pub version: bool,
     /// Log format: one JSON object per line, or plain text as in CoreDNS
     #[arg(

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use portolan_corefile::key::ServerBlockScheme;
+use portolan_problems::CorefileAdvice;
 use portolan_server::{BindError, ListenAddr, Server};
 use portolan_telemetry::admin;
 use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
@@ -69,7 +70,7 @@ pub(crate) fn dns_error(
         return anyhow::anyhow!(
             "{described}\nThe port is used by systemd-resolved, which listens only on {}. To run both, \
              add `bind ADDRESS` to the server block, with the address of this host that clients \
-             query (see `ip -brief address`)",
+             query (see `ip -brief address`){CorefileAdvice}",
             RESOLVED_STUB_ADDRS[0]
         );
     }

@@ -25,11 +25,13 @@ use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use self::admin_ports::{ADMIN_RETRY_INTERVAL, AdminPlan, ContainerPorts};
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
+use crate::admin::reload::{MAX_QUEUED_RELOADS, ReloadReply};
 use crate::bindings::BindAddressWatcher;
 use crate::generation::{ConfigGeneration, ListenPlan};
 use crate::load::ConfigOrigin;
@@ -63,7 +65,12 @@ const NO_THREADS: &str = "cannot start threads";
 
 /// The top-level state of a running server, which handles startup, signals, reloads and shutdown.
 struct Supervisor {
+    /// The source that the next reload reads.
     origin: ConfigOrigin,
+    /// Whether the active configuration is the built-in one.
+    is_built_in: bool,
+    /// The requests of `portolan reload`.
+    reload_requests: mpsc::Receiver<ReloadReply>,
     /// The port for server blocks that do not specify one.
     port: Option<u16>,
     /// The process-wide services that outlive reloads.
@@ -201,10 +208,11 @@ impl Supervisor {
             services.state_directory.hold();
             services.server.hold_queries();
         }
+        let (reload_sender, reload_requests) = mpsc::channel(MAX_QUEUED_RELOADS);
         let admin_services = AdminServices {
             metrics: metrics.clone(),
             readiness: readiness.clone(),
-            routes: crate::admin::routes(&services, metrics, &readiness),
+            routes: crate::admin::routes(&services, metrics, &readiness, &reload_sender),
             access_policy: services.access.policy(&services.server),
         };
         let admin = AdminServer::bind(admin_services, &[])?;
@@ -217,6 +225,9 @@ impl Supervisor {
             dropped_lines: 0,
             shutdown_timeout: loaded.config.shutdown_timeout,
             origin,
+            is_built_in: false,
+
+            reload_requests,
             port: options.port,
             services,
             generation: ConfigGeneration::empty(),
@@ -234,6 +245,8 @@ impl Supervisor {
             stacktrace,
         };
         warn(&loaded);
+        supervisor.note_origin();
+        supervisor.put_settings_on_standby(&loaded.config);
         let switches_users = privilege_drop.is_some();
         let zones = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
         supervisor.write_pid_file();
@@ -275,6 +288,7 @@ impl Supervisor {
         let config = &loaded.config;
         self.watch_writers(config).await;
         let zones = Box::pin(self.install(config, load_timeout)).await?;
+        self.note_origin();
         self.update_state(config).await;
         self.digests = ConfigDigests {
             current: config.digest.clone(),
@@ -426,6 +440,12 @@ impl Supervisor {
                 None => tokio::select! {
                     request = signals.next() => Some(request),
                     () = &mut due => None,
+                    Some(reply) = self.reload_requests.recv() => {
+                        let reload = async { drop(reply.send(self.reload_now("portolan reload").await)) };
+                        waiting = signals.until_stop(reload).await;
+                        due.set(self.reload_timer());
+                        continue;
+                    }
                     _ = retry.tick(), if self.admin.is_waiting() => {
                         self.retry_admin_ports();
                         continue;
@@ -462,8 +482,9 @@ impl Supervisor {
             match request {
                 None => waiting = signals.until_stop(self.reload_if_changed()).await,
                 Some(SignalRequest::Reload(signal)) => {
-                    tracing::info!("{signal}: Reloading");
-                    waiting = signals.until_stop(self.reload_now(signal)).await;
+                    // The log has the result.
+                    let reload = async { drop(self.reload_now(signal).await) };
+                    waiting = signals.until_stop(reload).await;
                 }
                 Some(SignalRequest::Quit) => break ExitCode::SUCCESS,
                 Some(SignalRequest::Terminate) => {

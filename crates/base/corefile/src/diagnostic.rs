@@ -121,14 +121,15 @@ impl ConfigError {
 
     /// Creates a syntax error for an unexpected token.
     pub fn syntax(token: &Token, expecting: &str, why: &str) -> Self {
+        let found = match token.text == expecting {
+            true => "end of file".to_owned(),
+            false => format!("token '{}'", token.text),
+        };
         Self {
             plugin: None,
             position: token.position.clone(),
             kind: ConfigErrorKind::Syntax,
-            message: abbreviate(format!(
-                "Unexpected token '{}', expecting '{expecting}'{why}",
-                token.text
-            )),
+            message: abbreviate(format!("Unexpected {found}, expecting '{expecting}'{why}")),
         }
     }
 

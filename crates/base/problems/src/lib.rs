@@ -27,11 +27,13 @@
 
 #![forbid(unsafe_code)]
 
+mod advice;
 mod problem;
 mod registry;
 mod repeated;
 mod reporter;
 
+pub use self::advice::CorefileAdvice;
 pub use self::problem::{Problem, ProblemKind, Severity};
 pub use self::registry::{ActiveProblem, MAX_PER_KIND};
 pub use self::repeated::RepeatedFailures;

@@ -102,6 +102,11 @@ impl ProblemReporter {
         cleared.iter().for_each(log_cleared);
     }
 
+    /// Removes the problems of one kind without logging a recovery, because a worse one takes their place.
+    pub fn supersede(&self, kind: ProblemKind) {
+        registry().retain(self.owner, kind, |_| false);
+    }
+
     /// Returns the problems that this reporter has raised.
     pub fn active(&self) -> Vec<ActiveProblem> {
         registry().active(|owner| owner == self.owner, now())

@@ -35,6 +35,7 @@ struct SharedSettingsInner {
     is_open: watch::Sender<bool>,
     member_name: ArcSwap<String>,
     is_incomplete: AtomicBool,
+    is_on_standby: AtomicBool,
 }
 
 /// A new value for a key.
@@ -78,11 +79,38 @@ impl SharedSettings {
             is_open: watch::Sender::new(false),
             member_name: ArcSwap::default(),
             is_incomplete: AtomicBool::new(false),
+            is_on_standby: AtomicBool::new(false),
         }))
     }
 
-    /// Loads the stored settings, unless that has been done. Call it while building each
-    /// configuration that uses them. A failure raises a problem.
+    /// Leaves the settings closed until the first change, unless some may be stored. Until then they
+    /// create no file and raise no problem. This blocks.
+    pub fn put_on_standby(&self) {
+        let is_unreadable = |root: &Path| root.is_dir() && root.read_dir().is_err();
+        let may_be_stored = self.are_stored() || self.0.directory.path().is_some_and(is_unreadable);
+        self.0
+            .is_on_standby
+            .store(!may_be_stored, Ordering::Relaxed);
+    }
+
+    /// Lets the next configuration that uses the settings open them.
+    pub fn end_standby(&self) {
+        self.0.is_on_standby.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns whether the settings [wait for their first change](Self::put_on_standby).
+    pub fn is_on_standby(&self) -> bool {
+        self.0.is_on_standby.load(Ordering::Relaxed)
+    }
+
+    /// Opens the settings unless they are on standby. Call it while building each configuration that uses them.
+    pub async fn open_unless_on_standby(&self) {
+        if !self.is_on_standby() {
+            self.open().await;
+        }
+    }
+
+    /// Loads the stored settings, unless that has been done. A failure raises a problem.
     ///
     /// While the directory [is held](StateDirectory::is_held), this returns at once, and must be
     /// called again later. Subscribers then get the stored settings as a change.
@@ -105,6 +133,7 @@ impl SharedSettings {
                     inner.shared.clone(),
                 ));
                 inner.is_open.send_replace(true);
+                inner.is_on_standby.store(false, Ordering::Relaxed);
             }
         });
         // The task fails only if the runtime is shutting down.
@@ -260,6 +289,9 @@ impl SharedSettings {
         author: &str,
         decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E> {
+        if self.is_on_standby() {
+            self.open().await;
+        }
         let (settings, mut edits) = (self.clone(), SettingEdits::new(self.tombstone("", author)));
         let updated = self.with_store(move |store| {
             // A file that was restored may add entries, which the decision must see.

@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 
-use portolan_problems::{Problem, ProblemKind};
+use portolan_problems::{CorefileAdvice, Problem, ProblemKind};
 use portolan_proto::{Name, Rcode};
 use tokio_rustls::rustls::{
     CertificateError, {self},
@@ -274,7 +274,7 @@ pub(crate) fn clients_refused(
     new(kind, &subject, title.to_owned())
         .with_detail(format!("{client} is outside allow_from. {detail}"))
         .with_remedy(format!(
-            "If it is one of your clients, add `{line}` to the forward directive."
+            "If it is one of your clients, add `{line}` to the forward directive{CorefileAdvice}."
         ))
 }
 

@@ -169,7 +169,7 @@ impl ConsolePlugin for BlocklistService {
     }
 
     fn overview_lead(&self, frame: &PageLayout) -> Option<OverviewLead> {
-        self.is_configured()
+        self.is_on_overview()
             .then(|| page::family::lead(self, frame))
     }
 

@@ -93,6 +93,11 @@ impl BlocklistService {
         !self.0.active.load().policies.is_empty()
     }
 
+    /// Returns whether blocking has a place on the overview. With the built-in configuration, it has none before the first setting.
+    pub(crate) fn is_on_overview(&self) -> bool {
+        self.is_configured() && !self.0.store.settings.is_on_standby()
+    }
+
     /// Returns the time between two downloads of a list of the settings.
     pub(crate) fn refresh_interval(&self) -> Duration {
         let active = self.0.active.load();

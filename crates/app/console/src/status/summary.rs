@@ -145,6 +145,8 @@ pub(crate) struct ServerStatusOverview {
     pub(crate) has_inline_names: bool,
     /// Whether any names are custom records.
     pub(crate) has_custom_names: bool,
+    /// Whether the configuration has `custom-records`.
+    pub(crate) accepts_custom_records: bool,
     /// The number of zones.
     pub(crate) zones: usize,
     /// The number of keys from etcd, or `None` without an `etcd` directive.
@@ -298,15 +300,17 @@ impl ServerStatusOverview {
                 ),
                 self.summary(),
             ),
-            None if self.lacks_names() => (
-                NO_NAMES.to_owned(),
-                self.label.as_ref().map_or_else(
-                    || "Add docker-cluster, hosts or file to the configuration.".to_owned(),
-                    |label| format!("Give a container the label {label}. If one has it, run portolan explain NAME."),
-                ),
-            ),
+            None if self.lacks_names() => (NO_NAMES.to_owned(), self.how_to_add_names()),
             None => ("All is well.".to_owned(), self.summary()),
         }
+    }
+
+    fn how_to_add_names(&self) -> String {
+        match &self.label {
+Some(label) => format!("Give a container the label {label}. If one has it, run portolan explain NAME."),
+None if self.accepts_custom_records => "Add one with portolan record set NAME A ADDRESS.".to_owned(),
+None => "Names come from directives such as docker-cluster, hosts and file. If one should have a name, run portolan explain NAME.".to_owned(),
+}
     }
 
     /// Returns whether there are no names although the server is not just a forwarder.

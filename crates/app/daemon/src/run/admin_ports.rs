@@ -159,8 +159,13 @@ impl Supervisor {
         for (addr, cause) in admin.skipped() {
             self.problems
                 .raise_with(problems::no_version_endpoint(&addr, &cause), |problem| {
+                    let is_default = problem.kind == problems::VERSION_PORT_TAKEN;
                     let (problem, hint) = (problem.kind.code, &problem.remedy);
-                    tracing::error!(addr, cause, problem, hint, "version endpoint cannot listen");
+                    let message = "version endpoint cannot listen";
+                    match is_default {
+                        true => tracing::info!(addr, cause, problem, hint, "{message}"),
+                        false => tracing::error!(addr, cause, problem, hint, "{message}"),
+                    }
                 });
             addresses.push(addr);
         }

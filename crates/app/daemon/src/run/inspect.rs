@@ -28,6 +28,7 @@ impl Supervisor {
         self.write_pid_file();
         self.open_command_socket();
         self.check_log();
+        self.look_for_corefile();
         self.check_mount();
         self.check_configuration_file().await;
         (start.elapsed() * IDLE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL)

@@ -30,8 +30,7 @@ const DEFAULT_VERSION_ADDRESS: &str = ":8081";
 /// line.
 const LOG_STALL_LIFETIME: Duration = Duration::from_secs(30);
 
-const HOW_TO_RELOAD: &str = "send SIGHUP to the server (docker kill -s HUP CONTAINER, or \
-                             systemctl reload portolan)";
+const HOW_TO_RELOAD: &str = "run portolan reload, or send SIGHUP to the server";
 
 /// The root zone, used as the scope of problem reports that can affect the answer for any name.
 const ALL_NAMES: &str = ".";

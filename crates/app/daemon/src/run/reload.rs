@@ -1,11 +1,13 @@
-//! Reloads the configuration, on a signal or on the `reload` timer.
+//! Reloads the configuration, on a signal, on a command or on the `reload` timer.
 
 use std::time::Duration;
 
 use portolan_config::LoadedConfig;
+use portolan_problems::CorefileAdvice;
 
 use super::{Supervisor, problems};
-use crate::load::ConfigLoadError;
+use crate::admin::reload::ReloadReport;
+use crate::load::{ConfigLoadError, ConfigOrigin, redact};
 use crate::process::warn;
 
 /// The maximum time that a reload waits for new record sources to load. The old ones keep serving
@@ -52,20 +54,62 @@ impl Supervisor {
             Ok(loaded) if Some(&loaded.config.digest) == self.digests.failed.as_ref() => {}
             Ok(loaded) => {
                 tracing::info!("Reloading");
-                self.reload(loaded, FAILED).await;
+                // The log has the result.
+                drop(self.reload(&loaded, FAILED).await);
             }
             Err(error) if Some(error.to_string()) == self.digests.failed => {}
             Err(error) => self.report_failure(FAILED, error.to_string(), &error.into()),
         }
     }
 
-    /// Reloads the configuration unconditionally, in response to a signal.
-    pub(super) async fn reload_now(&mut self, signal: &str) {
-        let failed = format!("{signal}: the old configuration stays");
-        match self.load().await {
-            Ok(loaded) => self.reload(loaded, &failed).await,
-            Err(error) => self.report_failure(&failed, error.to_string(), &error.into()),
+    /// Reloads the configuration unconditionally. `cause` names the signal or the command in the log.
+    pub(super) async fn reload_now(&mut self, cause: &str) -> anyhow::Result<ReloadReport> {
+        tracing::info!("{cause}: Reloading");
+        let failed = format!("{cause}: the old configuration stays");
+        self.look_for_corefile();
+        let loaded = self.load().await.map_err(anyhow::Error::from);
+        let loaded =
+            loaded.inspect_err(|error| self.report_failure(&failed, error.to_string(), error))?;
+        self.reload(&loaded, &failed).await?;
+        let text = match &self.origin {
+            ConfigOrigin::BuiltIn => {
+                let directory = std::env::current_dir().unwrap_or_default();
+                format!(
+                    "There is no Corefile in {}, so the built-in configuration stays.",
+                    directory.display()
+                )
+            }
+            ConfigOrigin::Stdin(_) => {
+                "The configuration came from standard input, so only a restart changes it."
+                    .to_owned()
+            }
+            ConfigOrigin::Corefile(path) | ConfigOrigin::Toml(path) => format!("Reloaded {path}."),
+        };
+        let warnings = loaded
+            .warnings
+            .iter()
+            .map(|warning| redact(&warning.to_string()))
+            .collect();
+        Ok(ReloadReport { text, warnings })
+    }
+
+    /// Makes the next reload read `./Corefile`, if that has appeared while the built-in configuration runs.
+    pub(super) fn look_for_corefile(&mut self) {
+        if self.is_built_in {
+            self.origin = ConfigOrigin::without_flags();
+            self.was_file = self.origin != ConfigOrigin::BuiltIn;
+            if !self.was_file {
+                self.note_unchanged();
+            }
         }
+    }
+
+    /// Records that the active configuration comes from the current origin.
+    pub(super) fn note_origin(&mut self) {
+        self.is_built_in = self.origin == ConfigOrigin::BuiltIn;
+        let flag = self.port.map(|port| format!(" -dns.port {port}"));
+        let command = format!("portolan corefile{} >Corefile", flag.unwrap_or_default());
+        CorefileAdvice::set_command(self.is_built_in.then_some(command));
     }
 
     /// Reads the configuration on a blocking thread.
@@ -95,15 +139,15 @@ impl Supervisor {
     }
 
     /// Applies a loaded configuration. On error, logs `failure_message` and keeps the old one.
-    async fn reload(&mut self, loaded: LoadedConfig, failure_message: &str) {
-        warn(&loaded);
-        match self.apply(&loaded, RELOAD_LOAD_TIMEOUT).await {
-            Ok(_zones) => {
-                self.counters.loaded(&self.digests.current);
-                tracing::info!("Reloading complete");
-            }
-            Err(error) => self.report_failure(failure_message, loaded.config.digest, &error),
-        }
+    async fn reload(&mut self, loaded: &LoadedConfig, failure_message: &str) -> anyhow::Result<()> {
+        warn(loaded);
+        let applied = Box::pin(self.apply(loaded, RELOAD_LOAD_TIMEOUT)).await;
+        applied.inspect_err(|error| {
+            self.report_failure(failure_message, loaded.config.digest.clone(), error)
+        })?;
+        self.counters.loaded(&self.digests.current);
+        tracing::info!("Reloading complete");
+        Ok(())
     }
 
     /// Reports a failed reload, and remembers the configuration's `fingerprint` (its digest or its

@@ -4,12 +4,29 @@ use portolan_config::ValidatedConfig;
 use portolan_console::{password, tokens};
 
 use super::Supervisor;
-use crate::crashes;
+use crate::{clusters, crashes};
 
 impl Supervisor {
+    /// Makes the built-in configuration do without stored settings until someone makes the first.
+    /// A cluster member must be open to those of the others.
+    pub(super) fn put_settings_on_standby(&self, config: &ValidatedConfig) {
+        let mut directives = config.blocks.iter().flat_map(|block| &block.docker_cluster);
+        if self.is_built_in && directives.all(|directive| clusters::identity(directive).is_none()) {
+            self.services.settings.put_on_standby();
+            // The first setting may be a timed one, which needs the clock to be watched.
+            let (mut opened, clock) =
+                (self.services.settings.opened(), self.services.clock.clone());
+            self.services.tasks.spawn(async move {
+                if opened.wait_for(|is_open| *is_open).await.is_ok() {
+                    clock.set_needed(true);
+                }
+            });
+        }
+    }
+
     /// Raises a problem if the last runs have crashed. Only a server that stores anything can tell.
     pub(super) async fn report_crashes(&self, config: &ValidatedConfig) {
-        if !uses_directory(config) {
+        if !uses_directory(config) || self.services.settings.is_on_standby() {
             return;
         }
         let directory = self.services.state_directory.clone();
@@ -24,6 +41,10 @@ impl Supervisor {
     /// or tokens, and closes them otherwise. Clears the problems of a state directory that is not needed.
     pub(super) async fn update_state(&self, config: &ValidatedConfig) {
         let (services, settings) = (&self.services, &self.services.settings);
+        if self.is_built_in && settings.is_on_standby() {
+            return;
+        }
+        settings.end_standby();
         let is_needed = needs_settings(config);
         if is_needed || settings.are_stored() {
             settings.open().await;

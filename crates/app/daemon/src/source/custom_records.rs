@@ -67,7 +67,7 @@ impl RecordSourceConfig for CustomRecordsConfig {
             let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::Any, feed).await;
             let (settings, table) = (&context.parts.settings, context.parts.builder.batches());
-            settings.open().await;
+            settings.open_unless_on_standby().await;
             let source =
                 CustomRecordSource::spawn(settings.clone(), context.layer, table, &context.tasks);
             let is_loaded = source.is_loaded.clone();

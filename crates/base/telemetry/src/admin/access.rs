@@ -14,6 +14,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use portolan_problems::CorefileAdvice;
 use tokio_rustls::rustls::ServerConfig;
 
 use super::credentials::{AdminCredentials, TokenRejection};
@@ -65,7 +66,7 @@ impl AdminAccessPolicy {
         if !(self.networks)(client) {
             let detail = format!(
                 "{client} is not allowed to use the console: add it to allow_from in the console \
-                 directive"
+                 directive{CorefileAdvice}"
             );
             return Err(AdminAccessDenied::new(StatusCode::FORBIDDEN, detail));
         }

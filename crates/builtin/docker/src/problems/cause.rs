@@ -67,7 +67,8 @@ impl EngineOutageCause {
         let text = match self {
             Self::NoSocket => {
                 "There is no socket at this path. Start the engine, or correct docker_socket. If \
-                 this server runs in a container, mount the socket into it."
+                 this server runs in a container, mount the socket into it. On a host without \
+                 containers, set the variable DOCKER_SOCKET=off."
             }
             Self::OnlyPodman => {
                 return format!(

@@ -132,6 +132,9 @@ impl UpstreamProblemMonitor {
             }
         }
 
+        if is_total {
+            self.reporter.supersede(problems::UPSTREAM_FAILS);
+        }
         // Each upstream has its line above, whichever of the two problems it belongs to.
         let partial = outages.iter().filter(|_| !is_total);
         let partial = partial.map(|outage| self.scoped(problems::upstream_fails(outage)));

@@ -79,7 +79,7 @@ impl IndexStore {
     /// Opens the settings and returns their index, whose lists load their stored copies. Unless the
     /// settings are in use already, nothing sees it before [`Self::activate`].
     pub(crate) async fn prepare(self: &Arc<Self>, inputs: IndexInputs) -> Arc<HouseholdIndex> {
-        self.settings.open().await;
+        self.settings.open_unless_on_standby().await;
         let store = Arc::clone(self);
         let prepared = self.runtime.spawn_blocking(move || match store.rebuild() {
             true => store.current.load_full(),

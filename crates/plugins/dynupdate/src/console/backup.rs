@@ -13,6 +13,7 @@ use portolan_console::http::error::RequestError;
 use portolan_console::records::editor::domain_name;
 use portolan_console::text::{display_name, join_abridged};
 use portolan_console::{ActiveConfigSnapshot, BoxFuture};
+use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
 use portolan_telemetry::admin::AdminRequest;
 use tokio::time::timeout;
@@ -83,7 +84,9 @@ impl ZonesPart {
         // A guess could put a private record into a public view.
         let advice = match same.is_empty() {
             true => {
-                "add dynupdate for it to the Corefile, or remove the zone from the file".to_owned()
+                format!(
+                    "add dynupdate for it to the Corefile, or remove the zone from the file{CorefileAdvice}"
+                )
             }
             false => format!(
                 "it has {}, so change the field 'store' in the file",

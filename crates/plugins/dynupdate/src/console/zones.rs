@@ -91,7 +91,14 @@ impl<'l> ListedDynamicZone<'l> {
         let apex = requested_apex(request)?;
         let zone = Self::enclosing(layout, &apex)?;
         let zone = zone.filter(|zone| *zone.handle.apex() == apex);
-        zone.ok_or_else(|| no_zone(&Self::apexes(layout), &apex, "is not"))
+        zone.ok_or_else(|| {
+            no_zone(
+                &Self::apexes(layout),
+                &apex,
+                "is not",
+                "add dynupdate to its zone",
+            )
+        })
     }
 
     /// Fails while the records are unknown, so that the zone does not appear to be empty.

@@ -369,7 +369,7 @@ fn an_unclosed_block_is_reported() {
         &[
             "plugin/forward: Corefile:5:2 - Error during parsing: unknown property 'cache' (this \
              is a directive: is the closing brace of 'forward' missing?)",
-            "Corefile:7:1 - Syntax error: Unexpected token '}', expecting '}' (the block that begins at Corefile:1:1 is not closed)",
+            "Corefile:7:1 - Syntax error: Unexpected end of file, expecting '}' (the block that begins at Corefile:1:1 is not closed)",
         ],
     );
     assert_refused(

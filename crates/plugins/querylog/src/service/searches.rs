@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use portolan_problems::CorefileAdvice;
 use portolan_state::{MEMBER_REPLY_TIMEOUT, MemberFailure, MemberReplies, MemberRequest};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
@@ -25,7 +26,10 @@ use crate::statistics::HOUR_MS;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HistorySearchError {
     /// The configuration has no `querylog`.
-    #[error("queries are not recorded; add the querylog directive to a server block")]
+    #[error(
+        "queries are not recorded; add the querylog directive to a server block{}",
+        CorefileAdvice
+    )]
     Disabled,
     /// The configuration has `history off`.
     #[error("queries are only counted; to see them, remove 'history off' from querylog")]

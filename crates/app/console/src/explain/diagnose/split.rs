@@ -1,5 +1,7 @@
 //! Causes that arise where local names and public names share a domain.
 
+use portolan_problems::CorefileAdvice;
+
 use super::{MAX_VALUES, QueryDiagnosis};
 use crate::explain::facts::{BypassedLocalName, LocalRecordPresence, QueryFacts};
 use crate::text::{join_abridged, join_list};
@@ -87,7 +89,7 @@ impl QueryFacts {
                 .then(|| "forward to the server block".to_owned()),
         );
         let remedy = format!(
-            "Add {} to have other types forwarded.",
+            "Add {} to have other types forwarded{CorefileAdvice}.",
             changes.join(", and ")
         );
         QueryDiagnosis { text, ..found }.with_remedy(remedy)

@@ -40,7 +40,13 @@ impl<'l> RrsetTarget<'l> {
             (Some(zone), _) => RrsetStore::Zone(zone),
             (None, Some(custom)) => RrsetStore::Custom(custom.for_type(rtype)?),
             (None, None) => {
-                return Err(no_zone(&console.editable_zones(layout), &name, "is not in"));
+                let remedy = "add custom-records to the server block, add dynupdate to its zone";
+                return Err(no_zone(
+                    &console.editable_zones(layout),
+                    &name,
+                    "is not in",
+                    remedy,
+                ));
             }
         };
         Ok(Self {

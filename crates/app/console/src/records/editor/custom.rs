@@ -7,6 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use portolan_custom_records::directive::PLUGIN;
 use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
+use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rdata, Rrset, Rtype, address_from_rdata};
 use portolan_runtime::clock::unix_time;
 use portolan_server::{QueryTrace, QueryTraceRequest};
@@ -41,7 +42,7 @@ impl<'l> CustomRecords<'l> {
             _ => "custom records are A, AAAA or CNAME records",
         };
         let detail = format!(
-            "{detail}: for {} records, add dynupdate for their zone",
+            "{detail}: for {} records, add dynupdate for their zone{CorefileAdvice}",
             type_name(rtype)
         );
         Err(RequestError::Server {

@@ -1,5 +1,6 @@
 //! The zones in which plugins store the editor's RRsets.
 
+use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
 
 use super::{DynamicRrset, DynamicRrsetItem, RecordChangeReport, RecordEdit};
@@ -47,13 +48,12 @@ impl Console {
 }
 
 /// Returns the failure for a name that `relation`, such as "is not in", one of the dynamic `zones`.
-pub fn no_zone(zones: &[Name], name: &Name, relation: &str) -> RequestError {
+/// `remedy` applies if there are none.
+pub fn no_zone(zones: &[Name], name: &Name, relation: &str, remedy: &str) -> RequestError {
     let zones = Vec::from_iter(zones.iter().map(display_name));
     let advice = match zones.is_empty() {
         true => {
-            "add custom-records to the server block, add dynupdate to its zone, or use the primary \
-             if this server is a secondary"
-                .to_owned()
+            format!("{remedy}, or use the primary if this server is a secondary{CorefileAdvice}")
         }
         false => format!(
             "give the full name; dynupdate is configured for {}",

@@ -1,0 +1,59 @@
+//! `/reload`: applies the configuration file for `portolan reload`, and responds with the result.
+
+use portolan_console::http::{handler, json};
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteMethod,
+};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::load::redact;
+
+/// The path of the route.
+pub const RELOAD_PATH: &str = "/reload";
+
+/// The number of requests that can be queued. Further ones wait with their connections.
+pub(crate) const MAX_QUEUED_RELOADS: usize = 1;
+
+/// The response to a successful reload.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ReloadReport {
+    /// A sentence that names the configuration in effect.
+    pub text: String,
+    /// The warnings about that configuration.
+    pub warnings: Vec<String>,
+}
+
+/// The channel on which the sender of a request waits for the result.
+pub(crate) type ReloadReply = oneshot::Sender<anyhow::Result<ReloadReport>>;
+
+/// Returns the route, which passes each request to the receiver of `requests`.
+pub(super) fn route(requests: &mpsc::Sender<ReloadReply>) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Health,
+        path: RELOAD_PATH,
+        method: RouteMethod::Post,
+        // The errors quote the file, and these are the users who can send a signal too.
+        access: RouteAccessLevel::Owner,
+        named_tokens: NamedTokenAccess::Full,
+        method_hint: None,
+        handler: handler(requests, async |requests, _| reload(&requests).await),
+    }
+}
+
+async fn reload(requests: &mpsc::Sender<ReloadReply>) -> AdminResponse {
+    let (reply, result) = oneshot::channel();
+    // A failure drops `reply`, which ends the wait.
+    drop(requests.send(reply).await);
+    let detail = match result.await {
+        Ok(Ok(report)) => return AdminResponse::Json(json(&report)),
+        Ok(Err(error)) => redact(&format!(
+            "{error:#}\nThe previous configuration is still in use."
+        )),
+        Err(_closed) => "The server is shutting down.".to_owned(),
+    };
+    AdminResponse::Problem {
+        status: 409,
+        detail,
+    }
+}
