@@ -1,5 +1,7 @@
 //! Tests of the built-in configuration, which applies when there is no Corefile.
 
+use std::fs;
+
 use anyhow::{Context as _, ensure};
 use portolan_testkit::http::HttpRequest;
 use portolan_testkit::netns::NetworkNamespace;
@@ -16,9 +18,15 @@ struct IsolatedServer(TestProcess);
 impl IsolatedServer {
     /// Starts the server without a Corefile.
     fn start(arguments: &str) -> anyhow::Result<Self> {
+        Self::start_with("", arguments)
+    }
+
+    /// Starts the server with `variables`, which are assignments for a shell.
+    fn start_with(variables: &str, arguments: &str) -> anyhow::Result<Self> {
         require(&["nsenter", "ip", "dig"])?;
         require_root()?;
-        let command = format!("ip link set lo up && exec {BINARY} {arguments} -log-format text");
+        let command =
+            format!("ip link set lo up && {variables} exec {BINARY} {arguments} -log-format text");
         let process = ProcessBuilder::program("unshare")?
             .args(["--net", "--", "/bin/sh", "-c", &command])
             .start()?;
@@ -32,6 +40,17 @@ impl IsolatedServer {
         command.args(["--target", &self.0.pid().to_string(), "--net", "--"]);
         command.args(program);
         run_to_completion(command, "")
+    }
+
+    /// Runs a command of the binary under test, which must exit with `code`, and returns all its output.
+    fn command(&self, line: &str, code: i32) -> anyhow::Result<String> {
+        let ended = self.run(&Vec::from_iter([BINARY].into_iter().chain(line.split(' '))))?;
+        ended.ensure_code(code)?;
+        Ok(ended.stdout + &ended.stderr)
+    }
+
+    fn dig(&self, name: &str) -> anyhow::Result<String> {
+        Ok(self.run(&["dig", "@127.0.0.1", "-p", "5354", name])?.stdout)
     }
 
     /// Fetches an HTTP page and returns its body.
@@ -54,6 +73,7 @@ impl IsolatedServer {
 }
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::Result<()> {
     let server = IsolatedServer::start("")?;
     ensure!(
@@ -79,6 +99,7 @@ fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::R
 }
 
 #[test]
+#[ignore = "needs namespaces, dig, ip"]
 fn the_port_flag_moves_the_built_in_configuration() -> anyhow::Result<()> {
     let server = IsolatedServer::start("-dns.port 5399")?;
     ensure!(
@@ -90,4 +111,79 @@ fn the_port_flag_moves_the_built_in_configuration() -> anyhow::Result<()> {
     let silent = server.run(&["dig", "@127.0.0.1", "-p", "54", "+tries=1", "+time=1", "."])?;
     ensure!(silent.code != Some(0), "54 answers as well: {silent:?}");
     Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, dig, ip"]
+fn the_first_record_and_rule_open_the_settings_and_outlive_a_restart() -> anyhow::Result<()> {
+    let state = tempfile::tempdir()?;
+    let variables = format!(
+        "DOCKER_SOCKET=off CONSOLE_PORT=8053 STATE_DIRECTORY={}",
+        state.path().display()
+    );
+    let start = || IsolatedServer::start_with(&variables, "-dns.port 5354");
+    let ensure_answers = |server: &IsolatedServer| {
+        ensure!(server.dig("nas.home.arpa")?.contains("192.168.1.20"));
+        ensure!(server.dig("ads.example.org")?.contains("EDE: 15"));
+        Ok(())
+    };
+    let server = start()?;
+    ensure!(server.fetch(8053, "")?.contains("<h1>All is well"));
+    server.command("block", 0)?;
+    ensure!(!state.path().join("settings.redb").exists());
+
+    server.command("record set nas.home.arpa A 192.168.1.20", 0)?;
+    server.command("block deny ads.example.org", 0)?;
+    ensure_answers(&server)?;
+    drop(server);
+    ensure_answers(&start()?)
+}
+
+#[test]
+#[ignore = "needs namespaces, dig, ip"]
+fn a_disk_that_cannot_be_written_is_no_problem_before_the_first_setting() -> anyhow::Result<()> {
+    let server =
+        IsolatedServer::start_with("DOCKER_SOCKET=off STATE_DIRECTORY=/proc/portolan", "")?;
+    server.command("reload", 0)?;
+    server.command("status", 0)?;
+    let log = server.0.lines().join("\n");
+    ensure!(
+        !log.contains("state directory") && !log.contains("password"),
+        "{log}"
+    );
+
+    server.command("record set nas.home.arpa A 192.168.1.20", 0)?;
+    ensure!(server.command("status", 4)?.contains("state directory"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, dig, ip"]
+fn a_remedy_leads_to_a_corefile_that_a_reload_finds() -> anyhow::Result<()> {
+    let server = IsolatedServer::start_with("DOCKER_SOCKET=off", "-dns.port 5354")?;
+    let needs_dynupdate = "record set a.test TXT text";
+    for line in ["queries", needs_dynupdate, "record export a.test"] {
+        let remedy = server.command(line, 1)?;
+        ensure!(
+            remedy.contains("`portolan corefile -dns.port 5354 >Corefile`"),
+            "{remedy}"
+        );
+    }
+
+    let path = server.0.directory().join("Corefile");
+    fs::write(&path, ". {")?;
+    server.command("reload", 1)?;
+    fs::remove_file(&path)?;
+    ensure!(server.command("reload", 0)?.contains("no Corefile"));
+
+    let corefile = server.command("corefile -dns.port 5354", 0)?;
+    fs::write(&path, corefile.replace("cache 300", "querylog"))?;
+    server.command("reload", 0)?;
+    server.command("queries", 0)?;
+    ensure!(
+        !server
+            .command(needs_dynupdate, 1)?
+            .contains("portolan corefile")
+    );
+    server.ensure_dns("5354")
 }

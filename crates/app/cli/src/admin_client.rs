@@ -4,7 +4,6 @@
 mod local;
 mod socket;
 
-use std::cell::LazyCell;
 use std::error::Error as _;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
@@ -17,8 +16,7 @@ use portolan_client::{ByteStream, HttpError, exchange, look_up_blocking};
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
 
-use self::local::{START_TIMEOUT, first_port, names_file, retry_while_starting, running_socket};
-use self::socket::LocalServers;
+use self::local::{START_TIMEOUT, names_file, retry_while_starting, running_socket};
 
 /// The timeout for connecting, and for each read of a health check.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +30,7 @@ const MAX_RESPONSE_SIZE: usize = 256 << 20;
 /// The read timeout for interactive commands, which is longer than a query to upstreams can take.
 const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-const TRANSFER_READ_TIMEOUT: Duration = Duration::from_mins(5);
+const LONG_READ_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The address at which commands reach the admin API of a running server.
 #[derive(Debug)]
@@ -106,11 +104,6 @@ impl AdminApiAddress {
         Ok(socket.map_or_else(|| configured_endpoint(options), Self::Socket))
     }
 
-    /// Returns the server given by `at` or by `PORTOLAN_AT`, if any.
-    pub fn named(at: Option<&str>) -> Option<Self> {
-        named_address(at).map(|address| Self::parse(address, START_TIMEOUT))
-    }
-
     /// Parses a socket name or a TCP address, in which `:8080` means this host. Waits up to `limit` for
     /// the socket of a server that is starting.
     fn parse(address: String, limit: Duration) -> Self {
@@ -142,14 +135,14 @@ impl AdminApiAddress {
         self.exchange(method, path, body.as_bytes(), COMMAND_READ_TIMEOUT)
     }
 
-    /// Sends a request that makes or restores a backup, which can take much longer than others.
-    pub(crate) fn transfer(
+    /// Sends a request that can take much longer than others, such as a restore or a reload.
+    pub(crate) fn long_request(
         &self,
         method: RouteMethod,
         path: &str,
         file: &[u8],
     ) -> anyhow::Result<String> {
-        self.exchange(method, path, file, TRANSFER_READ_TIMEOUT)
+        self.exchange(method, path, file, LONG_READ_TIMEOUT)
     }
 
     fn exchange(
@@ -226,53 +219,6 @@ fn is_about_another_server(options: &ServerOptions, name: &str) -> bool {
         Ok(origin) => health_endpoint(&origin, options.port).0.is_some(),
     };
     (names_file(options) || !socket::runs_here(name)) && has_endpoint()
-}
-
-/// Sends a request to `address`, or by default to the configuration's health endpoint, and returns
-/// the response body. If the latter fails, falls back to the Unix socket: the health endpoint may have
-/// no console, or belong to another program.
-pub fn send_request_with_fallback(
-    options: &ServerOptions,
-    address: Option<&str>,
-    method: RouteMethod,
-    path: &str,
-) -> anyhow::Result<String> {
-    let send = |server: &AdminApiAddress| match server {
-        AdminApiAddress::Socket(_) => server.request(method, path),
-        AdminApiAddress::Port { .. } => server.exchange(method, path, b"", IO_TIMEOUT),
-    };
-    if let Some(address) = address {
-        return send(&AdminApiAddress::parse(address.to_owned(), START_TIMEOUT));
-    }
-    let is_unreachable = |result: &anyhow::Result<String>| {
-        result
-            .as_ref()
-            .is_err_and(|it| it.is::<ServerUnreachableError>())
-    };
-    let endpoint = configured_endpoint(options);
-    let port = LazyCell::new(|| first_port(options));
-    let attempt = || {
-        let result = send(&endpoint);
-        if result.is_err()
-            && let Some(name) = configured_socket(*port)
-        {
-            let again = send(&AdminApiAddress::Socket(name));
-            if !is_unreachable(&again) {
-                return again;
-            }
-        }
-        result
-    };
-    retry_while_starting(START_TIMEOUT, attempt, is_unreachable)
-}
-
-/// Returns the socket of the configuration's `port`. If the configuration cannot be loaded, for
-/// example because only the server has its variables, returns that of the only server on this host.
-fn configured_socket(port: Option<u16>) -> Option<String> {
-    match port {
-        Some(port) => Some(format!("{SOCKET_PREFIX}{port}")),
-        None => LocalServers::list().choose(|| None).ok()?,
-    }
 }
 
 /// Explains a failed connection. `hint` is empty if the user named the address.

@@ -5,6 +5,7 @@ mod check;
 mod clients;
 pub(crate) mod completions;
 mod convert;
+mod corefile;
 mod dismiss;
 mod dnssec;
 mod explain;
@@ -16,6 +17,7 @@ mod password;
 mod pools;
 mod record;
 mod records;
+mod reload;
 mod restore;
 mod status;
 mod token;
@@ -34,7 +36,7 @@ use crate::api::ServerConnectionArgs;
 use crate::exit::{fail, finish, report};
 use crate::plugin::PluginDefinition;
 use crate::terminal::{print, print_error};
-use crate::{go_flags, help};
+use crate::{go_flags, help, spellings};
 
 /// A DNS server for container hosts.
 #[derive(Debug, Parser)]
@@ -62,6 +64,10 @@ enum Command {
     Check(check::CheckConfigArgs),
     /// Convert a Corefile to TOML, or TOML to a Corefile
     Convert(convert::ConvertConfigArgs),
+    /// Print the built-in configuration, as a start for your own Corefile
+    Corefile,
+    /// Apply the server's configuration file (exit code 1 if it is rejected)
+    Reload(ServerConnectionArgs),
     /// Check that the server is alive (exit code 1 if it is not)
     Health(health::HealthArgs),
     /// List the members of the cluster and their problems
@@ -153,24 +159,6 @@ fn all_commands(plugins: &[PluginDefinition]) -> clap::Command {
     root
 }
 
-/// Explains that `word` is no command, and names what the user may have meant.
-fn unknown_command(word: &str, plugins: &[PluginDefinition]) -> String {
-    let root = all_commands(plugins);
-    let distance = |name: &&str| strsim::damerau_levenshtein(word, name);
-    let names = root.get_subcommands().map(clap::Command::get_name);
-    let advice = match names
-        .min_by_key(distance)
-        .filter(|name| distance(name) <= 2)
-    {
-        _ if word == "reload" => {
-            " To reload the configuration, send SIGUSR1 to the server.".to_owned()
-        }
-        Some(name) => format!(" Did you mean '{name}'?"),
-        None => String::new(),
-    };
-    format!("{word:?} is not a command.{advice} Run 'portolan --help' to list the commands.")
-}
-
 impl Cli {
     /// Parses the command line.
     ///
@@ -181,8 +169,10 @@ impl Cli {
         args: impl IntoIterator<Item = OsString>,
         plugins: &[PluginDefinition],
     ) -> Result<Self, clap::Error> {
-        let args = go_flags::normalize(args);
-        let matches = definition(plugins).try_get_matches_from(args)?;
+        let root = definition(plugins);
+        let mut args = Vec::from_iter(go_flags::normalize(args));
+        spellings::remove_list_word(&mut args, &root, plugins);
+        let matches = root.try_get_matches_from(args)?;
         let cli = Self::from_arg_matches(&matches)?;
         Ok(Self { matches, ..cli })
     }
@@ -194,7 +184,7 @@ impl Cli {
             print_error(&format!(
                 "extra command line arguments: [{}]\n{}",
                 self.extra.join(" "),
-                unknown_command(first, plugins)
+                spellings::unknown_command(first, &all_commands(plugins))
             ));
             return ExitCode::FAILURE;
         }
@@ -226,6 +216,8 @@ impl Cli {
             }
             Command::Check(args) => check::run(options, args),
             Command::Convert(args) => convert::run(options, args),
+            Command::Corefile => corefile::run(options),
+            Command::Reload(args) => finish(reload::run(options, args).map(|()| 0)),
             Command::Health(args) => report(health::run(options, args)),
             Command::Members(args) => report(members::run(options, args)),
             Command::Flush(args) => report(flush::run(options, args)),

@@ -33,18 +33,31 @@ pub(crate) fn advice(
     arguments: impl Iterator<Item = OsString>,
     root: &clap::Command,
 ) -> Option<String> {
-    let mut lines = Vec::new();
+    let mut flags = Vec::new();
     for argument in arguments.skip(1) {
         let argument = argument.to_string_lossy();
         // Go accepts one dash or two.
         if let Some(flag) = argument.strip_prefix('-') {
             let name = flag.trim_start_matches('-').split('=').next()?;
-            lines.extend(equivalent(name).map(|it| format!("  --{name}: {it}")));
+            flags.extend(equivalent(name).map(|advice| (name.to_owned(), advice)));
         } else if argument != "serve" && root.find_subcommand(&*argument).is_some() {
             // Other commands have flags of the same names.
             break;
         }
     }
+    // Many programs have this flag, so it does not show where the user comes from.
+    if let [(name, advice)] = &*flags
+        && name == "log-level"
+    {
+        return Some(format!(
+            "there is no flag --log-level: for a detailed log, add debug to the Corefile, or {advice}=debug"
+        ));
+    }
+    let lines = Vec::from_iter(
+        flags
+            .iter()
+            .map(|(name, advice)| format!("  --{name}: {advice}")),
+    );
     (!lines.is_empty()).then(|| {
         format!(
             "these flags of external-dns-docker are not accepted; remove them from the command:\n\

@@ -31,6 +31,7 @@ const EXAMPLES: &[(CommandGroup, &str)] = &[
     (CommandGroup::Inspect, "wan"),
     (CommandGroup::Inspect, "top"),
     (CommandGroup::Inspect, "health"),
+    (CommandGroup::Change, "reload"),
     (CommandGroup::Change, "password"),
     (CommandGroup::Change, "token add homepage --read-only"),
     (CommandGroup::Change, "backup home.json"),
@@ -42,6 +43,7 @@ const EXAMPLES: &[(CommandGroup, &str)] = &[
         "record set nas.home.arpa A 192.168.1.20",
     ),
     (CommandGroup::SetUp, "serve --conf Corefile"),
+    (CommandGroup::SetUp, "corefile"),
     (CommandGroup::SetUp, "check Corefile"),
     (CommandGroup::SetUp, "convert Corefile"),
     (

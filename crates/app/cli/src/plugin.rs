@@ -25,6 +25,9 @@ pub trait PluginCommand: Parser {
     /// Whether its work depends on the configuration, so that its help lists `--conf`.
     const READS_CONFIG: bool = false;
 
+    /// Whether it prints a list by default, so that the word `list` may follow it.
+    const PRINTS_LIST: bool = false;
+
     /// Runs the command, and returns the exit code.
     ///
     /// # Errors
@@ -38,6 +41,7 @@ pub struct CommandDefinition {
     pub(crate) parent: Option<&'static str>,
     pub(crate) example: Option<(CommandGroup, &'static str)>,
     pub(crate) reads_config: bool,
+    pub(crate) prints_list: bool,
     pub(crate) define: fn() -> clap::Command,
     pub(crate) run: fn(&ArgMatches, &ServerOptions) -> anyhow::Result<u8>,
 }
@@ -80,6 +84,7 @@ impl CommandDefinition {
             parent: C::PARENT,
             example: C::EXAMPLE,
             reads_config: C::READS_CONFIG,
+            prints_list: C::PRINTS_LIST,
             define: C::command,
             run: |matches, options| C::from_arg_matches(matches)?.run(options),
         }

@@ -9,7 +9,7 @@ mod once;
 
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
-use portolan_cli::admin_client::{AdminApiAddress, send_request_with_fallback};
+use portolan_cli::admin_client::AdminApiAddress;
 use portolan_cli::api::{ServerConnectionArgs, parse_response, show};
 use portolan_cli::exit::EXIT_DEGRADED;
 use portolan_console::{ListPage, escaped};
@@ -62,6 +62,8 @@ impl PluginCommand for PublishArgs {
     const EXAMPLE: Option<(CommandGroup, &'static str)> = Some((CommandGroup::Change, "publish"));
 
     const READS_CONFIG: bool = true;
+
+    const PRINTS_LIST: bool = true;
 
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
         if self.once || self.withdraw {
@@ -138,13 +140,8 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
     Ok(code)
 }
 
-/// Sends a POST request. Without `at`, it goes to the server of this configuration, or to the only
-/// server if the configuration cannot be loaded.
 fn post(options: &ServerOptions, at: Option<&str>, path: &str) -> anyhow::Result<String> {
-    match AdminApiAddress::named(at) {
-        Some(server) => server.request(RouteMethod::Post, path),
-        None => send_request_with_fallback(options, None, RouteMethod::Post, path),
-    }
+    AdminApiAddress::find(options, at)?.request(RouteMethod::Post, path)
 }
 
 /// Prints the names of all publishers, and returns the exit code.

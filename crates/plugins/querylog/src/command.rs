@@ -84,6 +84,8 @@ impl PluginCommand for QueriesArgs {
     const EXAMPLE: Option<(CommandGroup, &'static str)> =
         Some((CommandGroup::Inspect, "queries --outcome blocked"));
 
+    const PRINTS_LIST: bool = true;
+
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
         match (self.text.as_deref(), &self.top) {
             // This is not a subcommand, so that an option has the same effect before and after it.

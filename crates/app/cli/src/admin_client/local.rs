@@ -86,7 +86,7 @@ pub(super) fn names_file(options: &ServerOptions) -> bool {
 }
 
 /// Returns the port of the configuration's first server block, or `None` if it cannot be loaded.
-pub(super) fn first_port(options: &ServerOptions) -> Option<u16> {
+fn first_port(options: &ServerOptions) -> Option<u16> {
     first_port_with(options, options.port)
 }
 

@@ -29,7 +29,7 @@ pub(super) struct BackupArgs {
 /// Runs `portolan backup`.
 pub(super) fn run(options: &ServerOptions, args: &BackupArgs) -> anyhow::Result<()> {
     let server = AdminApiAddress::find(options, args.at.as_deref())?;
-    let text = server.transfer(RouteMethod::Get, "/api/v1/backup", b"")?;
+    let text = server.long_request(RouteMethod::Get, "/api/v1/backup", b"")?;
     let backup: Backup = parse_response(&text)?;
     if args.file == Path::new("-") {
         // There is no summary, because `docker exec -t` would mix it into the file.

@@ -4,10 +4,9 @@ use anyhow::Context as _;
 use portolan_cluster::MemberStatus;
 use portolan_console::{show_member_problems, table};
 use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
 use portolan_telemetry::log;
 
-use crate::admin_client::{HealthAddressArgs, send_request_with_fallback};
+use crate::admin_client::{AdminApiAddress, HealthAddressArgs};
 use crate::api::parse_response;
 use crate::terminal::print;
 
@@ -23,9 +22,8 @@ pub(super) struct ClusterMembersArgs {
 
 /// Runs `portolan members`.
 pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow::Result<()> {
-    let get =
-        |path| send_request_with_fallback(options, args.address.explicit(), RouteMethod::Get, path);
-    let body = get("/members")?;
+    let server = AdminApiAddress::find(options, args.address.explicit())?;
+    let body = server.get("/members")?;
     let members: Vec<MemberStatus> =
         serde_json::from_str(&body).context("the server did not return a valid list of members")?;
     print(&if args.json {
@@ -34,7 +32,10 @@ pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow:
         format_members(&members)
     });
     if !args.json && !members.is_empty() {
-        let lines = match get("/api/v1/status").and_then(|body| parse_response(&body)) {
+        let lines = match server
+            .get("/api/v1/status")
+            .and_then(|body| parse_response(&body))
+        {
             Ok(status) => show_member_problems(&status),
             // The health endpoint need not have a console.
             Err(_) => {

@@ -19,7 +19,7 @@ use crate::exit::EXIT_NO_RECORDS;
 )]
 pub(crate) struct TokenArgs {
     #[command(subcommand)]
-    action: TokenCommand,
+    action: Option<TokenCommand>,
     #[command(flatten)]
     server: ServerConnectionArgs,
 }
@@ -36,6 +36,7 @@ enum TokenCommand {
         read_only: bool,
     },
     /// List the names of the tokens
+    #[command(alias = "ls")]
     List,
     /// Remove a token on all members (exit code 5 if there is none)
     #[command(aliases = ["delete", "forget", "rm"])]
@@ -47,7 +48,7 @@ enum TokenCommand {
 
 /// Runs `portolan token`, and returns its exit code.
 pub(super) fn run(options: &ServerOptions, args: &TokenArgs) -> anyhow::Result<u8> {
-    let path = match &args.action {
+    let path = match args.action.as_ref().unwrap_or(&TokenCommand::List) {
         TokenCommand::List => return list(options, &args.server).map(|()| 0),
         TokenCommand::Add { name, read_only } => {
             let read_only = read_only.to_string();

@@ -28,7 +28,10 @@ pub(super) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
         let time = upstream.round_trip_ms;
         [
             upstream.address.clone(),
-            upstream.state.clone(),
+            match (upstream.queries, upstream.failures, time) {
+                (0, 0, None) => "unused".to_owned(),
+                _ => upstream.state.clone(),
+            },
             time.map_or_else(|| "-".to_owned(), |time| format!("{time:.1} ms")),
             match &upstream.last_failure {
                 Some(last) => format!("{}: {last}", upstream.failures),

@@ -58,6 +58,7 @@ enum BlockCommand {
     /// Start to download or read all lists again
     Refresh,
     /// Add, remove, enable or disable a list
+    #[command(aliases = ["lists", "ls"])]
     List {
         #[command(subcommand)]
         action: Option<ListCommand>,

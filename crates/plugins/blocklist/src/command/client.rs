@@ -66,6 +66,8 @@ impl PluginCommand for ClientArgs {
         "client set tablet 192.168.1.7 --group kids",
     ));
 
+    const PRINTS_LIST: bool = true;
+
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
         let path = match &self.action {
             None => return list(options, &self.server, "block/clients", show_clients),

@@ -73,6 +73,8 @@ impl PluginCommand for GroupArgs {
     const EXAMPLE: Option<(CommandGroup, &'static str)> =
         Some((CommandGroup::Change, "group offline kids 2h"));
 
+    const PRINTS_LIST: bool = true;
+
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
         let path = match &self.action {
             None => return list(options, &self.server, "block/groups", show_groups),
