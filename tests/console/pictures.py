@@ -134,8 +134,22 @@ def save_pages(page, state, paths):
             print(fault, file=sys.stderr)
 
 
+def save_quick_start(page, picture):
+    """Follows the README's steps for a machine without Docker."""
+    variables = {"DOCKER_SOCKET": "off", "STATE_DIRECTORY": os.path.abspath("quick-start")}
+    with tempfile.TemporaryDirectory() as empty, subprocess.Popen([BINARY, "-dns.port", "5354"], env=variables, cwd=empty) as server:
+        try:
+            subprocess.run([BINARY, *"record set nas.home.arpa A 192.168.1.20".split()], check=True)
+            page.set_viewport_size({"width": 1000, "height": 640})
+            page.goto(CONSOLE + "explain?name=nas.home.arpa")
+            page.screenshot(path=picture)
+        finally:
+            server.terminate()
+
+
 def main(stack):
     picture = Path("docs/reference/console.png").absolute()
+    quick_start_picture = Path("docs/start/explain.png").absolute()
     os.environ["PICTURES"] = os.path.abspath(FOLDER[0]) if FOLDER else ""
     os.chdir(stack.enter_context(tempfile.TemporaryDirectory()))
     lists = http.server.HTTPServer(("127.0.0.1", 8000), http.server.SimpleHTTPRequestHandler)
@@ -143,11 +157,13 @@ def main(stack):
         threading.Thread(target=serve, daemon=True).start()
     services = [{"id": name.lower(), "name": name, "rules": [f"||{name.lower()}.example^"]} for name in SERVICES]
     Path("services.json").write_text(json.dumps({"blocked_services": services}))
+    browser = stack.enter_context(chromium())
+    save_quick_start(new_context(browser).new_page(), quick_start_picture)
     set_clock(168)
     start(stack, 0, "nas")
     start(stack, 1, "attic")
     command("password", input=PASSWORD.encode())
-    page = new_context(stack.enter_context(chromium()), timezone_id="Europe/Berlin").new_page()
+    page = new_context(browser, timezone_id="Europe/Berlin").new_page()
     save_pages(page, "anonymous", ["", "login"])
     page.goto(CONSOLE + "login")
     page.get_by_label("Password").fill(PASSWORD)
