@@ -1,7 +1,7 @@
 //! Integration tests that run the real binary on real sockets with real peers.
 //!
-//! Each module covers one user-visible area. A test that lacks a program, root or a Docker Engine
-//! fails and says how to get it (see [`portolan_testkit::program`]).
+//! Each module covers one user-visible area. A test that needs a program, root or a Docker Engine
+//! declares that (see [`portolan_testkit::program`]).
 
 #![forbid(unsafe_code)]
 
@@ -19,6 +19,7 @@ mod etcd;
 mod faults;
 mod gossip;
 mod kubernetes;
+mod main_job;
 mod observe;
 mod outgoing;
 mod pools;

@@ -111,9 +111,12 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
     assert_eq!(instances.count(), 1);
     // UDP workers and the query runtime have a thread for each core.
     let max_threads = 24 + 2 * std::thread::available_parallelism()?.get();
-    let threads = fs::read_dir(format!("{process}/task"))?.count();
-    eprintln!("{ZONES} zone files: {threads} threads");
-    assert!(threads <= max_threads, "{threads} threads");
+    // On a busy machine, each slow read gets a thread of its own, which ends once it is idle.
+    eventually_within(Duration::from_mins(1), || {
+        let threads = fs::read_dir(format!("{process}/task"))?.count();
+        ensure!(threads <= max_threads, "{threads} threads");
+        Ok(())
+    })?;
     Ok(())
 }
 

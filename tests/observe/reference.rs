@@ -56,6 +56,7 @@ published.example:@dns {{
     bind 127.0.0.1
     docker-cluster {{
         docker_socket unix://{engine}
+        host_ip 192.0.2.5
     }}
     publish rfc2136 127.0.0.1:@dns {{
         owner one
@@ -206,6 +207,7 @@ fn exposed(text: &str) -> anyhow::Result<MetricCatalog> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs bind, etcd, knot"]
 async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::Result<()> {
     require(&["kdig", "dnssec-keygen"])?;
     let documented = documented()?;

@@ -53,11 +53,12 @@ struct SourceBuild {
 }
 
 #[test]
+#[ignore = "needs the static binary: just test-packaged"]
 fn a_rebuild_compiles_only_what_has_changed() -> anyhow::Result<()> {
     let dockerd = Dockerd::start(false)?;
     let engine = dockerd.engine();
     engine.import("fake-rust", |root| {
-        for applet in ["sh", "cp", "mkdir", "sed"] {
+        for applet in ["sh", "cp", "mkdir", "nproc", "sed"] {
             symlink("busybox", root.join("bin").join(applet))?;
         }
         let cargo = root.join("bin/cargo");
