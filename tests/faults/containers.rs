@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_runtime::clock::unix_time;
-use portolan_testkit::wait::{eventually, pause};
+use portolan_testkit::wait::{eventually, eventually_within, pause};
 
 use super::clock::DAY;
 use super::host::Host;
@@ -111,6 +111,21 @@ fn records_are_found_after_a_reload_has_changed_their_block() -> anyhow::Result<
     store.write(&host)?;
     host.restart()?;
     ContainerNames::ensure_served(&host)
+}
+
+#[test]
+#[ignore = "needs mounts, faketime"]
+fn a_name_from_just_before_an_outage_is_stored_when_the_engine_is_back() -> anyhow::Result<()> {
+    let (mut store, host) = ContainerNames::fill()?;
+    let record = format!(r#"["{}.","{HOST_IP}"]"#, store.add_container(&host)?);
+    store.0.0.end();
+    pause(WRITE_TIME);
+    store.0.0.restart()?;
+    // The periodic check would come after a minute.
+    eventually_within(Duration::from_secs(40), || {
+        ensure!(stored_text(&host)?.contains(&record));
+        Ok(())
+    })
 }
 
 #[test]

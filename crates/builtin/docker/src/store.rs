@@ -14,6 +14,8 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
@@ -129,11 +131,19 @@ impl NameStore {
             let debt = refilled_at.saturating_duration_since(Instant::now());
             sleep(debt.saturating_sub(WRITE_INTERVAL * MAX_QUICK_WRITES)).await;
             changes.mark_unchanged();
+            // The records of an engine that is away are stored when it is back.
+            let mut absent =
+                Vec::from_iter(self.engines.iter().map(|engine| engine.connected.clone()));
+            absent.retain(|connected| !*connected.borrow());
             if self.save().await {
                 refilled_at = refilled_at.max(Instant::now()) + WRITE_INTERVAL;
             }
-            // The log shows neither a new address of a name, nor a disk that has room again.
-            drop(timeout(WRITE_INTERVAL, changes.changed()).await);
+            let mut returns = FuturesUnordered::from_iter(absent.iter_mut().map(has_returned));
+            tokio::select! {
+                Some(true) = returns.next() => {}
+                // The log shows neither a new address of a name, nor a disk that has room again.
+                _ = timeout(WRITE_INTERVAL, changes.changed()) => {}
+            }
         }
     }
 
@@ -169,6 +179,13 @@ impl NameStore {
     fn file(&self) -> RecoveryFile<StoredNames> {
         RecoveryFile::new(&self.directory, "containers")
     }
+}
+
+async fn has_returned(connected: &mut watch::Receiver<bool>) -> bool {
+    connected
+        .wait_for(|is_connected| *is_connected)
+        .await
+        .is_ok()
 }
 
 /// Passes the stored records to an engine's watcher, and again whenever the host's addresses change
