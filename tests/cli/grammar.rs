@@ -42,6 +42,7 @@ fn the_words_of_other_programs_get_a_fitting_hint() -> anyhow::Result<()> {
         ("run", "'serve'"),
         ("validate", "'check'"),
         ("stop", "SIGTERM"),
+        ("--port=5354", "-dns.port"),
         ("--log-level=debug", "add debug"),
     ] {
         let ended = run(&[word], &[])?;

@@ -1,8 +1,10 @@
 //! Tests of `portolan reload`.
 
+use std::process::Command;
+
 use anyhow::ensure;
 
-use super::fixture::{CommandOutput, run};
+use super::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::server::TestServer;
 
 fn corefile(host: u8, line: &str) -> String {
@@ -50,5 +52,40 @@ fn a_reload_over_tcp_is_refused() -> anyhow::Result<()> {
     refused.ensure_code(1)?;
     ensure!(refused.stderr.contains("refused"), "{refused:?}");
     ensure!(server.count("Reloading") == 0, "{}", server.output());
+    Ok(())
+}
+
+#[test]
+fn a_file_that_the_server_does_not_read_is_refused() -> anyhow::Result<()> {
+    let server = TestServer::start(&corefile(1, ""))?;
+    let at = format!("portolan/{}", server.ports.dns);
+    let refused = run(
+        &["reload", "-conf", "Corefile", "--at", &at],
+        &[("Corefile", ". {")],
+    )?;
+    refused.ensure_code(1)?;
+    ensure!(
+        refused.stderr.contains("restart it with -conf"),
+        "{refused:?}"
+    );
+    let own = server.process.directory().join("Corefile");
+    run(&["reload", "-conf", &own.to_string_lossy()], &[])?.ensure_code(0)
+}
+
+#[test]
+fn the_server_of_this_directory_is_chosen_although_its_file_names_another_port()
+-> anyhow::Result<()> {
+    let (server, other) = (
+        TestServer::start(&corefile(1, ""))?,
+        TestServer::start(&corefile(2, ""))?,
+    );
+    server.rewrite(&other.ports.fill(&corefile(1, "")))?;
+    let mut command = Command::new(BINARY);
+    command
+        .arg("reload")
+        .current_dir(server.process.directory());
+    run_to_completion(command, "")?.ensure_code(1)?;
+    server.await_count("the old configuration stays", 1)?;
+    ensure!(other.count("Reloading") == 0, "{}", other.output());
     Ok(())
 }

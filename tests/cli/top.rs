@@ -44,7 +44,7 @@ fn an_upstream_that_is_down_is_in_the_list_and_in_the_exit_code() -> anyhow::Res
     let (server, dead_upstream) = start()?;
     let fresh = run_against(&server, &["upstreams"])?;
     let expected = format!(
-        "ADDRESS{:width$}  STATE  ROUND-TRIP  FAILURES\n{dead_upstream}  good   -           0\n",
+        "ADDRESS{:width$}  STATE   ROUND-TRIP  FAILURES\n{dead_upstream}  unused  -           0\n",
         "",
         width = dead_upstream.len() - "ADDRESS".len()
     );

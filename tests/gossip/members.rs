@@ -48,7 +48,8 @@ fn connection_error_names_the_source_of_the_address() -> anyhow::Result<()> {
     let source = format!("{address} is the address of `health` in");
     for (arguments, expected) in [
         (
-            &["members"][..],
+            // Other commands would find the servers of other tests.
+            &["health"][..],
             format!("{source} Corefile: add the `-conf FILE` that the server runs with"),
         ),
         (

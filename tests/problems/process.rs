@@ -456,16 +456,20 @@ fn commands_reach_the_only_server_if_they_cannot_load_its_configuration() -> any
 }
 
 #[test]
-fn members_and_flush_ignore_portolan_at() -> anyhow::Result<()> {
+fn only_health_ignores_portolan_at() -> anyhow::Result<()> {
     let corefile = ".:@dns {\n bind 127.0.0.1\n whoami\n health 127.0.0.1:@health\n}\n";
     let site = TestServer::start(corefile)?;
-    for arguments in [&["members"][..], &["flush", "example.org"]] {
+    for arguments in [&["health"][..], &["members"], &["flush", "example.org"]] {
         let mut process = crate::support::portolan()
             .env("PORTOLAN_AT", "portolan/0")
             .corefile(&site.ports.fill(corefile))
             .args(arguments.iter().copied())
             .start()?;
-        ensure!(process.wait()?.success(), "{:?}", process.lines());
+        ensure!(
+            process.wait()?.success() == (arguments == ["health"]),
+            "{:?}",
+            process.lines()
+        );
     }
     Ok(())
 }

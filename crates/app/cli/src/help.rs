@@ -75,5 +75,8 @@ pub(crate) fn with_groups(root: clap::Command, plugins: &[PluginDefinition]) -> 
             }
         }
     }
-    root.help_template(format!("{{about}}\n\n{{usage-heading}} {{usage}}\n{commands}\nServer options:\n{{options}}{{after-help}}"))
+    // Clap wraps this text, but not the template.
+    root.before_help(commands.trim().to_owned()).help_template(
+        "{about}\n\n{usage-heading} {usage}\n\n{before-help}Server options:\n{options}{after-help}",
+    )
 }

@@ -37,6 +37,7 @@ pub fn main(plugins: &'static [PluginDefinition]) -> ExitCode {
         Err(error) => {
             // If printing fails, there is no other way to report the error.
             drop(error.print());
+            print_error(spellings::unknown_flag(&error));
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };

@@ -2,6 +2,8 @@
 
 use std::ffi::OsString;
 
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
 use crate::plugin::PluginDefinition;
 
 /// The built-in commands that print a list.
@@ -59,4 +61,14 @@ pub(crate) fn unknown_command(word: &str, root: &clap::Command) -> String {
         None => String::new(),
     };
     format!("{word:?} is not a command.{advice} Run 'portolan --help' to list the commands.")
+}
+
+/// Returns the advice that follows a usage error, which is empty for most.
+pub(crate) fn unknown_flag(error: &clap::Error) -> &'static str {
+    match (error.kind(), error.get(ContextKind::InvalidArg)) {
+        (ErrorKind::UnknownArgument, Some(ContextValue::String(flag))) if flag == "--port" => {
+            "The flag for the DNS port is -dns.port, or -p."
+        }
+        _ => "",
+    }
 }

@@ -18,7 +18,7 @@ pub(crate) fn routes(
     services: &SharedServices,
     metrics: &MetricsRegistry,
     readiness: &Readiness,
-    reloads: &mpsc::Sender<reload::ReloadReply>,
+    reloads: &mpsc::Sender<reload::ReloadRequest>,
 ) -> Vec<AdminRoute> {
     let mut routes = vec![
         members::route(services.clusters.clone()),

@@ -46,7 +46,7 @@ mod tls;
 mod version;
 mod wan;
 
-pub use self::admin::reload::{RELOAD_PATH, ReloadReport};
+pub use self::admin::reload::{RELOAD_PATH, ReloadReport, full_path};
 pub use self::check::{ConfigCheckFinding, WOULD_NOT_START, check};
 pub use self::load::{ConfigLoadError, ConfigOrigin, redact};
 pub use self::location::block_key;

@@ -78,10 +78,16 @@ impl ListenerConfigLocations {
         let remedy = match &error {
             admin::AdminBindError::Listen { addr, source } => {
                 let port = addr.rsplit(':').next().unwrap_or_default();
+                let variable = match &**addr {
+                    ":8080" => {
+                        " (the shipped configurations take it from the variable CONSOLE_PORT)"
+                    }
+                    _ => "",
+                };
                 remedy(
                     source.kind(),
                     port,
-                    &format!("by changing the argument of the directive{CorefileAdvice}"),
+                    &format!("by changing the argument of the directive{variable}{CorefileAdvice}"),
                 )
             }
             _ => String::new(),

@@ -6,7 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 pub use portolan_telemetry::log::LogFormat;
 
 /// The flags of the server, which are accepted after any command.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Server options")]
 pub struct ServerOptions {
     /// Corefile to load; `stdin` reads standard input [default: ./Corefile if it exists, otherwise
@@ -18,13 +18,7 @@ pub struct ServerOptions {
     pub config: Option<String>,
     /// Port for server blocks that do not specify one [default: 53; 54 for the built-in
     /// configuration]
-    #[arg(
-        short = 'p',
-        long = "dns.port",
-        alias = "port",
-        global = true,
-        value_name = "PORT"
-    )]
+    #[arg(short = 'p', long = "dns.port", global = true, value_name = "PORT")]
     pub port: Option<u16>,
     /// File to write the process ID to, once all ports are open
     #[arg(long, global = true, value_name = "FILE")]

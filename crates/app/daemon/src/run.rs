@@ -31,7 +31,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use self::admin_ports::{ADMIN_RETRY_INTERVAL, AdminPlan, ContainerPorts};
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
-use crate::admin::reload::{MAX_QUEUED_RELOADS, ReloadReply};
+use crate::admin::reload::{MAX_QUEUED_RELOADS, ReloadRequest};
 use crate::bindings::BindAddressWatcher;
 use crate::generation::{ConfigGeneration, ListenPlan};
 use crate::load::ConfigOrigin;
@@ -70,7 +70,7 @@ struct Supervisor {
     /// Whether the active configuration is the built-in one.
     is_built_in: bool,
     /// The requests of `portolan reload`.
-    reload_requests: mpsc::Receiver<ReloadReply>,
+    reload_requests: mpsc::Receiver<ReloadRequest>,
     /// The port for server blocks that do not specify one.
     port: Option<u16>,
     /// The process-wide services that outlive reloads.
@@ -226,7 +226,6 @@ impl Supervisor {
             shutdown_timeout: loaded.config.shutdown_timeout,
             origin,
             is_built_in: false,
-
             reload_requests,
             port: options.port,
             services,
@@ -440,9 +439,8 @@ impl Supervisor {
                 None => tokio::select! {
                     request = signals.next() => Some(request),
                     () = &mut due => None,
-                    Some(reply) = self.reload_requests.recv() => {
-                        let reload = async { drop(reply.send(self.reload_now("portolan reload").await)) };
-                        waiting = signals.until_stop(reload).await;
+                    Some(request) = self.reload_requests.recv() => {
+                        waiting = signals.until_stop(self.answer_reload(request)).await;
                         due.set(self.reload_timer());
                         continue;
                     }

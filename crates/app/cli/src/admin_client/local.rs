@@ -36,11 +36,19 @@ pub(super) fn running_socket(
         !names_file(options) || required.is_none_or(|port| socket::is_for_port(name, port))
     };
     let find = || {
-        let servers = LocalServers::list();
+        let mut servers = LocalServers::list();
+        servers.retain(is_allowed);
         // The server that is starting may be the one that is meant.
         let is_in_doubt = servers.is_any_starting && !port.is_some_and(|it| servers.has_port(it));
-        let found = servers.choose(|| *port);
-        (found.map(|name| name.filter(is_allowed)), is_in_doubt)
+        // The port in ./Corefile may have been edited since its server started.
+        let found = match options.port.filter(|port| servers.has_port(*port)) {
+            _ if names_file(options) => servers.choose(|| *port),
+            Some(port) => servers.choose(|| Some(port)),
+            None => servers
+                .in_this_directory()
+                .map_or_else(|| servers.choose(|| *port), |name| Ok(Some(name))),
+        };
+        (found, is_in_doubt)
     };
     let is_missing = |(found, is_in_doubt): &(_, bool)| *is_in_doubt || matches!(found, Ok(None));
     match retry_while_starting(limit, find, is_missing) {

@@ -59,6 +59,23 @@ impl LocalServers {
     ) -> anyhow::Result<Option<String>> {
         choose(&self.running, port)
     }
+
+    /// Leaves out the running servers whose socket names do not meet a condition.
+    pub(super) fn retain(&mut self, condition: impl Fn(&String) -> bool) {
+        self.running.retain(condition);
+    }
+
+    /// Returns the server whose working directory is this one, if there is exactly one.
+    pub(super) fn in_this_directory(&self) -> Option<String> {
+        let own = env::current_dir().ok()?;
+        let directory =
+            |name: &str| fs::read_link(format!("/proc/{}/cwd", process_id(name).ok()?)).ok();
+        let mut here = self
+            .running
+            .iter()
+            .filter(|name| directory(name).as_ref() == Some(&own));
+        here.next().filter(|_| here.next().is_none()).cloned()
+    }
 }
 
 /// Returns whether `name` is the socket of a server on the DNS port `port`. Servers that use one

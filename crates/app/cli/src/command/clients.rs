@@ -40,8 +40,8 @@ pub(super) fn run(options: &ServerOptions, args: &ClientsArgs) -> anyhow::Result
     show(&args.server, &body, show_clients(&list.items));
     if list.items.is_empty() && !args.server.json {
         print_error(
-            "No clients found. The server records them if its configuration contains clients, \
-             blocklist or querylog.",
+            "No clients found. A client appears with its first query, if the configuration contains \
+             clients, blocklist or querylog.",
         );
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! `portolan reload`: makes the server apply its configuration file, and reports the result.
 
-use portolan_daemon::{RELOAD_PATH, ReloadReport, ServerOptions};
+use portolan_console::escaped;
+use portolan_daemon::{RELOAD_PATH, ReloadReport, ServerOptions, full_path};
 use portolan_telemetry::admin::RouteMethod;
 
 use crate::admin_client::AdminApiAddress;
@@ -9,8 +10,24 @@ use crate::terminal::print_error;
 
 /// Runs `portolan reload`.
 pub(super) fn run(options: &ServerOptions, args: &ServerConnectionArgs) -> anyhow::Result<()> {
-    let server = AdminApiAddress::find(options, args.at.as_deref())?;
-    let body = server.long_request(RouteMethod::Post, RELOAD_PATH, b"")?;
+    let at = args.at.as_deref();
+    let server = match AdminApiAddress::find(options, at)? {
+        // The file may have a new port. The server checks that the file is its own.
+        AdminApiAddress::Port { .. } => {
+            let without_file = ServerOptions {
+                conf: None,
+                config: None,
+                ..options.clone()
+            };
+            AdminApiAddress::find(&without_file, at)?
+        }
+        socket @ AdminApiAddress::Socket(_) => socket,
+    };
+    let path = match options.conf.as_ref().or(options.config.as_ref()) {
+        Some(file) => format!("{RELOAD_PATH}?file={}", escaped(&full_path(file))),
+        None => RELOAD_PATH.to_owned(),
+    };
+    let body = server.long_request(RouteMethod::Post, &path, b"")?;
     let report: ReloadReport = parse_response(&body)?;
     print_error(&report.warnings.join("\n"));
     show(args, &body, vec![report.text]);

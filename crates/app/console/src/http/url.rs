@@ -14,7 +14,7 @@ pub fn unescaped(text: &str) -> Option<String> {
 }
 
 /// Returns the decoded value of one field of a form or a query string.
-pub(crate) fn form_field(form: &str, name: &str) -> Option<String> {
+pub fn form_field(form: &str, name: &str) -> Option<String> {
     let (_, value) = form_urlencoded::parse(form.as_bytes()).find(|(key, _)| key == name)?;
     Some(value.into_owned())
 }

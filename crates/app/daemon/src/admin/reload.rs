@@ -1,5 +1,6 @@
 //! `/reload`: applies the configuration file for `portolan reload`, and responds with the result.
 
+use portolan_console::http::url::form_field;
 use portolan_console::http::{handler, json};
 use portolan_telemetry::admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteMethod,
@@ -24,11 +25,21 @@ pub struct ReloadReport {
     pub warnings: Vec<String>,
 }
 
-/// The channel on which the sender of a request waits for the result.
-pub(crate) type ReloadReply = oneshot::Sender<anyhow::Result<ReloadReport>>;
+/// A request that waits for the result of a reload.
+pub(crate) struct ReloadRequest {
+    /// The [`full_path`] of the file that the sender expects the server to read, if it names one.
+    pub(crate) file: Option<String>,
+    pub(crate) reply: oneshot::Sender<anyhow::Result<ReloadReport>>,
+}
+
+/// Returns a form of `path` that means the same in every working directory.
+pub fn full_path(path: &str) -> String {
+    let full = std::fs::canonicalize(path).or_else(|_| std::path::absolute(path));
+    full.map_or_else(|_| path.to_owned(), |full| full.display().to_string())
+}
 
 /// Returns the route, which passes each request to the receiver of `requests`.
-pub(super) fn route(requests: &mpsc::Sender<ReloadReply>) -> AdminRoute {
+pub(super) fn route(requests: &mpsc::Sender<ReloadRequest>) -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::Health,
         path: RELOAD_PATH,
@@ -37,14 +48,16 @@ pub(super) fn route(requests: &mpsc::Sender<ReloadReply>) -> AdminRoute {
         access: RouteAccessLevel::Owner,
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
-        handler: handler(requests, async |requests, _| reload(&requests).await),
+        handler: handler(requests, async |requests, request| {
+            reload(&requests, form_field(&request.query, "file")).await
+        }),
     }
 }
 
-async fn reload(requests: &mpsc::Sender<ReloadReply>) -> AdminResponse {
+async fn reload(requests: &mpsc::Sender<ReloadRequest>, file: Option<String>) -> AdminResponse {
     let (reply, result) = oneshot::channel();
     // A failure drops `reply`, which ends the wait.
-    drop(requests.send(reply).await);
+    drop(requests.send(ReloadRequest { file, reply }).await);
     let detail = match result.await {
         Ok(Ok(report)) => return AdminResponse::Json(json(&report)),
         Ok(Err(error)) => redact(&format!(

@@ -5,8 +5,8 @@ use std::time::Duration;
 use portolan_config::LoadedConfig;
 use portolan_problems::CorefileAdvice;
 
-use super::{Supervisor, problems};
-use crate::admin::reload::ReloadReport;
+use super::{Supervisor, dns_ports, problems};
+use crate::admin::reload::{ReloadReport, ReloadRequest, full_path};
 use crate::load::{ConfigLoadError, ConfigOrigin, redact};
 use crate::process::warn;
 
@@ -62,6 +62,23 @@ impl Supervisor {
         }
     }
 
+    /// Reloads for `portolan reload`, unless that names another file than this server reads.
+    pub(super) async fn answer_reload(&mut self, request: ReloadRequest) {
+        self.look_for_corefile();
+        let own = match self.origin.path() {
+            Some(_) => full_path(&self.origin.to_string()),
+            None => "no file".to_owned(),
+        };
+        let result = match request.file.filter(|file| *file != own) {
+            Some(file) => Err(anyhow::anyhow!(
+                "This server reads {own}. To use {file}, restart it with -conf."
+            )),
+            None => self.reload_now("portolan reload").await,
+        };
+        // The command may have been interrupted.
+        drop(request.reply.send(result));
+    }
+
     /// Reloads the configuration unconditionally. `cause` names the signal or the command in the log.
     pub(super) async fn reload_now(&mut self, cause: &str) -> anyhow::Result<ReloadReport> {
         tracing::info!("{cause}: Reloading");
@@ -75,7 +92,7 @@ impl Supervisor {
             ConfigOrigin::BuiltIn => {
                 let directory = std::env::current_dir().unwrap_or_default();
                 format!(
-                    "There is no Corefile in {}, so the built-in configuration stays.",
+                    "The server sees no Corefile in {}, so the built-in configuration stays.",
                     directory.display()
                 )
             }
@@ -83,7 +100,14 @@ impl Supervisor {
                 "The configuration came from standard input, so only a restart changes it."
                     .to_owned()
             }
-            ConfigOrigin::Corefile(path) | ConfigOrigin::Toml(path) => format!("Reloaded {path}."),
+            ConfigOrigin::Corefile(path) | ConfigOrigin::Toml(path) => {
+                let ports = Vec::from_iter(dns_ports(&loaded.config).iter().map(u16::to_string));
+                format!(
+                    "Reloaded {}. DNS is on port {}.",
+                    full_path(path),
+                    ports.join(", ")
+                )
+            }
         };
         let warnings = loaded
             .warnings
@@ -143,7 +167,7 @@ impl Supervisor {
         warn(loaded);
         let applied = Box::pin(self.apply(loaded, RELOAD_LOAD_TIMEOUT)).await;
         applied.inspect_err(|error| {
-            self.report_failure(failure_message, loaded.config.digest.clone(), error)
+            self.report_failure(failure_message, loaded.config.digest.clone(), error);
         })?;
         self.counters.loaded(&self.digests.current);
         tracing::info!("Reloading complete");
