@@ -118,7 +118,7 @@ fn the_port_flag_moves_the_built_in_configuration() -> anyhow::Result<()> {
 fn the_first_record_and_rule_open_the_settings_and_outlive_a_restart() -> anyhow::Result<()> {
     let state = tempfile::tempdir()?;
     let variables = format!(
-        "DOCKER_SOCKET=off CONSOLE_PORT=8053 STATE_DIRECTORY={}",
+        "DOCKER_SOCKET=off HOSTIP=192.0.2.1 CONSOLE_PORT=8053 STATE_DIRECTORY={}",
         state.path().display()
     );
     let start = || IsolatedServer::start_with(&variables, "-dns.port 5354");
@@ -128,8 +128,13 @@ fn the_first_record_and_rule_open_the_settings_and_outlive_a_restart() -> anyhow
         Ok(())
     };
     let server = start()?;
-    ensure!(server.fetch(8053, "")?.contains("<h1>All is well"));
+    let overview = server.fetch(8053, "")?;
+    ensure!(
+        overview.contains("<h1>All is well") && !overview.contains("No list"),
+        "{overview}"
+    );
     server.command("block", 0)?;
+    server.command("record rm a.test A", 5)?;
     ensure!(!state.path().join("settings.redb").exists());
 
     server.command("record set nas.home.arpa A 192.168.1.20", 0)?;
@@ -142,8 +147,10 @@ fn the_first_record_and_rule_open_the_settings_and_outlive_a_restart() -> anyhow
 #[test]
 #[ignore = "needs namespaces, dig, ip"]
 fn a_disk_that_cannot_be_written_is_no_problem_before_the_first_setting() -> anyhow::Result<()> {
-    let server =
-        IsolatedServer::start_with("DOCKER_SOCKET=off STATE_DIRECTORY=/proc/portolan", "")?;
+    let server = IsolatedServer::start_with(
+        "DOCKER_SOCKET=off HOSTIP=192.0.2.1 STATE_DIRECTORY=/proc/portolan",
+        "",
+    )?;
     server.command("reload", 0)?;
     server.command("status", 0)?;
     let log = server.0.lines().join("\n");
@@ -165,7 +172,7 @@ fn a_remedy_leads_to_a_corefile_that_a_reload_finds() -> anyhow::Result<()> {
     for line in ["queries", needs_dynupdate, "record export a.test"] {
         let remedy = server.command(line, 1)?;
         ensure!(
-            remedy.contains("`portolan corefile -dns.port 5354 >Corefile`"),
+            remedy.contains("portolan corefile -dns.port 5354 >Corefile"),
             "{remedy}"
         );
     }

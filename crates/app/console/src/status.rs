@@ -107,10 +107,9 @@ impl Console {
         let is_unreachable =
             |member: &&MemberStatus| member.held || matches!(&*member.state, "failed" | "silent");
         let members_away = members.iter().filter(is_unreachable).count();
-        let docker = if is_docker_unreachable {
-            "away"
-        } else {
-            "connected"
+        let docker = match is_docker_unreachable {
+            true => "away",
+            false => "connected",
         };
         let mut status = ServerStatus {
             version: handles.version.to_owned(),

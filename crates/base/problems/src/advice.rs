@@ -24,8 +24,8 @@ impl fmt::Display for CorefileAdvice {
         match &*COMMAND.lock() {
             Some(command) => write!(
                 f,
-                ". This server has no Corefile yet: create it with `{command}` in the server's working \
-                 directory, and apply changes with `portolan reload`"
+                ". This server has no Corefile yet: create it with '{command}' in the server's working \
+                 directory, and apply changes with 'portolan reload'"
             ),
             None => Ok(()),
         }

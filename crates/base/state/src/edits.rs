@@ -35,6 +35,11 @@ impl SettingEdits {
         }
     }
 
+    /// Returns whether any edit sets a value.
+    pub(crate) fn sets_any(&self) -> bool {
+        self.edits.iter().any(|edit| edit.value.is_some())
+    }
+
     /// Sets a value, which ends after `lifetime` if there is one.
     pub fn set(&mut self, key: String, value: impl Into<String>, lifetime: Option<Duration>) {
         self.push(

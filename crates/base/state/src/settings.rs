@@ -86,7 +86,11 @@ impl SharedSettings {
     /// Leaves the settings closed until the first change, unless some may be stored. Until then they
     /// create no file and raise no problem. This blocks.
     pub fn put_on_standby(&self) {
-        let is_unreadable = |root: &Path| root.is_dir() && root.read_dir().is_err();
+        let is_unreadable = |root: &Path| {
+            root.read_dir().is_err_and(|error| {
+                !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+            })
+        };
         let may_be_stored = self.are_stored() || self.0.directory.path().is_some_and(is_unreadable);
         self.0
             .is_on_standby
@@ -121,20 +125,7 @@ impl SharedSettings {
         let mut store = Arc::clone(&self.0.store).lock_owned().await;
         let inner = Arc::clone(&self.0);
         let opened = tokio::task::spawn_blocking(move || {
-            if store.is_none() {
-                // The settings in a directory that cannot be written are still read.
-                let stored = || inner.directory.path().filter(|root| has_settings(root));
-                let directory = inner
-                    .directory
-                    .prepare(None)
-                    .or_else(|| stored().map(Path::to_owned));
-                *store = Some(SettingsStore::open(
-                    directory.as_deref(),
-                    inner.shared.clone(),
-                ));
-                inner.is_open.send_replace(true);
-                inner.is_on_standby.store(false, Ordering::Relaxed);
-            }
+            store.get_or_insert_with(|| inner.open_store());
         });
         // The task fails only if the runtime is shutting down.
         drop(opened.await);
@@ -289,18 +280,25 @@ impl SharedSettings {
         author: &str,
         decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E> {
-        if self.is_on_standby() {
-            self.open().await;
-        }
         let (settings, mut edits) = (self.clone(), SettingEdits::new(self.tombstone("", author)));
-        let updated = self.with_store(move |store| {
-            // A file that was restored may add entries, which the decision must see.
-            durability.check(store.connect())?;
+        let mut store = Arc::clone(&self.0.store).lock_owned().await;
+        let updated = tokio::task::spawn_blocking(move || {
+            match store.as_mut() {
+                // A file that was restored may add entries, which the decision must see.
+                Some(store) => durability.check(store.connect())?,
+                None if settings.is_on_standby() && !settings.0.directory.is_held() => {}
+                None => return Err(SettingsError::NotOpen.into()),
+            }
             let result = decide(&settings.snapshot(), &mut edits)?;
-            store.change(edits, durability)?;
+            if store.is_none() && edits.sets_any() {
+                durability.check(store.insert(settings.0.open_store()).connect())?;
+            }
+            if let Some(store) = store.as_mut() {
+                store.change(edits, durability)?;
+            }
             Ok(result)
         });
-        updated.await?
+        updated.await.map_err(|_| SettingsError::NotOpen)?
     }
 
     /// Deletes a value, and returns whether there was one. On success, the change is on the disk
@@ -382,6 +380,22 @@ impl SharedSettings {
         let mut store = Arc::clone(&self.0.store).lock_owned().await;
         let done = tokio::task::spawn_blocking(move || store.as_mut().map(work));
         done.await.ok().flatten().ok_or(SettingsError::NotOpen)
+    }
+}
+
+impl SharedSettingsInner {
+    /// Loads the stored settings, and announces that they are open. This blocks.
+    fn open_store(&self) -> SettingsStore {
+        // The settings in a directory that cannot be written are still read.
+        let stored = || self.directory.path().filter(|root| has_settings(root));
+        let directory = self
+            .directory
+            .prepare(None)
+            .or_else(|| stored().map(Path::to_owned));
+        let store = SettingsStore::open(directory.as_deref(), self.shared.clone());
+        self.is_on_standby.store(false, Ordering::Relaxed);
+        self.is_open.send_replace(true);
+        store
     }
 }
 

@@ -164,7 +164,7 @@ impl ConsolePlugin for BlocklistService {
     }
 
     fn banners(&self, console: &Console, frame: &PageLayout) -> Option<String> {
-        self.is_configured()
+        self.is_on_overview()
             .then(|| page::banners(self, console, frame))
     }
 

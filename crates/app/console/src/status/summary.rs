@@ -307,10 +307,16 @@ impl ServerStatusOverview {
 
     fn how_to_add_names(&self) -> String {
         match &self.label {
-Some(label) => format!("Give a container the label {label}. If one has it, run portolan explain NAME."),
-None if self.accepts_custom_records => "Add one with portolan record set NAME A ADDRESS.".to_owned(),
-None => "Names come from directives such as docker-cluster, hosts and file. If one should have a name, run portolan explain NAME.".to_owned(),
-}
+            Some(label) => format!(
+                "Give a container the label {label}. If one has it, run portolan explain NAME."
+            ),
+            None if self.accepts_custom_records => {
+                "Add one with portolan record set NAME A ADDRESS.".to_owned()
+            }
+            None => "Names come from directives such as docker-cluster, hosts and file. If one \
+                should have a name, run portolan explain NAME."
+                .to_owned(),
+        }
     }
 
     /// Returns whether there are no names although the server is not just a forwarder.

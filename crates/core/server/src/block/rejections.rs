@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_problems::{Problem, ProblemKind};
+use portolan_problems::{CorefileAdvice, Problem, ProblemKind};
 use portolan_proto::Name;
 
 /// Anyone can send such an update, so this does not make the server unhealthy.
@@ -36,7 +36,9 @@ pub(super) fn unknown_zone(zone: &Name) -> Problem {
 pub(crate) fn not_implemented(zone: &Name) -> Problem {
     unknown_zone(zone)
         .with_detail("This server has no dynupdate directive, and does not pass updates on.")
-        .with_remedy("Send the updates to the zone's primary, or add dynupdate.")
+        .with_remedy(format!(
+            "Send the updates to the zone's primary, or add dynupdate{CorefileAdvice}."
+        ))
         .with_lifetime(LIFETIME)
 }
 
