@@ -136,11 +136,11 @@ old-member:
     scripts/old-releases debug
     PORTOLAN_RELEASES="$PWD/target/releases/debug" PORTOLAN_RECIPE=old-member scripts/nextest --profile releases
 
-# Run the slowest tests, and the randomized ones with all their cases. Needs root and `scripts/setup long`.
+# Run the slowest tests, and without a filter also the usual ones with all their random cases. Needs root and `scripts/setup long`.
 [group('long tests')]
 test-long *filter:
-    PORTOLAN_RECIPE=test-long scripts/nextest --profile long --no-tests warn --no-capture {{ filter }}
-    PORTOLAN_ALL_CASES=1 scripts/nextest --profile long --no-tests warn {{ filter }}
+    PORTOLAN_RECIPE=test-long scripts/nextest --profile long --no-capture {{ filter }}
+    {{ if filter == "" { "PORTOLAN_ALL_CASES=1 scripts/nextest --profile long" } else { "" } }}
 
 # Test the promised times exactly, one test at a time. Needs root and an idle machine.
 [group('long tests')]

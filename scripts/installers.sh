@@ -74,7 +74,7 @@ find_missing() {
     local pair
     missing=()
     for pair in "$@"; do
-        [[ $pair == /* && -e ${pair%%=*} ]] || PATH=$test_path has "${pair%%=*}" || missing+=("${pair#*=}")
+        [[ $pair == /* && (-e ${pair%%=*} || -e $tools/root${pair%%=*}) ]] || PATH=$test_path has "${pair%%=*}" || missing+=("${pair#*=}")
     done
     [ "${#missing[@]}" -gt 0 ] || return 1
     has apt-get || fail_as_unusable "this is not Debian; please install what Debian calls ${missing[*]}"
@@ -157,6 +157,7 @@ python_modules() {
 #
 #   download URL CHECKSUM_URL FILE
 download() {
+    install_packages curl=curl
     local curl=(curl --fail --silent --show-error --location) checksum published
     "${curl[@]}" --output "$3" "$1"
     published=$("${curl[@]}" "$2")

@@ -5,17 +5,18 @@
 # The programs that every test may use: the shells, coreutils, util-linux and the usual tools for text and archives.
 basic_programs="awk base64 basename bash cat chmod chown cmp cp cut date dd dirname echo env false find grep gzip head hostname id install ldd ln ls
     mkdir mkfifo mktemp mount mv nice nproc nsenter printf prlimit readlink realpath rm rmdir sed seq setpriv sh sha256sum sleep sort stat tail tar
-    taskset tee test timeout touch tr true umount uname uniq unshare wc xargs"
+    taskset tee test timeout touch tr true umount uname uniq unshare wc xargs yes"
 
-# What the machine must allow, each with its description. All but the last two include `root`.
+# What the machine must allow, each with its description. All but the last three include `root`.
 declare -A facilities=(
     [root]="run the script as root"
-    [namespaces]="network namespaces take root with the capabilities SYS_ADMIN and NET_ADMIN"
-    [time-namespaces]="they take Linux 5.6, and root with the capabilities SYS_ADMIN and SYS_TIME"
-    [mounts]="they take root with the capability SYS_ADMIN"
+    [namespaces]="requires root with the capabilities SYS_ADMIN and NET_ADMIN"
+    [time-namespaces]="requires Linux 5.6, and root with the capabilities SYS_ADMIN and SYS_TIME"
+    [mounts]="requires root with the capability SYS_ADMIN"
     [cgroups]="root must be able to create a cgroup with a memory limit"
     [docker]="root must reach a Docker Engine that runs on this machine"
     [ipv6]="the loopback interface must have the address ::1"
+    [clone]="the source tree must be a Git clone"
     [idle-cores]="nextest runs such a test alone"
 )
 
@@ -28,7 +29,7 @@ declare -A tool_files=(
     [busybox]="busybox"
     [caddy]="caddy"
     [cc]="cc"
-    [certbot]="certbot"
+    [certbot]="certbot /usr/lib/python3/dist-packages/certbot_dns_rfc2136"
     [chromium]="chromium certutil"
     [compose]="docker-compose"
     [coturn]="turnserver"
@@ -42,7 +43,7 @@ declare -A tool_files=(
     [etcd]="etcd etcdctl"
     [faketime]="faketime /usr/lib/*/faketime/libfaketimeMT.so.1"
     [fstrm]="fstrm_capture"
-    [git]="git ./.git"
+    [git]="git"
     [haproxy]="haproxy"
     [helm]="helm"
     [ip]="ip ss"
@@ -61,7 +62,7 @@ declare -A tool_files=(
     [pebble]="pebble"
     [perl]="perl"
     [playwright]="python3 target/tools/python/playwright target/tools/python/axe_playwright_python /etc/fonts/fonts.conf"
-    [powerdns]="pdns_server pdnsutil sqlite3"
+    [powerdns]="pdns_server pdnsutil sqlite3 /usr/share/pdns-backend-sqlite3"
     [procps]="kill ps"
     [promtool]="promtool"
     [python]="python3"
@@ -81,6 +82,7 @@ unmet_needs() {
 is_met() {
     case $1 in
     idle-cores) ;;
+    clone) [ -e .git ] ;;
     ipv6) grep -q '^0*1 ' /proc/net/if_inet6 ;;
     root) [ "$EUID" -eq 0 ] && setpriv --reuid 1000 --regid 1000 --clear-groups true ;;
     # Unlike the namespace itself, its settings take NET_ADMIN and a /proc/sys that can be written.
@@ -89,6 +91,10 @@ is_met() {
     mounts) is_met root && unshare --mount mount -t tmpfs none /tmp ;;
     cgroups) is_met root && can_limit_memory ;;
     docker) is_met root && command -v dockerd && timeout 10 docker version ;;
+    # Tests copy BusyBox into empty images, so it must be static.
+    busybox) has_files busybox && ! ldd "$(type -P busybox)" ;;
+    chromium) has_files chromium && chromium --version ;;
+    kubectl) kubectl kustomize deploy/kubernetes/overlays/ha ;;
     *) has_files "$1" ;;
     esac
 }
@@ -103,7 +109,7 @@ has_files() {
     local file
     for file in ${tool_files[$1]}; do
         case $file in
-        */*) [ -e "$file" ] ;;
+        */*) [ -e "$file" ] || [ -e "target/tools/root$file" ] ;;
         *) type -P "$file" ;;
         esac || return
     done
@@ -128,4 +134,5 @@ link_needs() {
         mapfile -t paths < <(PATH=$test_path && type -P $programs)
         [ "${#paths[@]}" -eq 0 ] || ln --symbolic --force --target-directory "$1/needs/$need" "${paths[@]}"
     done
+    if type -P rustc >/dev/null; then ln --symbolic --force --target-directory "$1/needs/basic" "$(rustc --print sysroot)"/bin/{cargo,rustc}; fi
 }

@@ -25,7 +25,7 @@ jobs:
       matrix:
         recipe: [old-member, strict-timing, test-long]
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v7
         with:

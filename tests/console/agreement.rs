@@ -7,7 +7,7 @@ use std::net::UdpSocket;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, Query};
 use portolan_proto::Rcode;
-use portolan_testkit::random::SeededRng;
+use portolan_testkit::random::{SeededRng, case_count};
 use portolan_testkit::wait::TEST_TIMEOUT;
 
 use super::fixture::EngineFixture;
@@ -48,7 +48,7 @@ const NAME_PREFIXES: [&str; 12] = [
 const ZONES: [&str; 4] = ["example.org.", "example.net.", "example.com.", "invalid."];
 
 #[test]
-fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::Result<()> {
+fn an_explanation_agrees_with_the_answer_to_each_random_query() -> anyhow::Result<()> {
     let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     let names =
         ["app", "*.apps", "both", "mail"].map(|it| format!("{it}.example.org,{it}.example.net"));
@@ -66,7 +66,8 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::
         .ports
         .await_address("app.example.org", [192, 0, 2, 10])?;
     let (mut random, mut explained) = (SeededRng::new(1), BTreeMap::new());
-    for round in 0..10_000 {
+    let (rounds, min_questions) = case_count((250, 170), (10_000, 850));
+    for round in 0..rounds {
         let mut name = [random.pick(&NAME_PREFIXES), random.pick(&ZONES)].concat();
         // Make some names unique, but not all, because each new query costs an API request.
         if round % 32 == 0 {
@@ -98,6 +99,10 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::
             "{explanation}\n{rcode} {answered:?}"
         );
     }
-    ensure!(explained.len() > 850, "{} questions", explained.len());
+    ensure!(
+        explained.len() > min_questions,
+        "{} questions",
+        explained.len()
+    );
     Ok(())
 }

@@ -12,6 +12,7 @@ use anyhow::{Context as _, bail, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::random::case_count;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
@@ -23,7 +24,7 @@ use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 
-const DEFAULT_CASES: u64 = 40;
+const DEFAULT_CASES: u64 = 12;
 
 /// The number of times each verdict was seen. A generator that never produces one would test
 /// nothing.
@@ -39,7 +40,7 @@ struct VerdictCoverage {
 fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     let variable = |name, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
     let first: u64 = variable("ROUTING_SEED", 1)?;
-    let cases = variable("ROUTING_CASES", DEFAULT_CASES)?;
+    let cases = variable("ROUTING_CASES", case_count(DEFAULT_CASES, 40))?;
     let upstreams = (0..MAX_FORWARDS).map(|number| {
         ScriptedUpstream::start(move |query| {
             ReplyBuilder::to(query).a([198, 51, number, 1], 60).send()
@@ -66,7 +67,7 @@ fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
         coverage.unreached,
     ];
     ensure!(
-        cases < DEFAULT_CASES || counts.iter().all(|count| *count >= 5),
+        cases < DEFAULT_CASES || counts.iter().all(|count| *count >= case_count(1, 5)),
         "{coverage:?}"
     );
     Ok(())

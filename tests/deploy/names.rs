@@ -34,7 +34,7 @@ const RESERVED: [&str; 8] = [
 ];
 
 #[test]
-#[ignore = "needs git"]
+#[ignore = "needs clone, git"]
 fn no_shipped_file_has_a_name_that_someone_else_could_register() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut git = program::command("git");

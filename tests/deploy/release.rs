@@ -16,7 +16,7 @@ const IMAGE: &str = "registry.example.org:5000/team/dns";
 const URL: &str = "https://git.example.org/Team/DNS";
 
 #[test]
-#[ignore = "needs git, helm"]
+#[ignore = "needs clone, git, helm"]
 fn a_release_fills_its_names_into_the_deployment_files_and_the_chart() -> anyhow::Result<()> {
     require(&["helm"])?;
     let directory = TempDir::new()?;

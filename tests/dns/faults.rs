@@ -1,6 +1,6 @@
 //! Tests that no query is lost when real upstreams fail under a load of 50 queries/s.
 //!
-//! Each test prints its measurements: `cargo nextest run timing_fault --no-capture`. A stall of the
+//! Each test prints its measurements: `just test timing_fault --no-capture`. A stall of the
 //! machine can delay any single query, so only medians are bounded here. The tests of
 //! `portolan-forward` bound the slowest query, in simulated time.
 

@@ -59,6 +59,7 @@ fn response_comes_from_the_queried_address() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs ipv6"]
 fn wildcard_binds_respond_from_the_queried_address() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(

@@ -80,7 +80,7 @@ fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::R
 }
 
 #[test]
-#[ignore = "needs docker, ip"]
+#[ignore = "needs docker, namespaces, ip"]
 fn names_can_point_into_a_macvlan_network() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     require(&["ip"])?;

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::etcd::EtcdCluster;
+use portolan_testkit::random::case_count;
 use portolan_testkit::servers::free_address;
 use portolan_testkit::wait::{clock, eventually};
 use rand::rngs::StdRng;
@@ -71,10 +72,11 @@ fn no_serial_has_two_contents_with_etcd() -> anyhow::Result<()> {
 fn run_seeds(uses_etcd: bool) -> anyhow::Result<()> {
     let variable = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());
     let (start, seconds) = (clock(), variable("PORTOLAN_SOAK_SECONDS").unwrap_or(0));
-    // These two seeds differ in every part of the set-up.
-    let first: u64 = variable("PORTOLAN_SEED").unwrap_or(15);
-    for seed in
-        (first..).take_while(|seed| *seed < first + 2 || start.elapsed().as_secs() < seconds)
+    // These two seeds differ in every part of the set-up. The usual run gives one to each store.
+    let first: u64 =
+        variable("PORTOLAN_SEED").unwrap_or_else(|| case_count(15 + u64::from(uses_etcd), 15));
+    for seed in (first..)
+        .take_while(|seed| *seed < first + case_count(1, 2) || start.elapsed().as_secs() < seconds)
     {
         let versions = run(seed, uses_etcd).with_context(|| format!("seed {seed}"))?;
         eprintln!("seed {seed}, etcd {uses_etcd}: {versions} versions");

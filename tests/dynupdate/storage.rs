@@ -54,6 +54,7 @@ fn after_a_restart_the_database_wins_over_a_changed_seed_file() -> anyhow::Resul
 }
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn timing_stored_updates_are_acknowledged_within_the_timeout_of_kea() -> anyhow::Result<()> {
     let server = UpdateServer::start()?;
     let mut times = Vec::new();

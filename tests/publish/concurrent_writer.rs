@@ -15,7 +15,7 @@ const NAMES: u32 = 7;
 const CONTAINER_LIFETIME: u32 = 4;
 
 #[test]
-#[ignore = "needs bind, dig, knot"]
+#[ignore = "needs bind, dig, knot, powerdns"]
 fn records_of_a_concurrent_writer_are_left_unchanged() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;

@@ -15,7 +15,7 @@ const CONTAINERS: u32 = 8;
 const MAX_DELAY: Duration = Duration::from_secs(2);
 
 #[test]
-#[ignore = "needs bind, dig"]
+#[ignore = "needs bind, dig, knot, powerdns"]
 fn timing_a_record_is_there_within_two_seconds() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;

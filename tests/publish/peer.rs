@@ -191,7 +191,7 @@ fn knot(zone: &str) -> ServerBuilder {
 fn start_power_dns(zone: &str) -> anyhow::Result<OutsideServer> {
     program::require(&["pdns_server", "pdnsutil", "sqlite3"])?;
     let (addr, tools) = (free_address(), program::tools_directory());
-    let is_unpacked = program::find("pdns_server")?.starts_with(&tools);
+    let is_unpacked = tools.join("bin/pdns_server").exists();
     let root = if is_unpacked {
         tools.join("root")
     } else {

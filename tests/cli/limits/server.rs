@@ -83,6 +83,7 @@ pub(super) const CASES: &[LimitCase] = &[
 ];
 
 #[test]
+#[ignore = "needs idle-cores"]
 fn an_input_beyond_a_limit_is_logged_with_the_limit() -> anyhow::Result<()> {
     for (row, expected, files) in CASES {
         let port = free_port().to_string();

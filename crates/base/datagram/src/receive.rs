@@ -273,6 +273,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs ipv6"]
     fn ipv6_datagrams_report_their_destination() {
         let (server, client) = (bind("::"), bind("::1"));
         setsockopt(&server, sockopt::Ipv6RecvPacketInfo, &true).unwrap();

@@ -35,6 +35,7 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 #[test]
+#[ignore = "needs ipv6"]
 fn a_simple_query_allocates_nothing() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

@@ -186,8 +186,7 @@ impl EtcdCluster {
         };
         Ok(Self {
             members: (0..members).map(member).collect(),
-            // Keeping the data in memory spares the tests the flushes of a busy disk.
-            directory: TempDir::new_in("/dev/shm").or_else(|_| TempDir::new())?,
+            directory: data_directory()?,
             uses_tls,
             password: None,
         })
@@ -277,4 +276,16 @@ fn run_etcdctl(arguments: &[&str]) -> anyhow::Result<()> {
     let output = command.args(arguments).env("ETCDCTL_API", "3").output()?;
     ensure!(output.status.success(), "{output:?}");
     Ok(())
+}
+
+/// Creates a directory in memory, which spares the tests the flushes of a busy disk, or else on the
+/// disk. Each member reserves 128 MB, and an ordinary container has 64 MiB of shared memory.
+fn data_directory() -> std::io::Result<TempDir> {
+    const MIN_FREE_MEBIBYTES: u128 = 2_048;
+    let free = nix::sys::statvfs::statvfs("/dev/shm")
+        .map(|space| u128::from(space.blocks_available()) * u128::from(space.fragment_size()));
+    match free.is_ok_and(|bytes| bytes >> 20 >= MIN_FREE_MEBIBYTES) {
+        true => TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()),
+        false => TempDir::new(),
+    }
 }

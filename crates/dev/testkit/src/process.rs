@@ -1,14 +1,9 @@
 //! Runs the binary under test as a child process.
 
 pub(crate) mod exits;
+mod ports;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::{BufRead as _, BufReader};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::ops::Range;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr as UnixAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -25,15 +20,9 @@ use nix::unistd::Pid;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
+pub use self::ports::free_port;
 use crate::program;
 use crate::wait::{Outcome, TEST_TIMEOUT, eventually, eventually_within, poll};
-
-/// The ports that tests choose from: above the well-known ones and below Linux's ephemeral range.
-const TEST_PORT_RANGE: Range<u16> = 10_000..32_000;
-
-/// The number of recent ports that stay reserved against other processes. Under `cargo test`, one
-/// process takes more ports than it may have open files.
-const MAX_RESERVATIONS: usize = 400;
 
 /// A loopback address with an ephemeral port.
 const ANY_PORT: &str = "127.0.0.1:0";
@@ -325,43 +314,6 @@ impl Drop for TestProcess {
         drop(self.child.kill());
         drop(self.child.wait());
     }
-}
-
-/// Returns a port that is currently free for both UDP and TCP.
-///
-/// The port is outside the ephemeral range, so the system cannot assign it to another socket before
-/// it is used. It is reserved against other tests.
-///
-/// # Panics
-///
-/// If no free port is found.
-pub fn free_port() -> u16 {
-    let chance = RandomState::new();
-    for attempt in 0..1_000_u16 {
-        let offset =
-            chance.hash_one(attempt) % u64::from(TEST_PORT_RANGE.end - TEST_PORT_RANGE.start);
-        let port = TEST_PORT_RANGE.start + u16::try_from(offset).expect("fewer than 65,536 ports");
-        let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
-        if reserve(port) && TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
-            return port;
-        }
-    }
-    panic!("no port is free for UDP and TCP");
-}
-
-/// Reserves a port against the tests of this process, and by an abstract Unix socket against those of
-/// others. Returns whether it was available.
-fn reserve(port: u16) -> bool {
-    static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    static SOCKETS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());
-    let name = UnixAddr::from_abstract_name(format!("portolan-test-port-{port}"));
-    let Ok(socket) = name.and_then(|name| UnixDatagram::bind_addr(&name)) else {
-        return false;
-    };
-    let mut sockets = SOCKETS.lock();
-    sockets.push_front(socket);
-    sockets.truncate(MAX_RESERVATIONS);
-    TAKEN.lock().insert(port)
 }
 
 /// Raises the open file limit of this process and its future children to the hard limit.

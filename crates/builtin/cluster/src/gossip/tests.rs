@@ -488,6 +488,7 @@ async fn the_largest_message_is_gossiped_with_the_longest_label() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs ipv6"]
 async fn ipv4_and_ipv6_both_work() {
     let _clock = SteppedClock::start();
     let mut any = config(ip(13, 1), &[], "home");

@@ -350,6 +350,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs ipv6"]
     fn ipv6_and_mapped_addresses_are_served_from_one_socket() {
         let server = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).unwrap();
         let v6 = bind_to(Ipv6Addr::LOCALHOST.into());
