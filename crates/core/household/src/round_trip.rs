@@ -320,7 +320,9 @@ async fn remove_all(member: &Member) {
 #[tokio::test(start_paused = true)]
 async fn whatever_is_stored_can_be_listed_backed_up_restored_and_removed() {
     let mut conflicts = 0;
-    for seed in 0..300 {
+    // `just test-long` runs all seeds.
+    let seeds = std::env::var_os("PORTOLAN_ALL_CASES").map_or(60, |_| 300);
+    for seed in 0..seeds {
         let mut dice = Dice(StdRng::seed_from_u64(seed));
         let members = [
             Member::new("a").await,
@@ -377,5 +379,5 @@ async fn whatever_is_stored_can_be_listed_backed_up_restored_and_removed() {
         left.remove("group/default");
         assert_eq!(left, TestBackup::new(), "seed {seed}");
     }
-    assert!(conflicts > 300, "{conflicts}");
+    assert!(conflicts as u64 > seeds, "{conflicts}");
 }
