@@ -16,7 +16,7 @@ use crate::server::TestServer;
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
-    hosts {
+    hosts /dev/null {
         192.0.2.10 nas.example.org
         fallthrough
     }

@@ -109,7 +109,7 @@ fn text(path: &Path) -> anyhow::Result<&str> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn explain_works_in_a_read_only_container() -> anyhow::Result<()> {
     require_docker()?;
     let options = ["--read-only", "--user", "1000:1000", "--cap-drop", "ALL"];
@@ -129,7 +129,7 @@ fn explain_works_in_a_read_only_container() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn the_joyride_corefile_serves_the_console_on_its_health_port() -> anyhow::Result<()> {
     require_docker()?;
     let options = ["--env", "HOSTIP=192.0.2.10", "--publish", "127.0.0.1::5454"];

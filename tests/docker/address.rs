@@ -112,7 +112,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
 }
 
 #[test]
-#[ignore = "needs docker, namespaces"]
+#[ignore = "needs docker, namespaces, busybox"]
 fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
     require_root()?;
     let engine = DockerEngine::connect()?;

@@ -28,7 +28,7 @@ const HOST_COREFILE: &str = ".:@dns {
 }";
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_container_on_a_bridge_network_is_listed_by_its_name() -> anyhow::Result<()> {
     require_root()?;
     let engine = DockerEngine::connect()?;
@@ -71,7 +71,7 @@ fn a_container_on_a_bridge_network_is_listed_by_its_name() -> anyhow::Result<()>
 }
 
 #[test]
-#[ignore = "needs docker, namespaces"]
+#[ignore = "needs docker, namespaces, busybox"]
 fn queries_that_all_come_from_dockers_gateway_are_a_problem() -> anyhow::Result<()> {
     require_root()?;
     let engine = DockerEngine::connect()?;

@@ -48,7 +48,7 @@ fn await_cause(
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
@@ -102,7 +102,7 @@ fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> 
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;
@@ -138,7 +138,7 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn near_misses_are_explained() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let healthy = COREFILE.replace("linger", "healthy_only\n        linger");
@@ -176,7 +176,7 @@ fn near_misses_are_explained() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let others = "sub.example.org:@dns {
@@ -200,7 +200,7 @@ fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn control_characters_in_labels_are_escaped() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start(COREFILE)?;

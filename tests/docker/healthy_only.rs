@@ -22,7 +22,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start_server(COREFILE)?;
@@ -46,7 +46,7 @@ fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let well = run_checked(&engine, "well.example.org")?;

@@ -40,7 +40,7 @@ struct ComposeScenario {
 }
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn nginx_proxy() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "nginx",
@@ -56,7 +56,7 @@ fn nginx_proxy() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn caddy() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "caddy",
@@ -72,7 +72,7 @@ fn caddy() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn traefik_with_a_default_rule() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "traefik",
@@ -87,7 +87,7 @@ fn traefik_with_a_default_rule() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn plain_compose() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "plain",
@@ -102,7 +102,7 @@ fn plain_compose() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn own_addresses_on_a_bridge() -> anyhow::Result<()> {
     check(&ComposeScenario {
         title: "bridge",

@@ -23,7 +23,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start_server(COREFILE)?;
@@ -102,7 +102,7 @@ fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn ten_thousand_names_leave_room_for_others() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start_server(COREFILE)?;

@@ -74,7 +74,7 @@ const HOSTS: &str = "\
 const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _new = engine.run_labelled(&[("coredns.host.name", "new.example.com")])?;
@@ -109,7 +109,7 @@ fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
@@ -151,7 +151,7 @@ fn environment_overrides_the_corefile() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
@@ -179,7 +179,7 @@ fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn dropped_query_leaves_the_connection_open() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;

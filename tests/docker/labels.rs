@@ -22,7 +22,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn names_come_in_many_spellings() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_named(
@@ -48,7 +48,7 @@ fn names_come_in_many_spellings() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_wildcard_answers_for_what_is_below_it() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _wild = engine.run_named("*.w.ilude.com")?;
@@ -71,7 +71,7 @@ fn a_wildcard_answers_for_what_is_below_it() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn targets_and_ttls_can_be_chosen() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let _app = engine.run_labelled(&[
@@ -93,7 +93,7 @@ fn targets_and_ttls_can_be_chosen() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn an_alias_leads_to_names_in_the_table_and_outside() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let alias = |name: &str, target: &str| {

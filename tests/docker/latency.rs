@@ -56,13 +56,13 @@ pub(super) struct TimedResponse {
 }
 
 #[test]
-#[ignore = "needs docker, idle-cores"]
+#[ignore = "needs docker, idle-cores, busybox"]
 fn a_start_is_answered_at_once_timing() -> anyhow::Result<()> {
     answers_at_once(COREFILE)
 }
 
 #[test]
-#[ignore = "needs docker, idle-cores"]
+#[ignore = "needs docker, idle-cores, busybox"]
 fn a_start_is_answered_at_once_in_a_zone_timing() -> anyhow::Result<()> {
     answers_at_once(&COREFILE.replace(
         "    docker-cluster",
@@ -71,7 +71,7 @@ fn a_start_is_answered_at_once_in_a_zone_timing() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, idle-cores"]
+#[ignore = "needs docker, idle-cores, busybox"]
 fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let (first, second) = (

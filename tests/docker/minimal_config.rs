@@ -81,7 +81,7 @@ fn own_name(label: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn names_in_labels_have_the_address_of_the_host() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     let server = &fixture.server;
@@ -103,7 +103,7 @@ fn names_in_labels_have_the_address_of_the_host() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     for client in [fixture.server.udp(), fixture.server.tcp()] {
@@ -124,7 +124,7 @@ fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn other_names_of_the_zone_come_from_the_upstream() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     let server = &fixture.server;
@@ -144,7 +144,7 @@ fn other_names_of_the_zone_come_from_the_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, idle-cores"]
+#[ignore = "needs docker, idle-cores, busybox"]
 fn a_removed_container_lingers_and_then_is_forwarded_timing() -> anyhow::Result<()> {
     let fixture = SingleNodeFixture::start()?;
     let start = clock();

@@ -54,7 +54,7 @@ services:
 ";
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
     let project = ComposeProject::new("a", COMPOSE_FILE)?;
     let server = start("{service}.{project}.lan *.{service}.{project}.lan")?;
@@ -74,7 +74,7 @@ fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
     let project = ComposeProject::new("b", COMPOSE_FILE)?;
     let server = start("{service}.{project}.lan {container}.lan")?;
@@ -93,7 +93,7 @@ fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
     let project = ComposeProject::new("c", COMPOSE_FILE)?;
     let server = start("{container}.lan\nlinger 10m")?;
@@ -123,7 +123,7 @@ fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{container}.lan")?;
@@ -144,7 +144,7 @@ fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn hostnames_and_network_aliases_become_names() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "d")?;
@@ -172,7 +172,7 @@ fn hostnames_and_network_aliases_become_names() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "e")?;
@@ -198,7 +198,7 @@ fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Re
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{container}.lan\nlinger until-removed")?;
@@ -217,7 +217,7 @@ fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let container = engine.run(&["--hostname", "stopped"])?;
@@ -226,7 +226,7 @@ fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyho
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{service}.lan")?;
@@ -259,7 +259,7 @@ fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start("{container}.x\nnames_of nginx-proxy caddy traefik")?;
@@ -297,7 +297,7 @@ fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn members_of_a_cluster_share_names_by_patterns() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let ports = [free_port(), free_port()];

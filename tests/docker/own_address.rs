@@ -13,7 +13,7 @@ use super::network::{DockerNetwork, NetworkedContainer};
 use super::server::{HOST_IP, start_server};
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let (first, second) = (
@@ -48,7 +48,7 @@ fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_label_alone_can_point_names_to_the_container() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "c")?;
@@ -58,7 +58,7 @@ fn a_label_alone_can_point_names_to_the_container() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     // Docker accepts `--ip` only in networks with an explicit subnet.
@@ -80,7 +80,7 @@ fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::R
 }
 
 #[test]
-#[ignore = "needs docker, namespaces, ip"]
+#[ignore = "needs docker, namespaces, ip, busybox"]
 fn names_can_point_into_a_macvlan_network() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     require(&["ip"])?;

@@ -24,7 +24,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let first = engine.run_named("both.example.org")?;
@@ -42,7 +42,7 @@ fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn targets_of_several_containers_are_rotated() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let run = |target: &str| {

@@ -35,7 +35,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-#[ignore = "needs docker, haproxy"]
+#[ignore = "needs docker, haproxy, busybox"]
 fn read_only_socket_proxy_is_sufficient() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let listed = engine.run_named("listed.example.org")?;

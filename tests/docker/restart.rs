@@ -35,7 +35,7 @@ const APP: &str = "app.example.org";
 pub(super) const UNTIL_STOPPED: Duration = Duration::from_mins(5);
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_restart_loses_no_query_timing() -> anyhow::Result<()> {
     under_load("10m", |app, settle| {
         for _ in 0..3 {
@@ -46,7 +46,7 @@ fn a_restart_loses_no_query_timing() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_stop_and_a_start_soon_after_lose_no_query_timing() -> anyhow::Result<()> {
     under_load("10m", |app, settle| {
         app.stop()?;
@@ -57,7 +57,7 @@ fn a_stop_and_a_start_soon_after_lose_no_query_timing() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_frozen_container_keeps_its_names_timing() -> anyhow::Result<()> {
     under_load("0s", |app, settle| {
         app.pause()?;

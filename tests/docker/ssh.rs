@@ -47,7 +47,7 @@ fn docker_host_reaches_a_real_engine_with_a_bounded_number_of_logins() -> anyhow
 }
 
 #[test]
-#[ignore = "needs docker, mounts, ssh"]
+#[ignore = "needs docker, mounts, ssh, busybox"]
 fn a_path_in_the_url_selects_the_socket() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
     let sshd = Sshd::start("unix:///nonexistent")?;
@@ -57,7 +57,7 @@ fn a_path_in_the_url_selects_the_socket() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, mounts, ssh"]
+#[ignore = "needs docker, mounts, ssh, busybox"]
 fn ssh_runs_only_as_the_user_that_the_server_switches_to() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
     let sshd = Sshd::start(&engine.host())?;
@@ -71,7 +71,7 @@ fn ssh_runs_only_as_the_user_that_the_server_switches_to() -> anyhow::Result<()>
 }
 
 #[test]
-#[ignore = "needs docker, mounts, ssh"]
+#[ignore = "needs docker, mounts, ssh, busybox"]
 fn ssh_is_restarted_if_it_dies_and_killed_if_it_hangs_at_a_reload() -> anyhow::Result<()> {
     let engine = engine_with_app()?;
     let sshd = Sshd::start(&engine.host())?;
@@ -89,7 +89,7 @@ fn ssh_is_restarted_if_it_dies_and_killed_if_it_hangs_at_a_reload() -> anyhow::R
 }
 
 #[test]
-#[ignore = "needs docker, mounts, ssh"]
+#[ignore = "needs docker, mounts, ssh, busybox"]
 fn an_unknown_host_key_is_reported_until_it_is_added() -> anyhow::Result<()> {
     ensure_reported(
         "known_hosts",
@@ -99,7 +99,7 @@ fn an_unknown_host_key_is_reported_until_it_is_added() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, mounts, ssh"]
+#[ignore = "needs docker, mounts, ssh, busybox"]
 fn a_refused_key_is_reported_until_it_is_authorized() -> anyhow::Result<()> {
     ensure_reported(
         "authorized_keys",
@@ -109,7 +109,7 @@ fn a_refused_key_is_reported_until_it_is_authorized() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, mounts, ssh"]
+#[ignore = "needs docker, mounts, ssh, busybox"]
 fn a_failing_docker_command_is_reported_with_its_output() -> anyhow::Result<()> {
     ensure_reported(
         "authorized_keys",
@@ -119,7 +119,7 @@ fn a_failing_docker_command_is_reported_with_its_output() -> anyhow::Result<()> 
 }
 
 #[test]
-#[ignore = "needs docker, mounts, ssh"]
+#[ignore = "needs docker, mounts, ssh, busybox"]
 fn a_shell_that_prints_text_is_reported() -> anyhow::Result<()> {
     ensure_reported(
         "authorized_keys",

@@ -217,7 +217,7 @@ fn label(number: usize) -> String {
 }
 
 #[test]
-#[ignore = "needs docker, namespaces, idle-cores"]
+#[ignore = "needs docker, namespaces, idle-cores, busybox"]
 fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
     let cluster = ContainerCluster::start()?;
     let one = cluster
@@ -284,7 +284,7 @@ fn as_joyride(number: usize) -> NodeContainerConfig {
 }
 
 #[test]
-#[ignore = "needs docker, namespaces, idle-cores"]
+#[ignore = "needs docker, namespaces, idle-cores, busybox"]
 fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
     let cluster = ContainerCluster::with(as_joyride)?;
     let name = format!("joyride{}.example.org", std::process::id());

@@ -52,7 +52,7 @@ fn failing_check_of_the_only_container_is_reported_with_its_cause() -> anyhow::R
 }
 
 #[test]
-#[ignore = "needs docker"]
+#[ignore = "needs docker, busybox"]
 fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let port = free_port();

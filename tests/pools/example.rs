@@ -14,7 +14,7 @@ const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/pools");
 struct ExampleServices(String);
 
 #[test]
-#[ignore = "needs docker, ipv6, compose"]
+#[ignore = "needs docker, ipv6, compose, busybox"]
 fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<()> {
     program::require(&["docker-compose"])?;
     // This imports the image of the services.
