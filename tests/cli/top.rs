@@ -91,7 +91,7 @@ fn top_shows_the_server_until_q_is_pressed() -> anyhow::Result<()> {
     };
     let checked = (|| {
         let screen = shows("nas.example.org")?;
-        for text in [" names  Portolan ", "ROUND-TRIP", &dead_upstream, "added"] {
+        for text in [" name  Portolan ", "ROUND-TRIP", &dead_upstream, "added"] {
             ensure!(screen.contains(text), "{text}: {screen}");
         }
         // The display updates live, and lists the names queried since `top` started.
