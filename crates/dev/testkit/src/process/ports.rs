@@ -61,7 +61,7 @@ fn reserve(port: u16) -> bool {
 /// Returns whether no socket has a port. The check must not occupy it, because a child that another
 /// thread is starting would inherit the socket, and keep it for a moment.
 fn is_unused(port: u16) -> bool {
-    // With `SO_REUSEADDR`, a socket that does not listen keeps nobody from the port.
+    // This socket has `SO_REUSEADDR` and never listens, so a server can still bind the same port.
     let tcp = TcpSocket::new_v4().and_then(|socket| {
         socket.set_reuseaddr(true)?;
         socket.bind((Ipv4Addr::UNSPECIFIED, port).into())
