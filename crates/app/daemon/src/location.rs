@@ -80,7 +80,7 @@ impl ListenerConfigLocations {
                 let port = addr.rsplit(':').next().unwrap_or_default();
                 let variable = match &**addr {
                     ":8080" => {
-                        " (the shipped configurations take it from the variable CONSOLE_PORT)"
+                        " (the built-in configuration and deploy/home take it from CONSOLE_PORT)"
                     }
                     _ => "",
                 };
