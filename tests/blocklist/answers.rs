@@ -1,15 +1,23 @@
 //! Blocked responses, and the checks of aliases and addresses in answers.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::{FilteringServer, ensure_negative};
+use super::fixture::{FilteringServer, ensure_negative, respond};
+use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
+use crate::support::portolan;
 
 #[test]
 fn every_type_is_blocked_with_an_soa_and_the_name_of_the_list() -> anyhow::Result<()> {
@@ -36,6 +44,45 @@ fn a_listed_alias_target_gives_the_response_of_a_direct_block() -> anyhow::Resul
         ensure_negative(&site.query(name, RecordType::A)?, ResponseCode::NXDomain)?;
     }
     ensure!(site.upstream.count() == 1);
+    Ok(())
+}
+
+#[test]
+fn a_stale_answer_gets_past_no_block_and_no_local_name() -> anyhow::Result<()> {
+    for mode in ["immediate", "verify"] {
+        let is_broken = Arc::new(AtomicBool::new(false));
+        let state = Arc::clone(&is_broken);
+        let upstream = ScriptedUpstream::start(move |query| match state.load(Ordering::Relaxed) {
+            false => respond(query),
+            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
+        })?;
+        let addr = upstream.addr();
+        let corefile = |lines| {
+            format!(
+                ".:@dns {{\n{lines}\ncache 1 {{\nsuccess 100 1 1\nserve_stale 1h {mode}\n}}\nforward . {addr} {{\nmax_fails 0\n}}\n}}"
+            )
+        };
+        let server = TestServer::launch(portolan(), &corefile(""))?;
+        let site = FilteringServer { server, upstream };
+        site.expect(
+            "",
+            "alias.example.org ads.example.org nas.example.org www.example.org",
+        )?;
+        is_broken.store(true, Ordering::Relaxed);
+        eventually(|| {
+            let response = site.query("www.example.org", RecordType::A)?;
+            ensure!(
+                response.answers.iter().any(|record| record.ttl == 30),
+                "not stale: {response}"
+            );
+            Ok(())
+        })?;
+        site.server.reload(&corefile("blocklist {\ndeny t.example.net ads.example.org\n}\nhosts {\n10.0.0.7 nas.example.org\nfallthrough\n}"))?;
+        site.expect("alias.example.org ads.example.org", "www.example.org")?;
+        site.server
+            .ports
+            .await_address("nas.example.org", [10, 0, 0, 7])?;
+    }
     Ok(())
 }
 

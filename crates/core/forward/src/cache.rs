@@ -347,7 +347,7 @@ impl ResponseCache {
         if found.must_verify_now(stale, now) {
             return CacheLookup::Verify;
         }
-        let verify = found.needs_verification(stale);
+        let verify = found.needs_verification(stale, now);
         let UsableCacheEntry {
             entry, is_outdated, ..
         } = found;
@@ -537,15 +537,23 @@ impl ResponseCache {
 impl UsableCacheEntry {
     /// Returns whether this expired entry is refreshed while a client waits, rather than in the
     /// background.
-    fn needs_verification(&self, stale: &ServeStaleConfig) -> bool {
+    fn needs_verification(&self, stale: &ServeStaleConfig, now: Instant) -> bool {
+        let entry = &self.entry;
+        let is_immediate = match stale.immediate_addresses {
+            Some(limit) => {
+                entry.time_since_expiry(now) < limit
+                    && lifetime::describes_public_host(entry.kind(), entry.message())
+            }
+            None => stale.mode == ServeStaleMode::Immediate,
+        };
         // An entry with zero lifetime is only served during an outage.
-        matches!(stale.mode, ServeStaleMode::Verify { .. }) || self.entry.lifetime().is_zero()
+        !is_immediate || entry.lifetime().is_zero()
     }
 
     /// Returns whether the upstreams have to be queried before this expired entry is served.
     fn must_verify_now(&self, stale: &ServeStaleConfig, now: Instant) -> bool {
         // RFC 8767 §5: after a failure, no other attempt for a while.
-        self.needs_verification(stale) && !self.is_outdated && self.entry.may_refresh(now)
+        self.needs_verification(stale, now) && !self.is_outdated && self.entry.may_refresh(now)
     }
 }
 

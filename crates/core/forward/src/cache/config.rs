@@ -73,6 +73,9 @@ pub struct ServeStaleConfig {
     /// Whether a stale answer is served immediately or only if the upstreams fail. Default:
     /// immediately.
     pub mode: ServeStaleMode,
+    /// The time after expiry for which addresses are served immediately. If it is set, all other
+    /// answers are verified, whatever `mode` says. Default: none.
+    pub immediate_addresses: Option<Duration>,
     /// The TTL of a stale answer, in seconds. Default: 1 during a refresh, and 30 after a failed
     /// one.
     pub reply_ttl: Option<u32>,
@@ -182,6 +185,7 @@ impl Default for ServeStaleConfig {
         Self {
             duration: Duration::from_secs(3600),
             mode: ServeStaleMode::Immediate,
+            immediate_addresses: None,
             reply_ttl: None,
             recheck: Duration::ZERO,
             prefer_positive: false,

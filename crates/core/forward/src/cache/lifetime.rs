@@ -58,6 +58,18 @@ pub(super) fn replaces_positive(message: &Message, question: &Question) -> bool 
     message.is_bogus() || answers(message, question)
 }
 
+/// Returns whether a response tells how to reach a public host, which is rarely wrong just after it
+/// has expired. Most hosts lack AAAA or HTTPS records, whereas one without an A record may just have
+/// been created. The server of a single zone is usually near, and its leases or pods come and go.
+pub(super) fn describes_public_host(kind: CachedResponseKind, message: &Message) -> bool {
+    let is_about_addresses = match message.question() {
+        Some((_, Rtype::A, _)) => kind == CachedResponseKind::Success,
+        Some((_, Rtype::AAAA | Rtype::HTTPS, _)) => message.rcode() == Rcode::NOERROR,
+        _ => false,
+    };
+    is_about_addresses && !message.is_from_zone_upstream()
+}
+
 /// Returns the lowest TTL in a response. For a negative response it is capped at the SOA's MINIMUM
 /// field (RFC 2308 §5).
 pub(crate) fn ttl(kind: CachedResponseKind, message: &Message) -> u32 {

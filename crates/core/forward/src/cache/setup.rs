@@ -29,6 +29,7 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("cache [TTL] [ZONES...]")
             SERVE_STALE_PARTS,
         ),
         PropertySyntax::word("serve_stale_policy prefer_positive"),
+        PropertySyntax::word("immediate_addresses DURATION"),
         PropertySyntax::word("servfail DURATION"),
         PropertySyntax::choice("disable success|denial [ZONES...]"),
         PropertySyntax::flag("keepttl"),
@@ -81,24 +82,29 @@ pub fn setup(
         &mut cache,
     );
     scope.sink.ok_or_record(arguments);
-    let mut prefer_positive = None;
+    let (mut prefer_positive, mut immediate_addresses) = (None, None);
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "serve_stale_policy" => {
                 prefer_positive = Some(words.current().clone());
                 read_policy(words)
             }
+            "immediate_addresses" => {
+                let token = words.current().clone();
+                immediate_addresses = Some((token, words.duration("immediate_addresses")?));
+                words.end()
+            }
             _ => read_property(words, scope, &mut cache),
         }
     });
-    if let Some(token) = prefer_positive {
-        match &mut cache.serve_stale {
-            Some(serve_stale) => serve_stale.prefer_positive = true,
-            None => scope.warn_ignored(
-                &token,
-                IgnoredDirectiveExtent::Part,
-                "serve_stale_policy has no effect without serve_stale",
-            ),
+    let (addresses_token, immediate_addresses) = immediate_addresses.unzip();
+    if let Some(stale) = &mut cache.serve_stale {
+        stale.prefer_positive = prefer_positive.is_some();
+        stale.immediate_addresses = immediate_addresses;
+    } else {
+        for token in prefer_positive.iter().chain(&addresses_token) {
+            let message = format!("{} has no effect without serve_stale", token.text);
+            scope.warn_ignored(token, IgnoredDirectiveExtent::Part, message);
         }
     }
     Some(Located::new(cache, &directive.name.position))

@@ -12,7 +12,9 @@ use portolan_proto::{ExtendedDnsError, Flags, Name, Rcode, Rtype};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::{CLIENT, ResolverFixture, config, eventually, question, question_with_type};
+use crate::support::{
+    CLIENT, ResolverFixture, config, eventually, question, question_with_type, sleep_ms,
+};
 
 #[tokio::test(start_paused = true)]
 async fn the_second_query_is_answered_from_the_cache() {
@@ -104,6 +106,64 @@ async fn stale_answers_are_immediate_and_refreshed_once() {
     .await;
     assert_eq!(upstream.count(), 2);
     assert_eq!(setup.counter("coredns_cache_served_stale_total"), 10.0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_recent_addresses_are_immediate_but_all_answers_outlast_an_outage() {
+    let upstream = FakeUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query);
+        match (&*query.qname.to_string(), query.qtype) {
+            ("host.example.", Rtype::A) => reply.a([192, 0, 2, 1], 60).send(),
+            ("host.example.", Rtype::TXT) => reply.answer(Rtype::TXT, 60, b"\x01a").send(),
+            ("missing.example.", _) => reply.rcode(Rcode::NXDOMAIN).soa(60, 60).send(),
+            _ => reply.soa(60, 60).send(),
+        }
+    })
+    .await
+    .unwrap();
+    let setup = with_cache(&upstream, |config| {
+        config.serve_stale = Some(ServeStaleConfig {
+            duration: Duration::from_hours(24),
+            immediate_addresses: Some(Duration::from_hours(1)),
+            ..ServeStaleConfig::default()
+        });
+    })
+    .await;
+    let cases = [
+        ("host.example", Rtype::A, true),
+        ("host.example", Rtype::AAAA, true),
+        ("host.example", Rtype::HTTPS, true),
+        ("host.example", Rtype::TXT, false),
+        ("host.example", Rtype::MX, false),
+        ("empty.example", Rtype::A, false),
+        ("missing.example", Rtype::A, false),
+        ("missing.example", Rtype::AAAA, false),
+    ];
+    for (name, qtype, is_immediate) in cases {
+        let question = question_with_type(name, qtype);
+        setup.query(&question).await.unwrap();
+        let is_served = |seconds| {
+            setup
+                .resolver
+                .cached(&question, in_seconds(seconds))
+                .is_some()
+        };
+        assert_eq!(
+            (is_served(3_700), is_served(3_600)),
+            (false, is_immediate),
+            "{name} {qtype}"
+        );
+    }
+    sleep_ms(50).await;
+    upstream.stop().await;
+    tokio::time::advance(Duration::from_hours(23)).await;
+    for (name, qtype, _) in cases {
+        let answer = setup.query(&question_with_type(name, qtype)).await.unwrap();
+        assert!(
+            answer.upstream.is_none() && answer.ede.is_some(),
+            "{name} {qtype}"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
