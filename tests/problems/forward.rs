@@ -207,6 +207,23 @@ fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
 }
 
 #[test]
+fn an_upstream_whose_errors_next_rescues_is_only_a_warning() -> anyhow::Result<()> {
+    let ((first, is_broken), second) =
+        (breakable(Rcode::REFUSED)?, ScriptedUpstream::start(answer)?);
+    is_broken.store(true, Ordering::Relaxed);
+    let site = start(&format!(
+        "forward . {} {{\n next REFUSED\n}}\nforward . {}",
+        first.addr(),
+        second.addr()
+    ))?;
+    site.ports.await_address("www.example.org", ANSWER)?;
+    await_raised(&site, "upstream_fails", "access-control")?;
+    let problems = api_get(&site, "status")?.to_string();
+    ensure!(!problems.contains("no_upstream"), "{problems}");
+    Ok(())
+}
+
+#[test]
 fn a_zone_without_an_upstream_is_named_while_other_zones_work() -> anyhow::Result<()> {
     let (gone, good) = (free_address(), ScriptedUpstream::answering(60)?);
     let site = start(&format!(

@@ -73,7 +73,7 @@ impl ForwardStanza {
     }
 
     /// Returns whether an upstream fails with a response code that `next` names.
-    fn passes_its_errors_on(&self) -> bool {
+    pub(super) fn passes_its_errors_on(&self) -> bool {
         self.upstreams.load().all().iter().any(|upstream| {
             let verdict = upstream.evidence.with(|evidence| evidence.verdict(Instant::now()));
             matches!(verdict, Some((ExchangeErrorKind::ServerFailure(rcode), _)) if self.config.next.contains(&rcode))

@@ -60,11 +60,11 @@ impl UnstartedForwardStanza {
         let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
         let siblings: Arc<[_]> = stanzas.iter().map(Arc::downgrade).collect();
         let mut look_ups = Vec::new();
-        for Self {
-            forward,
-            mut origins,
-        } in block
-        {
+        for (index, unstarted) in block.into_iter().enumerate() {
+            let Self {
+                forward,
+                mut origins,
+            } = unstarted;
             if let Some(predecessors) = previous.by_scope.get(&forward.scope) {
                 inherit(&forward, &mut origins, predecessors);
             }
@@ -79,7 +79,17 @@ impl UnstartedForwardStanza {
             let (done, look_up) = oneshot::channel();
             look_ups.extend(is_waiting.then_some(look_up));
             let wakeup = Arc::clone(&forward.settings.monitor_wakeup);
-            let monitor = monitor::run(Arc::downgrade(&forward), forward.scope.clone(), wakeup);
+            let has_next = forward.may_fall_through()
+                && stanzas
+                    .iter()
+                    .skip(index + 1)
+                    .any(|next| forward.scope.iter().all(|zone| next.config.covers(zone)));
+            let monitor = monitor::run(
+                Arc::downgrade(&forward),
+                forward.scope.clone(),
+                has_next,
+                wakeup,
+            );
             let tasks = async {
                 tokio::join!(maintenance.run(done), monitor);
             };
@@ -215,7 +225,8 @@ fn inherit(
 
 /// Returns the upstreams that a client's query for `name` would reach, by stanza. Upstreams that
 /// are given by name are left out, so that none decides on its own address. A name with a single
-/// label is local, and is not sent to public addresses.
+/// label is local, and is not sent to public addresses. If that leaves none for `forward .`, the
+/// next directive is used.
 fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
     let qname = Qname::from(name);
     let mut found = Vec::new();
@@ -234,8 +245,11 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
                 && (name.label_count() > 1 || special_use::is_private(addr.ip()))
         };
         let upstreams = stanza.upstreams_for(&qname, Rtype::A);
-        found.push(upstreams.iter().filter(is_usable).cloned().collect());
-        if !stanza.may_fall_through() {
+        let usable: Vec<_> = upstreams.iter().filter(is_usable).cloned().collect();
+        // A later directive may be public, so it does not stand in for that of a single zone.
+        let needs_next = usable.is_empty() && stanza.config.from.is_root();
+        found.push(usable);
+        if !needs_next && !stanza.may_fall_through() {
             break;
         }
     }
@@ -273,6 +287,22 @@ mod tests {
             let found = lookup_upstreams(&block, &name.parse().unwrap()).concat();
             let found: Vec<_> = found.iter().map(|it| it.target().addr).collect();
             assert_eq!(found, expected, "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_later_directive_stands_in_only_for_one_that_forwards_all_names() {
+        let public = ["203.0.113.53:53".parse().unwrap()];
+        for (from, expected) in [(".", 1), ("example.org", 0)] {
+            let stanzas = [stanza(from, &public).await, stanza(".", &public).await];
+            stanzas[0]
+                .upstreams
+                .store(Arc::new(UpstreamSet::new(Vec::new())));
+            let found = lookup_upstreams(
+                &stanzas.each_ref().map(Arc::downgrade),
+                &"dns.example.org".parse().unwrap(),
+            );
+            assert_eq!(found.concat().len(), expected, "{from}");
         }
     }
 

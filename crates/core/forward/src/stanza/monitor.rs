@@ -30,6 +30,8 @@ const MAX_ZONES: usize = 16;
 struct UpstreamProblemMonitor {
     reporter: ProblemReporter,
     zones: Vec<Name>,
+    /// Whether `next` has a later directive to pass queries to.
+    has_next: bool,
     /// The upstreams that were failing at the last check. They are remembered so that a single lost
     /// packet is not reported.
     suspects: BTreeSet<String>,
@@ -41,10 +43,16 @@ struct UpstreamProblemMonitor {
 }
 
 /// Reports the problems of a `forward` directive until that directive is dropped.
-pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: Arc<Notify>) {
+pub(super) async fn run(
+    forward: Weak<ForwardStanza>,
+    zones: Vec<Name>,
+    has_next: bool,
+    wakeup: Arc<Notify>,
+) {
     let mut monitor = UpstreamProblemMonitor {
         reporter: ProblemReporter::new(),
         zones,
+        has_next,
         suspects: BTreeSet::new(),
         down: BTreeSet::new(),
         forwarded: 0,
@@ -109,7 +117,8 @@ impl UpstreamProblemMonitor {
             upstreams.iter().filter_map(|it| it.outage(now)).collect();
         let suspects = std::mem::replace(&mut self.suspects, names(&outages));
         outages.retain(|outage| suspects.contains(&outage.upstream));
-        let is_total = outages.len() == upstreams.len();
+        let is_rescued = self.has_next && stanza.passes_its_errors_on();
+        let is_total = outages.len() == upstreams.len() && !is_rescued;
 
         let kind = if is_total {
             problems::NO_UPSTREAM
