@@ -30,7 +30,7 @@ use crate::stanza::quality::QueryCounts;
 use crate::upstream::denials::DenialStreak;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::upstream::evidence::SharedUpstreamFailures;
-use crate::upstream::exchange::{UDP_PAYLOAD, is_usable_rcode};
+use crate::upstream::exchange::{ExchangeDeadline, UDP_PAYLOAD, is_usable_rcode};
 use crate::upstream::health::{SharedUpstreamHealth, UpstreamHealthState, UpstreamHealthTracker};
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::state::LastUpstreamFailure;
@@ -129,7 +129,7 @@ impl Upstream {
         question: &Question,
         options: UpstreamSendOptions,
         resumed: Option<Box<StartedUdpExchange>>,
-        deadline: Instant,
+        deadline: ExchangeDeadline,
     ) -> Result<Message, ExchangeError> {
         let started = match &resumed {
             Some(resumed) => resumed.started,
@@ -244,7 +244,7 @@ impl Upstream {
             edns: self.transports.is_offered_edns(question, 0, Instant::now()),
         };
         self.transports
-            .exchange(question, options, None, deadline)
+            .exchange(question, options, None, ExchangeDeadline::fixed(deadline))
             .await
     }
 

@@ -29,7 +29,7 @@ use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
 use crate::stanza::policy::{MAX_SENDS, PlannedUpstreamAttempt, UpstreamAttemptPlan};
 use crate::upstream::Upstream;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
-use crate::upstream::exchange::is_usable_rcode;
+use crate::upstream::exchange::{ExchangeDeadline, is_usable_rcode};
 use crate::upstream::hedge_delay::{HedgeDelay, overdue};
 use crate::upstream::transports::UpstreamSendOptions;
 use crate::upstream::udp::StartedUdpExchange;
@@ -260,12 +260,14 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
     }
 
     /// Returns the deadline of an attempt that started `at` the given time.
-    fn until(&self, at: Instant) -> Instant {
-        let until = at + self.read_timeout;
-        if self.late.is_some() && !self.may_fall_through && until >= self.deadline {
-            self.deadline + LATE_ANSWER_TIMEOUT
-        } else {
-            until.min(self.deadline)
+    fn until(&self, at: Instant) -> ExchangeDeadline {
+        let response = at + self.read_timeout;
+        if self.late.is_some() && !self.may_fall_through && response >= self.deadline {
+            return ExchangeDeadline::fixed(self.deadline + LATE_ANSWER_TIMEOUT);
+        }
+        ExchangeDeadline {
+            response: response.min(self.deadline),
+            latest: self.deadline,
         }
     }
 

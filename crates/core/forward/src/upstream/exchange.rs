@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use portolan_proto::{Message, Rcode};
+use tokio::time::Instant;
 
 /// The UDP payload size advertised to upstreams, in octets. It avoids fragmentation on any path
 /// (RFC 9715 §3).
@@ -17,11 +18,30 @@ pub(crate) struct UpstreamEndpoints {
     pub(crate) source: Option<IpAddr>,
 }
 
+/// The time at which an exchange gives up.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExchangeDeadline {
+    /// The deadline if the exchange need not wait for a handshake.
+    pub(crate) response: Instant,
+    /// The time up to which a handshake can postpone it.
+    pub(crate) latest: Instant,
+}
+
 /// An upstream's response, and whether it came over a reused socket or connection.
 pub(crate) struct ExchangeResponse {
     pub(crate) message: Message,
     /// Whether the socket or connection had been used before.
     pub(crate) reused: bool,
+}
+
+impl ExchangeDeadline {
+    /// Creates a deadline that no handshake postpones.
+    pub(crate) fn fixed(at: Instant) -> Self {
+        Self {
+            response: at,
+            latest: at,
+        }
+    }
 }
 
 impl UpstreamEndpoints {

@@ -1,10 +1,15 @@
 //! Exchanges with one upstream over connections: TCP, TLS or HTTPS.
+//!
+//! A router that forgets a connection, or gets a new public address, drops its packets without a
+//! reset. A query on a connection that has gone silent is therefore repeated on a new one. The name
+//! or the line may just be slow, so the old connection stays in use if it responds first.
 
 pub(crate) mod connection;
 pub(crate) mod connections;
 mod dial;
 mod https;
 mod large_responses;
+mod progress;
 pub(crate) mod tcp;
 
 use std::time::Duration;
@@ -16,8 +21,10 @@ use tokio_util::sync::DropGuard;
 use crate::Question;
 use crate::metrics::UpstreamMetrics;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::exchange::{ExchangeResponse, UpstreamEndpoints};
+use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UpstreamEndpoints};
+use crate::upstream::round_trip::RttEstimate;
 use crate::upstream::settings::UpstreamSettings;
+use crate::upstream::stream::connection::DIAL_TIMEOUT;
 use crate::upstream::stream::connections::ConnectionPool;
 use crate::upstream::stream::dial::{TlsHandshaker, UpstreamDialer};
 use crate::upstream::stream::https::HttpsTransport;
@@ -79,34 +86,40 @@ impl StreamTransport {
         }
     }
 
-    /// Sends a query and waits for its response until `deadline`. A query that is stuck behind
-    /// another one for `stall_timeout` may move to another connection.
+    /// Sends a query and waits for its response until `deadline`. `round_trip` determines when
+    /// the query is repeated on another connection.
     pub(super) async fn exchange(
         &self,
         question: &Question,
         edns: bool,
-        stall_timeout: Duration,
-        deadline: Instant,
+        round_trip: Option<RttEstimate>,
+        deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
         match &self.protocol {
             StreamProtocol::Tcp(stream) => {
-                stream
-                    .exchange(question, edns, stall_timeout, deadline)
-                    .await
+                stream.exchange(question, edns, round_trip, deadline).await
             }
-            StreamProtocol::Https(https) => https.exchange(question, edns, deadline).await,
+            StreamProtocol::Https(https) => {
+                https.exchange(question, edns, round_trip, deadline).await
+            }
         }
     }
 
-    /// Sends a probe on a new connection, and waits for any response until `deadline`.
+    /// Sends a probe on a new connection, and waits for any response. The TCP handshake, the TLS
+    /// handshake and the response each get `timeout`, so that a slow line does not fail the probe.
     pub(super) async fn probe(
         &self,
         question: &Question,
-        deadline: Instant,
+        timeout: Duration,
     ) -> Result<Rcode, ExchangeError> {
+        let response = Instant::now() + timeout;
+        let deadline = ExchangeDeadline {
+            response,
+            latest: response + DIAL_TIMEOUT,
+        };
         match &self.protocol {
-            StreamProtocol::Tcp(stream) => stream.probe(question, deadline).await,
-            StreamProtocol::Https(https) => https.probe(question, deadline).await,
+            StreamProtocol::Tcp(stream) => stream.probe(question, timeout, deadline).await,
+            StreamProtocol::Https(https) => https.probe(question, timeout, deadline).await,
         }
     }
 }

@@ -13,9 +13,10 @@ use tokio::time::Instant;
 use crate::metrics::UpstreamMetrics;
 use crate::upstream::edns::EdnsSupport;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
-use crate::upstream::exchange::{ExchangeResponse, UpstreamEndpoints, is_usable_rcode};
+use crate::upstream::exchange::{
+    ExchangeDeadline, ExchangeResponse, UpstreamEndpoints, is_usable_rcode,
+};
 use crate::upstream::expiring_flag::ExpiringFlag;
-use crate::upstream::hedge_delay::HedgeDelay;
 use crate::upstream::round_trip::{RttEstimate, RttEstimator};
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::stream::StreamTransport;
@@ -107,14 +108,18 @@ impl UpstreamTransports {
 
     /// Chooses the transport for a query from the settings and the client's transport.
     pub(crate) fn transport(&self, question: &Question) -> Transport {
-        // An encrypted upstream is never queried in plain text.
-        if self.settings.force_tcp || self.target.is_encrypted() {
+        if !self.allows_udp() {
             Transport::Tcp
         } else if self.settings.prefer_udp {
             Transport::Udp
         } else {
             question.transport
         }
+    }
+
+    /// Returns whether the upstream may be queried over UDP. An encrypted one never is.
+    pub(crate) fn allows_udp(&self) -> bool {
+        !self.settings.force_tcp && !self.target.is_encrypted()
     }
 
     /// Returns whether a UDP worker thread can send this query itself, which requires plain UDP
@@ -152,7 +157,7 @@ impl UpstreamTransports {
         question: &Question,
         options: UpstreamSendOptions,
         mut resumed: Option<Box<StartedUdpExchange>>,
-        deadline: Instant,
+        deadline: ExchangeDeadline,
     ) -> Result<Message, ExchangeError> {
         let mut edns = options.edns;
         let (mut message, network) = loop {
@@ -199,10 +204,11 @@ impl UpstreamTransports {
 
     /// Sends a probe, and waits for any response to it.
     pub(super) async fn probe(&self, question: &Question) -> Result<Rcode, ExchangeError> {
-        let deadline = Instant::now() + PROBE_TIMEOUT;
         match self.transport(question) {
-            Transport::Tcp => self.connections.probe(question, deadline).await,
-            Transport::Udp => udp::probe(&self.pool, question, deadline).await,
+            Transport::Tcp => self.connections.probe(question, PROBE_TIMEOUT).await,
+            Transport::Udp => {
+                udp::probe(&self.pool, question, Instant::now() + PROBE_TIMEOUT).await
+            }
         }
     }
 
@@ -213,7 +219,7 @@ impl UpstreamTransports {
         if self.target.is_encrypted() || !self.edns.is_unconfirmed() || is_known {
             return;
         }
-        let deadline = Instant::now() + PROBE_TIMEOUT;
+        let deadline = ExchangeDeadline::fixed(Instant::now() + PROBE_TIMEOUT);
         let send = |edns| {
             let options = UpstreamSendOptions {
                 transport: self.transport(question),
@@ -255,14 +261,14 @@ impl UpstreamTransports {
     }
 
     /// Exchanges over UDP. A truncated response is returned so that the client retries over TCP,
-    /// except with `prefer_udp`, which retries here.
+    /// but with `prefer_udp` or for a client that has a connection, the retry is made here.
     async fn over_udp(
         &self,
         question: &Question,
         edns: bool,
         new_socket: bool,
         resumed: Option<Box<StartedUdpExchange>>,
-        deadline: Instant,
+        deadline: ExchangeDeadline,
     ) -> Result<Message, ExchangeError> {
         let now = Instant::now().into_std();
         let exact_case =
@@ -274,22 +280,24 @@ impl UpstreamTransports {
             exact_case,
             new_socket,
         };
-        let message = match udp::exchange(&self.pool, question, options, resumed, deadline).await {
-            // A spoofer may have sent the wrong letter case, but cannot answer over TCP.
-            Err(error) if matches!(error.cause, ExchangeErrorKind::CaseMismatch) => {
-                let message = self.over_connection(question, edns, deadline).await?;
-                if !question.is_echoed_exactly(message.wire()) {
-                    self.changes_case.set(now);
+        let message =
+            match udp::exchange(&self.pool, question, options, resumed, deadline.response).await {
+                // A spoofer may have sent the wrong letter case, but cannot answer over TCP.
+                Err(error) if matches!(error.cause, ExchangeErrorKind::CaseMismatch) => {
+                    let message = self.over_connection(question, edns, deadline).await?;
+                    if !question.is_echoed_exactly(message.wire()) {
+                        self.changes_case.set(now);
+                    }
+                    message
                 }
-                message
-            }
-            exchanged => {
-                let ExchangeResponse { message, reused } = exchanged?;
-                self.metrics.datagrams(reused);
-                message
-            }
-        };
-        if self.settings.prefer_udp && message.flags().has(Flags::TRUNCATED) {
+                exchanged => {
+                    let ExchangeResponse { message, reused } = exchanged?;
+                    self.metrics.datagrams(reused);
+                    message
+                }
+            };
+        let retries_here = self.settings.prefer_udp || question.transport == Transport::Tcp;
+        if retries_here && message.flags().has(Flags::TRUNCATED) {
             return self.over_connection(question, edns, deadline).await;
         }
         Ok(message)
@@ -301,13 +309,13 @@ impl UpstreamTransports {
         &'a self,
         question: &'a Question,
         edns: bool,
-        deadline: Instant,
+        deadline: ExchangeDeadline,
     ) -> BoxFuture<'a, Result<Message, ExchangeError>> {
-        let stall_timeout = HedgeDelay::new(self.round_trip(Transport::Tcp), 0, false).usual;
+        let round_trip = self.round_trip(Transport::Tcp);
         Box::pin(async move {
             let exchange = self
                 .connections
-                .exchange(question, edns, stall_timeout, deadline);
+                .exchange(question, edns, round_trip, deadline);
             let ExchangeResponse { message, reused } = exchange.await?;
             self.metrics.connected(reused);
             Ok(message)

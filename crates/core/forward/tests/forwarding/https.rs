@@ -32,6 +32,19 @@ async fn the_age_header_is_subtracted_from_ttls() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_silent_connection_is_replaced_after_a_few_round_trips() {
+    let script = |number| {
+        if number < 30 {
+            StreamAction::Answer
+        } else {
+            StreamAction::Ignore
+        }
+    };
+    let server = FakeDohServer::start("0", script).await;
+    assert_slowest(&latencies_at_50_qps(&server.setup, 40).await, 350, "silent");
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_query_is_lost_when_the_server_closes_a_connection() {
     // Close the connection after a number of requests, as nginx does.
     let limited = |number: usize| {

@@ -31,6 +31,7 @@ use crate::upstream::stream::dial::DialedStream;
 use crate::upstream::stream::large_responses::{
     LARGE_RESPONSES, LARGE_THRESHOLD, MemoryReservation, ResponseMemoryBudget,
 };
+use crate::upstream::stream::progress::ConnectionProgress;
 
 /// Maximum number of pending queries on one connection.
 const MAX_WAITING: usize = 1024;
@@ -38,8 +39,8 @@ const MAX_WAITING: usize = 1024;
 /// The timeout for establishing a connection.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The time without any response to a pending query after which a connection gets no new queries,
-/// since the peer may have vanished.
+/// The time without progress after which a connection gets no new queries, even if it has never
+/// responded.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The margin by which a connection is closed before the upstream's idle timeout, at most half of
@@ -102,6 +103,7 @@ struct RawMessage {
 #[derive(Debug)]
 struct ConnectionState {
     phase: ConnectionPhase,
+    progress: Arc<ConnectionProgress>,
     /// The pending queries, by message id.
     waiting: BTreeMap<u16, ResponseWaiter>,
     /// The number of queries sent on the connection so far.
@@ -169,6 +171,7 @@ impl PipelinedConnection {
         let now = Instant::now();
         let state = Arc::new(Mutex::new(ConnectionState {
             phase: ConnectionPhase::Dialing,
+            progress: Arc::default(),
             waiting: BTreeMap::new(),
             sent: 0,
             has_overtaken: false,
@@ -242,6 +245,16 @@ impl PipelinedConnection {
     /// queries do not block each other.
     pub(crate) fn has_overtaken(&self) -> bool {
         self.state.lock().has_overtaken
+    }
+
+    /// Returns the times of the handshake and of the last response.
+    pub(crate) fn progress(&self) -> Arc<ConnectionProgress> {
+        Arc::clone(&self.state.lock().progress)
+    }
+
+    /// Returns whether `other` is a handle to the same connection.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.state, &other.state)
     }
 
     /// Returns the local address while the connection is open.
@@ -335,6 +348,8 @@ impl ConnectionState {
     /// Marks the connection as established.
     fn open(&mut self, local: Option<SocketAddr>, now: Instant) {
         self.phase = ConnectionPhase::Open(local);
+        self.progress.on_open(now);
+        self.silent_since = self.silent_since.and(Some(now));
         for waiter in self.waiting.values_mut() {
             waiter.since = now;
         }
@@ -354,6 +369,8 @@ impl ConnectionState {
             .map(|octets| u16::from_be_bytes(*octets));
         let waiter = id.and_then(|id| self.waiting.remove(&id));
         self.used = now;
+        self.progress
+            .on_response(waiter.as_ref().map(|waiter| waiter.since), now);
         self.answered = self.answered.saturating_add(1);
         self.silent_since = (!self.waiting.is_empty()).then_some(now);
         if let Some(waiter) = waiter {

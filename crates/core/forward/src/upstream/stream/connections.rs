@@ -55,7 +55,7 @@ impl ConnectionPool {
     }
 
     /// Chooses the connection with the fewest pending queries, preferring the youngest so that
-    /// surplus ones expire, or opens a new one if all are busy.
+    /// surplus ones expire, or opens a new one if all are busy. Established connections come first.
     pub(crate) fn choose(
         &self,
         now: Instant,
@@ -72,7 +72,7 @@ impl ConnectionPool {
             .iter()
             .rev()
             .map(|connection| (connection, connection.status(now)))
-            .min_by_key(|(_, status)| status.waiting);
+            .min_by_key(|(_, status)| (status.waiting >= depth || !status.open, status.waiting));
         if let Some((connection, status)) = best
             && (status.waiting < depth || connections.len() >= limit)
         {
@@ -105,9 +105,26 @@ impl ConnectionPool {
             .then(|| ChosenConnection::opened(open(), &mut connections))
     }
 
-    /// Adds a connection that was opened outside the pool, such as for a health probe.
+    /// Adds a connection that has responded, unless the pool has it or is full. It may be that of a
+    /// probe, or one that was taken for silent.
     pub(crate) fn add(&self, connection: PipelinedConnection) {
-        self.connections.lock().push(connection);
+        let mut connections = self.connections.lock();
+        if connections.iter().any(|known| known.is_same(&connection)) {
+            return;
+        }
+        let now = Instant::now();
+        connections.retain(|known| self.limits.allow(known.status(now), now));
+        if connections.len() < MAX_CONNECTIONS {
+            connections.push(connection);
+        }
+    }
+
+    /// Removes the connections that have not responded within `timeout`. Whatever broke one of them
+    /// has probably broken the idle ones too.
+    pub(crate) fn remove_silent(&self, timeout: Duration, now: Instant) {
+        self.connections
+            .lock()
+            .retain(|connection| !connection.progress().has_gone_silent(timeout, now));
     }
 
     /// Drops idle connections, oldest first, until at most `max_idle` are left.

@@ -3,9 +3,11 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_client::ByteStream;
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::HandshakeKind;
@@ -38,26 +40,33 @@ pub(crate) struct DialedStream {
 }
 
 impl UpstreamDialer {
-    pub(crate) async fn dial(&self) -> Result<DialedStream, ExchangeStepError> {
-        let stream = self.tcp().await.map_err(dial_error)?;
+    /// Opens a connection. The TCP and the TLS handshake may each take `step_timeout`.
+    pub(crate) async fn dial(
+        &self,
+        step_timeout: Duration,
+    ) -> Result<DialedStream, ExchangeStepError> {
+        let stream = limit(step_timeout, self.tcp()).await?.map_err(dial_error)?;
         let local = stream.local_addr().ok();
         let stream: Box<dyn ByteStream> = match &self.handshake {
             None => Box::new(stream),
-            Some(handshake) => Box::new(handshake.run(stream).await?),
+            Some(handshake) => Box::new(limit(step_timeout, handshake.run(stream)).await??),
         };
         Ok(DialedStream { stream, local })
     }
 
     /// Opens a TLS connection that has negotiated HTTP/2.
-    pub(crate) async fn dial_http(&self) -> Result<TlsStream<TcpStream>, ExchangeStepError> {
-        let stream = self.tcp().await.map_err(dial_error)?;
+    pub(crate) async fn dial_http(
+        &self,
+        step_timeout: Duration,
+    ) -> Result<TlsStream<TcpStream>, ExchangeStepError> {
+        let stream = limit(step_timeout, self.tcp()).await?.map_err(dial_error)?;
         let Some(handshake) = &self.handshake else {
             return Err(ExchangeStepError::new(
                 UpstreamExchangeStep::Dial,
                 ExchangeErrorKind::Http("no TLS".into()),
             ));
         };
-        let stream = handshake.run(stream).await?;
+        let stream = limit(step_timeout, handshake.run(stream)).await??;
         if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
             let cause = ExchangeErrorKind::Http("upstream does not support HTTP/2".into());
             return Err(ExchangeStepError::new(UpstreamExchangeStep::Dial, cause));
@@ -94,6 +103,12 @@ impl TlsHandshaker {
         self.metrics.count(kind == Some(HandshakeKind::Resumed));
         Ok(stream)
     }
+}
+
+async fn limit<T>(time: Duration, step: impl Future<Output = T>) -> Result<T, ExchangeStepError> {
+    let timed_out =
+        |_| ExchangeStepError::new(UpstreamExchangeStep::Dial, ExchangeErrorKind::Timeout);
+    timeout(time, step).await.map_err(timed_out)
 }
 
 fn dial_error(error: io::Error) -> ExchangeStepError {

@@ -22,16 +22,17 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use portolan_proto::Rcode;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::question::{UpstreamProtocol, response_rcode};
+use crate::question::UpstreamProtocol;
 use crate::upstream::error::{
     ExchangeError, ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep,
 };
-use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
+use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UDP_PAYLOAD};
+use crate::upstream::round_trip::RttEstimate;
 use crate::upstream::stream::connection::{DIAL_TIMEOUT, SILENCE_TIMEOUT};
 use crate::upstream::stream::connections::ConnectionLimits;
 use crate::upstream::stream::dial::UpstreamDialer;
@@ -39,7 +40,8 @@ use crate::upstream::stream::https::message::{
     MEDIA_TYPE, age, base64url, check, http_error, read_body, uri,
 };
 use crate::upstream::stream::large_responses::{LARGE_RESPONSES, ResponseMemoryBudget};
-use crate::upstream::stream::tcp::read;
+use crate::upstream::stream::progress::ConnectionProgress;
+use crate::upstream::stream::tcp::{read, read_rcode};
 use crate::{DohMethod, DohPath, Question};
 
 /// Maximum number of times that a query is retried on a new connection because the upstream did not
@@ -77,6 +79,7 @@ struct HttpConnection {
     /// The connection's phase. The connection is closed when the last clone is dropped.
     phase: watch::Receiver<HttpConnectionPhase>,
     usage: Arc<Mutex<HttpConnectionActivity>>,
+    progress: Arc<ConnectionProgress>,
     /// The time at which dialing started.
     created: Instant,
 }
@@ -149,9 +152,11 @@ impl HttpsTransport {
         &'a self,
         question: &'a Question,
         edns: bool,
-        deadline: Instant,
+        round_trip: Option<RttEstimate>,
+        deadline: ExchangeDeadline,
     ) -> BoxFuture<'a, Result<ExchangeResponse, ExchangeError>> {
-        self.exchange_unboxed(question, edns, deadline).boxed()
+        self.exchange_unboxed(question, edns, round_trip, deadline)
+            .boxed()
     }
 
     /// Implements [`Self::exchange`] without boxing.
@@ -159,25 +164,21 @@ impl HttpsTransport {
         &self,
         question: &Question,
         edns: bool,
-        deadline: Instant,
+        round_trip: Option<RttEstimate>,
+        deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
         let mut is_repeated = false;
         let mut declined = 0;
         loop {
             let (connection, reused) = self.choose(Instant::now());
-            let pending = self.query(&connection, question, edns);
-            let result = match timeout_at(deadline, pending).await {
-                Ok(result) => result.and_then(|DohResponse { octets, age }| {
-                    let mut message = read(octets, question, ID, edns)?;
-                    // RFC 8484 §5.1: subtract the time spent in HTTP caches.
-                    message.map_ttls(|ttl| ttl.saturating_sub(age));
-                    Ok(message)
-                }),
-                Err(_) => Err(ExchangeStepError::new(
-                    connection.step(),
-                    ExchangeErrorKind::Timeout,
-                )),
-            };
+            let pending = self.query_or_replace(&connection, question, edns, round_trip);
+            let result = connection.progress.limit(deadline, pending).await;
+            let result = result.and_then(|DohResponse { octets, age }| {
+                let mut message = read(octets, question, ID, edns)?;
+                // RFC 8484 §5.1: subtract the time spent in HTTP caches.
+                message.map_ttls(|ttl| ttl.saturating_sub(age));
+                Ok(message)
+            });
             match result {
                 Ok(message) => return Ok(ExchangeResponse { message, reused }),
                 Err(error)
@@ -201,24 +202,45 @@ impl HttpsTransport {
     pub(crate) async fn probe(
         &self,
         question: &Question,
-        deadline: Instant,
+        step_timeout: Duration,
+        deadline: ExchangeDeadline,
     ) -> Result<Rcode, ExchangeError> {
-        let connection = self.open();
+        let connection = self.open(step_timeout);
         let pending = self.query(&connection, question, false);
-        let error = match timeout_at(deadline, pending).await {
-            Ok(Ok(response)) => match response_rcode(&response.octets, ID) {
-                Some(rcode) => {
-                    *self.current.lock() = Some(connection);
-                    return Ok(rcode);
-                }
-                None => {
-                    ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Mismatch)
-                }
-            },
-            Ok(Err(error)) => error,
-            Err(_) => ExchangeStepError::new(connection.step(), ExchangeErrorKind::Timeout),
+        let result = connection.progress.limit(deadline, pending).await;
+        let rcode = result
+            .and_then(|response| read_rcode(&response.octets, ID))
+            .map_err(|error| self.error(error))?;
+        *self.current.lock() = Some(connection);
+        Ok(rcode)
+    }
+
+    /// Sends a query on `connection`, and also on a new one if it goes silent.
+    async fn query_or_replace(
+        &self,
+        connection: &HttpConnection,
+        question: &Question,
+        edns: bool,
+        round_trip: Option<RttEstimate>,
+    ) -> Result<DohResponse, ExchangeStepError> {
+        let mut is_retired = false;
+        let repeated = async {
+            let silence = connection.progress.silence_timeout(round_trip);
+            connection.progress.silence(silence).await;
+            self.retire(connection);
+            is_retired = true;
+            let (other, _) = self.choose(Instant::now());
+            self.query(&other, question, edns).await
         };
-        Err(self.error(error))
+        let response = tokio::select! {
+            biased;
+            result = self.query(connection, question, edns) => result?,
+            Ok(response) = repeated => return Ok(response),
+        };
+        if is_retired {
+            *self.current.lock() = Some(connection.clone());
+        }
+        Ok(response)
     }
 
     /// Returns the connection for the next query, and whether it is already established.
@@ -230,7 +252,7 @@ impl HttpsTransport {
             let open = matches!(*connection.phase.borrow(), HttpConnectionPhase::Open(_));
             return (connection.clone(), open);
         }
-        let connection = self.open();
+        let connection = self.open(DIAL_TIMEOUT);
         *current = Some(connection.clone());
         (connection, false)
     }
@@ -242,7 +264,7 @@ impl HttpsTransport {
     }
 
     /// Starts establishing a new connection.
-    fn open(&self) -> HttpConnection {
+    fn open(&self, step_timeout: Duration) -> HttpConnection {
         let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
         let now = Instant::now();
         let usage = Arc::new(Mutex::new(HttpConnectionActivity {
@@ -253,11 +275,20 @@ impl HttpsTransport {
         let connection = HttpConnection {
             phase,
             usage: Arc::clone(&usage),
+            progress: Arc::default(),
             created: now,
         };
         let (dialer, spawner) = (self.dialer.clone(), self.spawner.clone());
-        self.spawner
-            .run(drive(dialer, spawner, sender, usage, self.limits.expire));
+        let progress = Arc::clone(&connection.progress);
+        self.spawner.run(drive(
+            dialer,
+            step_timeout,
+            spawner,
+            sender,
+            usage,
+            progress,
+            self.limits.expire,
+        ));
         connection
     }
 
@@ -271,8 +302,10 @@ impl HttpsTransport {
         let waiting = PendingRequestGuard::begin(&connection.usage);
         let mut sender = connection.opened().await?;
         let request = self.request(question, edns)?;
+        let sent = Instant::now();
         let response = sender.send_request(request).await.map_err(request_error)?;
         waiting.on_response();
+        connection.progress.on_response(Some(sent), Instant::now());
         check(&response)?;
         let age = age(response.headers());
         let octets = read_body(response.into_body(), self.memory).await?;
@@ -353,17 +386,6 @@ impl HttpConnection {
             )),
         }
     }
-
-    /// Returns the step of the exchange, such as dialing or reading, to report for a query that
-    /// timed out on this connection.
-    fn step(&self) -> UpstreamExchangeStep {
-        match *self.phase.borrow() {
-            HttpConnectionPhase::Dialing => UpstreamExchangeStep::Dial,
-            HttpConnectionPhase::Open(_) | HttpConnectionPhase::Closed(_) => {
-                UpstreamExchangeStep::Read
-            }
-        }
-    }
 }
 
 impl PendingRequestGuard {
@@ -420,13 +442,15 @@ where
 /// Establishes a connection and drives it until it ends, expires, or its last handle is dropped.
 async fn drive(
     dialer: UpstreamDialer,
+    step_timeout: Duration,
     spawner: TaskSpawner,
     phase: watch::Sender<HttpConnectionPhase>,
     usage: Arc<Mutex<HttpConnectionActivity>>,
+    progress: Arc<ConnectionProgress>,
     expire: Duration,
 ) {
     let connecting = async {
-        let stream = dialer.dial_http().await?;
+        let stream = dialer.dial_http(step_timeout).await?;
         http2::Builder::new(spawner)
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
@@ -441,6 +465,11 @@ async fn drive(
     };
     let error = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
         Ok(Ok((sender, connection))) => {
+            let now = Instant::now();
+            progress.on_open(now);
+            if let Some(since) = &mut usage.lock().silent_since {
+                *since = now;
+            }
             phase.send_replace(HttpConnectionPhase::Open(sender));
             tokio::select! {
                 // A query that gets this error has not been sent.

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use portolan_proto::{Message, Rcode};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -18,8 +18,10 @@ use crate::upstream::edns::is_refusal;
 use crate::upstream::error::{
     ExchangeError, ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep,
 };
-use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
-use crate::upstream::stream::connection::PipelinedConnection;
+use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UDP_PAYLOAD};
+use crate::upstream::hedge_delay::HedgeDelay;
+use crate::upstream::round_trip::RttEstimate;
+use crate::upstream::stream::connection::{DIAL_TIMEOUT, PipelinedConnection};
 use crate::upstream::stream::connections::{ChosenConnection, ConnectionPool};
 use crate::upstream::stream::dial::UpstreamDialer;
 
@@ -52,39 +54,33 @@ impl TcpTransport {
         }
     }
 
-    /// Sends a query and waits for its response until `deadline`. A query that is stuck behind
-    /// another one for `stall_timeout` is also sent on another connection.
+    /// Sends a query and waits for its response until `deadline`.
     pub(crate) async fn exchange(
         &self,
         question: &Question,
         edns: bool,
-        stall_timeout: Duration,
-        deadline: Instant,
+        round_trip: Option<RttEstimate>,
+        deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
         let mut lost = 0;
         loop {
-            let mut chosen = self.connections.choose(Instant::now(), || self.open());
+            let mut chosen = self
+                .connections
+                .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
             let frame = |id| self.frame(question, id, edns);
-            let pending = self.query(&mut chosen, frame, stall_timeout);
-            let pending = timeout_at(deadline, pending).await;
+            let progress = chosen.connection.progress();
+            let result = progress
+                .limit(deadline, self.query(&mut chosen, frame, round_trip))
+                .await;
+            let result = result.and_then(|(id, octets)| read(octets, question, id, edns));
             let ChosenConnection { connection, reused } = chosen;
-            let result = match pending {
-                Ok(result) => result.and_then(|(id, octets)| read(octets, question, id, edns)),
-                Err(_) if connection.local().is_none() => Err(ExchangeStepError::new(
-                    UpstreamExchangeStep::Dial,
-                    ExchangeErrorKind::Timeout,
-                )),
-                Err(_) => Err(ExchangeStepError::new(
-                    UpstreamExchangeStep::Read,
-                    ExchangeErrorKind::Timeout,
-                )),
-            };
             match result {
                 Ok(message) => {
                     connection.keep_alive(message.tcp_keepalive());
                     if reused {
                         self.connections.carried_several();
                     }
+                    self.connections.add(connection);
                     self.connections.drop_surplus(Instant::now());
                     return Ok(ExchangeResponse { message, reused });
                 }
@@ -102,9 +98,37 @@ impl TcpTransport {
         }
     }
 
+    /// Like [`Self::query_past_others`], but also replaces the connection if it goes silent.
+    async fn query(
+        &self,
+        chosen: &mut ChosenConnection,
+        frame: impl Fn(u16) -> Vec<u8>,
+        round_trip: Option<RttEstimate>,
+    ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
+        let progress = chosen.connection.progress();
+        let silence = progress.silence_timeout(round_trip);
+        let repeated = async {
+            progress.silence(silence).await;
+            self.connections.remove_silent(silence, Instant::now());
+            let other = self
+                .connections
+                .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
+            (other.connection.query(&frame).await, other)
+        };
+        let stall_timeout = HedgeDelay::new(round_trip, 0, false).usual;
+        tokio::select! {
+            biased;
+            result = self.query_past_others(chosen, &frame, stall_timeout) => result,
+            (Ok(answer), other) = repeated => {
+                *chosen = other;
+                Ok(answer)
+            }
+        }
+    }
+
     /// Sends a query on the `chosen` connection, and also on another one if it is held up. On
     /// return, `chosen` is the connection that delivered the response.
-    async fn query(
+    async fn query_past_others(
         &self,
         chosen: &mut ChosenConnection,
         frame: impl Fn(u16) -> Vec<u8>,
@@ -117,7 +141,9 @@ impl TcpTransport {
             }
             let now = Instant::now();
             if pending.is_held_up(stall_timeout, now)
-                && let Some(other) = self.connections.choose_idle(now, || self.open())
+                && let Some(other) = self
+                    .connections
+                    .choose_idle(now, || self.open(DIAL_TIMEOUT))
             {
                 return tokio::select! {
                     Ok(answer) = pending.answer() => Ok(answer),
@@ -137,20 +163,13 @@ impl TcpTransport {
     pub(crate) async fn probe(
         &self,
         question: &Question,
-        deadline: Instant,
+        step_timeout: Duration,
+        deadline: ExchangeDeadline,
     ) -> Result<Rcode, ExchangeError> {
-        let connection = self.open();
+        let connection = self.open(step_timeout);
         let pending = connection.query(|id| self.frame(question, id, false));
-        let result = match timeout_at(deadline, pending).await {
-            Ok(Ok((id, octets))) => response_rcode(&octets, id).ok_or_else(|| {
-                ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Mismatch)
-            }),
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(ExchangeStepError::new(
-                UpstreamExchangeStep::Read,
-                ExchangeErrorKind::Timeout,
-            )),
-        };
+        let result = connection.progress().limit(deadline, pending).await;
+        let result = result.and_then(|(id, octets)| read_rcode(&octets, id));
         match result {
             Ok(rcode) => {
                 self.connections.add(connection);
@@ -162,9 +181,9 @@ impl TcpTransport {
     }
 
     /// Starts establishing a new connection.
-    fn open(&self) -> PipelinedConnection {
+    fn open(&self, step_timeout: Duration) -> PipelinedConnection {
         let dialer = self.dialer.clone();
-        let dial = async move { dialer.dial().await };
+        let dial = async move { dialer.dial(step_timeout).await };
         let (connection, driver) = PipelinedConnection::new(dial, self.connections.expire());
         let token = self.token.clone();
         self.tracker.spawn(async move {
@@ -204,6 +223,13 @@ impl TcpTransport {
             cause: error.cause,
         }
     }
+}
+
+/// Returns the code of the response to a probe.
+pub(crate) fn read_rcode(octets: &[u8], id: u16) -> Result<Rcode, ExchangeStepError> {
+    response_rcode(octets, id).ok_or_else(|| {
+        ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Mismatch)
+    })
 }
 
 /// Parses the response to a query. The id belongs to this query alone, so any mismatch is the
