@@ -22,7 +22,7 @@ pub enum UpstreamSelectionPolicy {
     Random,
     /// Each query starts with the upstream after the one that the previous query started with.
     RoundRobin,
-    /// The configured order.
+    /// The configured order. An upstream gets queries only while those before it are not alive.
     Sequential,
     /// The fastest upstream first. One query in [`crate::stanza::policy::EXPLORE_EVERY`] uses a
     /// random order, so that the others are measured too.
@@ -198,6 +198,11 @@ impl ForwardConfig {
     /// Returns whether `local_zones` keeps an address query for `name` from the upstreams.
     pub fn is_local(&self, name: &Name) -> bool {
         self.local_zones.iter().any(|zone| contains(zone, name))
+    }
+
+    /// Returns whether a property says that the next upstream is to be tried after this code.
+    pub(crate) fn asks_for_failover(&self, rcode: Rcode) -> bool {
+        self.failover.contains(&rcode) || self.health_check.strict && rcode == Rcode::SERVFAIL
     }
 
     /// Returns whether `from` stands for the names without a dot.

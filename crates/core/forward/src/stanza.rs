@@ -2,7 +2,9 @@
 
 mod availability;
 pub(crate) mod error;
+mod exclusive;
 mod hedge;
+mod hedge_timer;
 mod lookup;
 pub(crate) mod maintenance;
 mod merge;
@@ -33,12 +35,12 @@ use crate::clients::AllowedClients;
 use crate::problems::UpstreamOutage;
 use crate::special_use::{SpecialUseZone, SpecialUseZoneKind, WithheldZones};
 use crate::stanza::hedge::HedgeBudget;
+use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
 use crate::stanza::origin::{ResolvedUpstreamAddresses, origins, targets};
 use crate::stanza::policy::{PlannedUpstreamAttempt, UpstreamAttemptPlan, UpstreamCandidate};
 use crate::stanza::race::{
-    HedgeTimer, HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET, is_repeat,
-    triggers_failover,
+    HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET, triggers_failover,
 };
 use crate::stanza::refusals::RefusedClients;
 use crate::stanza::upstreams::UpstreamSet;
@@ -320,7 +322,7 @@ impl ForwardStanza {
         let is_first_good = candidates.get(attempt.upstream).is_some_and(is_good);
         let upstream = upstreams.get(attempt.upstream)?;
         let edns = upstream.transports.is_offered_edns(question, 0, now);
-        is_first_good.then(|| FirstUpstreamAttempt {
+        (is_first_good && !plan.starts_with_two).then(|| FirstUpstreamAttempt {
             stanza: Arc::clone(self),
             upstreams,
             plan,
@@ -367,8 +369,7 @@ impl ForwardStanza {
             question,
             hedging: &self.hedging,
             context: &self.context,
-            read_timeout: self.config.read_timeout,
-            failover: &self.config.failover,
+            config: &self.config,
             deadline,
             late,
             may_fall_through: self.may_fall_through(),
@@ -487,7 +488,7 @@ impl FirstUpstreamAttempt {
     /// Returns the time at which the response to a query sent at time `at` is overdue: at most
     /// [`MAX_INLINE_WAIT`] later.
     pub(crate) fn due(&self, at: Instant) -> Instant {
-        let is_repeat = is_repeat(1, self.upstreams.len());
+        let is_repeat = self.plan.has_tried_all();
         let timer = HedgeTimer::new(
             self.upstream(),
             Transport::Udp,

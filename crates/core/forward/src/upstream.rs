@@ -57,6 +57,8 @@ pub(crate) struct Upstream {
     failure: Arc<Notify>,
     /// Notified when the upstream refuses a datagram (ICMP).
     refusal: Notify,
+    /// Notified when a probe has failed.
+    probe_failure: Notify,
     /// The number of datagrams that the upstream has refused (ICMP unreachable).
     refusals: AtomicU64,
     /// The number of queries that got an error response or none.
@@ -86,6 +88,7 @@ impl Upstream {
             )),
             failure: Arc::default(),
             refusal: Notify::new(),
+            probe_failure: Notify::new(),
             refusals: AtomicU64::new(0),
             failed_queries: AtomicU64::new(0),
             evidence: SharedUpstreamFailures::default(),
@@ -114,6 +117,28 @@ impl Upstream {
     /// Returns the health state by which queries order the upstreams.
     pub(crate) fn health_state(&self, now: Instant) -> UpstreamHealthState {
         self.health.health_state(now.into_std())
+    }
+
+    /// Returns whether the upstream has neither failed its last probe nor fails every query.
+    pub(crate) fn is_alive(&self) -> bool {
+        let now = Instant::now();
+        self.health_state(now) < UpstreamHealthState::Failing
+            && !self
+                .evidence
+                .with(|evidence| evidence.resolves_nothing(now))
+    }
+
+    /// Waits until a probe fails, unless the upstream is already not [alive](Self::is_alive).
+    pub(crate) async fn probe_failure(&self) {
+        let failure = self.probe_failure.notified();
+        if self.is_alive() {
+            failure.await;
+        }
+    }
+
+    /// See [`SharedUpstreamHealth::signs_of_life`].
+    pub(crate) fn signs_of_life(&self) -> u64 {
+        self.health.signs_of_life()
     }
 
     /// Counts a query that was also sent to another upstream because this one is slow.
@@ -381,6 +406,7 @@ impl Upstream {
     /// Sends a health probe and records its result.
     async fn probe(&self) {
         let question = &self.settings.probe;
+        let signs_of_life = self.signs_of_life();
         let result = self.transports.probe(question).await;
         let result = match result {
             Ok(Rcode::SERVFAIL) if self.settings.is_strict => Err(ExchangeError {
@@ -393,8 +419,9 @@ impl Upstream {
             other => other,
         };
         if let Err(error) = &result {
-            // A lack of descriptors on this host says nothing about the upstream.
-            if error.is_local() {
+            // A lack of descriptors on this host says nothing about the upstream, and neither does
+            // a lost probe if queries were answered meanwhile.
+            if error.is_local() || error.is_timeout() && self.signs_of_life() > signs_of_life {
                 return;
             }
             tracing::debug!(plugin = "forward", to = %self.label, %error, "probe failed");
@@ -406,6 +433,7 @@ impl Upstream {
         self.evidence
             .with(|it| it.probed(result.is_ok(), Instant::now()));
         if result.is_err() {
+            self.probe_failure.notify_waiters();
             self.settings.monitor_wakeup.notify_one();
         }
     }

@@ -15,12 +15,12 @@ use crate::{MAX_UPSTREAMS, UpstreamSelectionPolicy};
 
 /// Maximum number of times that one query is sent to one upstream over one transport (RFC 9520
 /// §3.1).
-pub(crate) const MAX_SENDS: usize = 3;
+pub(crate) const MAX_SENDS: u8 = 3;
 
 /// The number of passes over the upstreams: `MAX_SENDS`, plus one over TCP. With 28 % of round
 /// trips lost, all six datagrams to two upstreams are lost once in 2,190 queries, whereas TCP
 /// retransmits.
-const ROUNDS: usize = MAX_SENDS + 1;
+const ROUNDS: u8 = MAX_SENDS + 1;
 
 /// The health and round-trip time of an upstream, as input for planning a query.
 #[derive(Clone, Copy, Debug)]
@@ -35,9 +35,9 @@ pub(crate) struct UpstreamCandidate {
 pub(crate) struct UpstreamAttemptPlan {
     /// The upstream indexes, in the order in which they are tried.
     order: UpstreamOrder,
-    /// A bit set of the upstreams that are not tried again.
-    settled: u32,
-    /// The number of attempts consumed, including skipped ones.
+    /// The number of attempts that each upstream has left.
+    remaining: [u8; MAX_UPSTREAMS],
+    /// The position in `order` at which the search for the next attempt starts.
     cursor: usize,
     /// The number of attempts that failed.
     failures: usize,
@@ -46,6 +46,8 @@ pub(crate) struct UpstreamAttemptPlan {
     /// Whether a slow attempt counts as a failure.
     counts_slow: bool,
     all_down: bool,
+    /// Whether the first two upstreams are queried at once.
+    pub(crate) starts_with_two: bool,
 }
 
 /// A short list of upstream indexes.
@@ -56,7 +58,7 @@ type UpstreamOrder = SmallVec<[usize; 4]>;
 pub(crate) struct PlannedUpstreamAttempt {
     /// Index of the upstream.
     pub(crate) upstream: usize,
-    /// The number of earlier passes over all upstreams.
+    /// The number of earlier attempts at this upstream.
     pub(crate) round: u32,
 }
 
@@ -119,7 +121,7 @@ impl UpstreamAttemptPlan {
         let all_down = candidates
             .iter()
             .all(|candidate| candidate.health_state == UpstreamHealthState::Down);
-        let policy = if all_down {
+        let policy = if all_down && policy != UpstreamSelectionPolicy::Sequential {
             UpstreamSelectionPolicy::Random
         } else {
             policy
@@ -129,12 +131,14 @@ impl UpstreamAttemptPlan {
         let counts_slow = all_down || max_failures.is_some();
         let max_failures = match max_failures {
             None => 2 * count,
-            Some(0) => ROUNDS * count,
+            Some(0) => usize::from(ROUNDS) * count,
             Some(bound) => bound,
         };
         Self {
+            starts_with_two: policy == UpstreamSelectionPolicy::Fastest
+                && is_second_much_faster(&order, candidates),
             order,
-            settled: 0,
+            remaining: [ROUNDS; MAX_UPSTREAMS],
             cursor: 0,
             failures: 0,
             max_failures: if all_down {
@@ -153,22 +157,30 @@ impl UpstreamAttemptPlan {
 
     /// Returns the next attempt, or `None` if the attempts are used up.
     pub(crate) fn next(&mut self) -> Option<PlannedUpstreamAttempt> {
+        (0..self.order.len()).find_map(|_| {
+            let upstream = *self.order.get(self.cursor)?;
+            self.cursor = (self.cursor + 1) % self.order.len();
+            self.next_at(upstream)
+        })
+    }
+
+    /// Returns the next attempt at one upstream, or `None` if its attempts are used up.
+    pub(crate) fn next_at(&mut self, upstream: usize) -> Option<PlannedUpstreamAttempt> {
         if self.failures >= self.max_failures {
             return None;
         }
-        let count = self.order.len();
-        while self.cursor < ROUNDS * count {
-            let round = self.cursor / count;
-            let upstream = *self.order.get(self.cursor % count)?;
-            self.cursor += 1;
-            if self.settled & bit(upstream) == 0 {
-                return Some(PlannedUpstreamAttempt {
-                    upstream,
-                    round: u32::try_from(round).unwrap_or(u32::MAX),
-                });
-            }
-        }
-        None
+        let remaining = self.remaining.get_mut(upstream)?;
+        let round = u32::from(ROUNDS - *remaining);
+        *remaining = remaining.checked_sub(1)?;
+        Some(PlannedUpstreamAttempt { upstream, round })
+    }
+
+    /// Returns whether every upstream has had an attempt, so that the next one is a repeat.
+    pub(crate) fn has_tried_all(&self) -> bool {
+        self.remaining
+            .iter()
+            .take(self.order.len())
+            .all(|&left| left < ROUNDS)
     }
 
     pub(crate) fn has_next(&self) -> bool {
@@ -189,15 +201,29 @@ impl UpstreamAttemptPlan {
 
     /// Records that an upstream has responded and need not be tried again.
     pub(crate) fn settle(&mut self, upstream: usize) {
-        self.settled |= bit(upstream);
+        if let Some(remaining) = self.remaining.get_mut(upstream) {
+            *remaining = 0;
+        }
     }
 }
 
-/// Returns an upstream's bit in a bit set. There are at most [`MAX_UPSTREAMS`].
-fn bit(upstream: usize) -> u32 {
-    const { assert!(MAX_UPSTREAMS <= 32) };
-    1 << (upstream % 32)
+/// Returns whether the second upstream works and needs less than half the time of the first. With
+/// `fastest`, the first is then only being measured, or stands in until a probe has returned, and no
+/// client should wait for that.
+fn is_second_much_faster(order: &[usize], candidates: &[UpstreamCandidate]) -> bool {
+    let round_trip = |position: usize| {
+        let candidate = candidates.get(*order.get(position)?)?;
+        candidate
+            .round_trip
+            .filter(|_| candidate.health_state < UpstreamHealthState::Failing)
+    };
+    round_trip(0)
+        .zip(round_trip(1))
+        .is_some_and(|(first, second)| first > (2 * second).max(NOTICEABLE_WAIT))
 }
+
+/// The round-trip time up to which a second query would save no time worth having.
+const NOTICEABLE_WAIT: Duration = Duration::from_millis(20);
 
 /// With the `fastest` policy, one in this many queries uses a random order.
 pub(crate) const EXPLORE_EVERY: usize = 32;

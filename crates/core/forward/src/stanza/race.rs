@@ -3,6 +3,7 @@
 //! An attempt that exceeds its hedge delay is not cancelled: the next upstream is queried too, and
 //! the first answer wins. A slow upstream therefore costs an extra query instead of failing the
 //! client's. The remaining attempts continue in the background to measure their round-trip times.
+//! [`super::exclusive`] has the exception for `policy sequential`.
 //!
 //! Attempts also continue after the client has been sent an error at the deadline: a resolver with
 //! a cold cache may need longer, and its answer is cached for the next client.
@@ -25,15 +26,19 @@ use portolan_proto::{Message, Rcode};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use crate::stanza::exclusive::{ExclusiveUpstream, probe_failure};
 use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
+use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::policy::{MAX_SENDS, PlannedUpstreamAttempt, UpstreamAttemptPlan};
 use crate::upstream::Upstream;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::upstream::exchange::{ExchangeDeadline, is_usable_rcode};
-use crate::upstream::hedge_delay::{HedgeDelay, overdue};
 use crate::upstream::transports::UpstreamSendOptions;
 use crate::upstream::udp::StartedUdpExchange;
-use crate::{ForwardAnswer, ForwardContext, ForwardError, Question, Transport};
+use crate::{
+    ForwardAnswer, ForwardConfig, ForwardContext, ForwardError, Question, Transport,
+    UpstreamSelectionPolicy,
+};
 
 /// The total time that a query waits for upstreams, across all attempts. The client gets a response
 /// within 3 s, well before a stub resolver gives up after 5 s.
@@ -59,10 +64,7 @@ pub(crate) struct HedgedUpstreamQuery<'a, L> {
     pub(crate) hedging: &'a Arc<HedgeBudget>,
     /// The context in which attempts continue in the background.
     pub(crate) context: &'a ForwardContext,
-    /// The timeout for one response.
-    pub(crate) read_timeout: Duration,
-    /// Extra response codes after which another upstream is tried.
-    pub(crate) failover: &'a [Rcode],
+    pub(crate) config: &'a ForwardConfig,
     /// The time at which the client gets an error if there is no answer.
     pub(crate) deadline: Instant,
     /// Receives a usable answer that arrives after the deadline, and a validator's verdict that
@@ -80,14 +82,18 @@ struct RunningUpstreamAttempts(Vec<BoxFuture<'static, FinishedUpstreamAttempt>>)
 /// A finished attempt: its number, the upstream's index and the result.
 type FinishedUpstreamAttempt = (u32, usize, Result<Message, ExchangeError>);
 
-/// The next attempt, its upstream, its send options, and the exchange if a UDP worker thread has
-/// already started it.
-type NextUpstreamAttempt<'a> = (
-    PlannedUpstreamAttempt,
-    &'a Arc<Upstream>,
-    UpstreamSendOptions,
-    Option<Box<StartedUdpExchange>>,
-);
+/// The attempts of one query so far.
+struct QueryAttempts<'a> {
+    plan: UpstreamAttemptPlan,
+    running: RunningUpstreamAttempts,
+    newest: Option<NewestUpstreamAttempt<'a>>,
+    exclusive: Option<ExclusiveUpstream<'a>>,
+    /// The number of attempts that were started.
+    count: u32,
+    /// The number of those that were charged to the hedge budget.
+    hedges: usize,
+    fallback: UpstreamFallbackResult,
+}
 
 /// The most recently started attempt, tracked until it becomes slow.
 struct NewestUpstreamAttempt<'a> {
@@ -95,17 +101,8 @@ struct NewestUpstreamAttempt<'a> {
     upstream: &'a Arc<Upstream>,
     /// Determines when the next upstream is queried too.
     timer: HedgeTimer,
-}
-
-/// The deadlines at which a slow attempt triggers a probe or a hedged query to the next upstream.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct HedgeTimer {
-    /// The time at which the response is overdue and the upstream is probed.
-    probe_at: Option<Instant>,
-    /// The time at which the next upstream is queried too, if [`HedgeBudget`] has enough credit.
-    hedge_at: Instant,
-    /// The time at which the next upstream is queried regardless of the budget.
-    hedge_by: Instant,
+    /// Whether the upstream has refused a datagram since a UDP worker thread sent this one.
+    is_refused: bool,
 }
 
 /// The latest unusable response and the latest error from the upstreams, which decide a query's
@@ -117,151 +114,245 @@ struct UpstreamFallbackResult {
     error: Option<ExchangeError>,
 }
 
-impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
+impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     /// Queries the upstreams as planned until an answer arrives or the deadline passes. `resumed`
     /// is the first attempt, if a UDP worker thread has already started it.
     pub(crate) async fn run(
         &self,
-        mut plan: UpstreamAttemptPlan,
-        mut resumed: Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
+        plan: UpstreamAttemptPlan,
+        resumed: Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
     ) -> Result<ForwardAnswer, ForwardError> {
-        let deadline = self.deadline;
         self.hedging.count_query();
-        let mut outcome = UpstreamFallbackResult::default();
-        let mut running = RunningUpstreamAttempts::default();
-        let mut hedges = 0;
-        let mut newest: Option<NewestUpstreamAttempt<'_>> = None;
-        let mut number = 0;
+        let mut attempts = QueryAttempts {
+            plan,
+            running: RunningUpstreamAttempts::default(),
+            newest: None,
+            exclusive: None,
+            count: 0,
+            hedges: 0,
+            fallback: UpstreamFallbackResult::default(),
+        };
+        if let Some((attempt, exchange)) = resumed {
+            self.start(&mut attempts, attempt, Some(exchange));
+        } else if attempts.plan.starts_with_two {
+            self.start_next(&mut attempts);
+            attempts.newest = None;
+        }
         loop {
-            let mut is_refused = false;
-            if newest.is_none()
-                && let Some((attempt, upstream, options, resumed)) =
-                    self.next(&mut plan, &mut resumed, number > 0)
-            {
-                number += 1;
-                let at = resumed.as_ref().map_or_else(Instant::now, |it| it.started);
-                is_refused = resumed
-                    .as_ref()
-                    .is_some_and(|it| it.is_refused(upstream.refusals()));
-                let is_repeat = is_repeat(number, self.upstreams.len());
-                newest = Some(NewestUpstreamAttempt {
-                    number,
-                    upstream,
-                    timer: HedgeTimer::new(
-                        upstream,
-                        options.transport,
-                        attempt.round,
-                        is_repeat,
-                        at,
-                    ),
-                });
-                let until = self.until(at);
-                let (queried, question) = (Arc::clone(upstream), Arc::clone(self.question));
-                if running.0.len() > 1 && self.context.sockets.are_scarce() {
-                    running.0.truncate(1);
-                }
-                running.0.push(Box::pin(async move {
-                    let exchange = queried.attempt(&question, options, resumed, until);
-                    (number, attempt.upstream, exchange.await)
-                }));
+            self.start_next(&mut attempts);
+            if attempts.running.0.is_empty() {
+                break;
             }
-            if running.0.is_empty() {
-                self.hedging.refund(hedges);
-                return outcome.end();
-            }
-            let wake = newest
-                .as_ref()
-                .map_or(deadline, |newest| newest.timer.due())
-                .min(deadline);
-            let queried = newest.as_ref().map(|newest| newest.upstream);
-            let is_slow = tokio::select! {
+            let newest = attempts.newest.as_ref();
+            let wake = newest.map_or(self.deadline, |newest| {
+                newest.timer.due().min(self.deadline)
+            });
+            tokio::select! {
                 biased;
-                Some((number, index, result)) = running.next() => {
-                    let is_newest = newest.take_if(|newest| newest.number == number).is_some();
-                    match result {
-                        Ok(message) => {
-                            let answer = self.answer(index, message);
-                            if is_final(self.failover, &answer.message) {
-                                self.continue_in_background(running, hedges);
-                                return Ok(answer);
-                            }
-                            plan.settle(index);
-                            outcome.response = Some(answer);
-                        }
-                        Err(error) => {
-                            outcome.error = Some(error);
-                            plan.failed(!is_newest);
-                        }
+                Some(finished) = attempts.running.next() => {
+                    if let Some(answer) = self.on_finished(&mut attempts, finished) {
+                        self.continue_in_background(attempts.running, attempts.hedges);
+                        return Ok(answer);
                     }
-                    false
                 }
-                () = refusal(queried, is_refused) => true,
+                () = refusal(newest) => self.on_gone(&mut attempts),
+                () = probe_failure(attempts.exclusive) => self.on_gone(&mut attempts),
                 () = tokio::time::sleep_until(wake) => {
-                    if wake >= deadline {
-                        self.hedging.refund(hedges);
-                        outcome.error = outcome.error.or_else(|| self.timeout());
-                        self.continue_late(running);
-                        return outcome.end();
+                    if wake >= self.deadline {
+                        attempts.fallback.error = attempts.fallback.error.or_else(|| self.timeout());
+                        self.continue_late(attempts.running);
+                        break;
                     }
-                    let can_spend = self.hedging.can_spend();
-                    newest.as_mut().is_some_and(|newest| newest.handle_timeout(can_spend))
-                }
-            };
-            if is_slow && let Some(NewestUpstreamAttempt { upstream, .. }) = newest.take() {
-                upstream.failed();
-                plan.slow();
-                if plan.has_next() {
-                    upstream.hedged();
-                    self.hedging.spend();
-                    hedges += 1;
+                    self.on_timer(&mut attempts);
                 }
             }
+        }
+        self.hedging.refund(attempts.hedges);
+        attempts.fallback.end()
+    }
+
+    /// Starts the next attempt, unless the newest one is not slow yet or none is left.
+    fn start_next(&self, attempts: &mut QueryAttempts<'a>) {
+        while attempts.newest.is_none() {
+            let next = match attempts.exclusive {
+                Some(exclusive) => attempts.plan.next_at(exclusive.index),
+                None => attempts.plan.next(),
+            };
+            let Some(attempt) = next else {
+                return;
+            };
+            self.start(attempts, attempt, None);
         }
     }
 
-    /// Returns the next attempt, starting with `resumed` if there is one. Once `MAX_SENDS`
-    /// datagrams have gone to an upstream, the last attempt uses TCP.
-    fn next(
+    /// Starts an attempt or continues a `resumed` one, unless the upstream has no transport for it.
+    fn start(
         &self,
-        plan: &mut UpstreamAttemptPlan,
-        resumed: &mut Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
-        new_socket: bool,
-    ) -> Option<NextUpstreamAttempt<'_>> {
-        if let Some((attempt, resumed)) = resumed.take() {
-            let upstream = self.upstreams.get(attempt.upstream)?;
-            let options = UpstreamSendOptions {
-                transport: Transport::Udp,
-                new_socket,
-                edns: resumed.edns,
-            };
-            return Some((attempt, upstream, options, Some(resumed)));
+        attempts: &mut QueryAttempts<'a>,
+        attempt: PlannedUpstreamAttempt,
+        resumed: Option<Box<StartedUdpExchange>>,
+    ) {
+        let PlannedUpstreamAttempt {
+            upstream: index,
+            round,
+        } = attempt;
+        let Some(upstream) = self.upstreams.get(index) else {
+            return;
+        };
+        let Some(mut options) = self.send_options(upstream, round, attempts.count > 0) else {
+            return;
+        };
+        options.edns = resumed
+            .as_ref()
+            .map_or(options.edns, |exchange| exchange.edns);
+        let at = resumed
+            .as_ref()
+            .map_or_else(Instant::now, |exchange| exchange.started);
+        attempts.count += 1;
+        let number = attempts.count;
+        let is_repeat = attempts.plan.has_tried_all();
+        if round == 0
+            && self.config.policy == UpstreamSelectionPolicy::Sequential
+            && index + 1 < self.upstreams.len()
+        {
+            attempts.exclusive = ExclusiveUpstream::new(index, upstream);
         }
-        loop {
-            let attempt = plan.next()?;
-            let upstream = self.upstreams.get(attempt.upstream)?;
-            let usual = upstream.transports.transport(self.question);
-            let is_last = usize::try_from(attempt.round).is_ok_and(|round| round >= MAX_SENDS);
-            let transport = match (is_last, usual) {
-                (false, usual) => usual,
-                (true, Transport::Udp) => Transport::Tcp,
-                (true, Transport::Tcp) => continue,
-            };
-            let edns =
-                upstream
-                    .transports
-                    .is_offered_edns(self.question, attempt.round, Instant::now());
-            let options = UpstreamSendOptions {
-                transport,
-                new_socket,
-                edns,
-            };
-            return Some((attempt, upstream, options, None));
+        let timer = match attempts.exclusive {
+            Some(_) => HedgeTimer::exclusive(upstream, options.transport, round, at),
+            None => HedgeTimer::new(upstream, options.transport, round, is_repeat, at),
+        };
+        let is_refused = resumed
+            .as_ref()
+            .is_some_and(|exchange| exchange.is_refused(upstream.refusals()));
+        attempts.newest = Some(NewestUpstreamAttempt {
+            number,
+            upstream,
+            timer,
+            is_refused,
+        });
+
+        if attempts.running.0.len() > 1 && self.context.sockets.are_scarce() {
+            attempts.running.0.truncate(1);
+        }
+        let (upstream, question, until) = (
+            Arc::clone(upstream),
+            Arc::clone(self.question),
+            self.until(at),
+        );
+        attempts.running.0.push(Box::pin(async move {
+            let exchange = upstream.attempt(&question, options, resumed, until);
+            (number, index, exchange.await)
+        }));
+    }
+
+    /// Returns how to send an attempt, or `None` to skip it. The last attempt after datagrams uses
+    /// TCP. The second one for a client with a connection uses UDP, which is all that some routers have.
+    fn send_options(
+        &self,
+        upstream: &Upstream,
+        round: u32,
+        new_socket: bool,
+    ) -> Option<UpstreamSendOptions> {
+        let transports = &upstream.transports;
+        let is_last = round >= u32::from(MAX_SENDS);
+        let (transport, sent) = match transports.transport(self.question) {
+            Transport::Udp if is_last => (Transport::Tcp, round),
+            Transport::Tcp if is_last => return None,
+            Transport::Tcp if round == 1 && transports.allows_udp() => (Transport::Udp, 0),
+            usual => (usual, round),
+        };
+        let edns = transports.is_offered_edns(self.question, sent, Instant::now());
+        Some(UpstreamSendOptions {
+            transport,
+            new_socket,
+            edns,
+        })
+    }
+
+    /// Handles the result of an attempt, and returns the answer if it ends the query.
+    fn on_finished(
+        &self,
+        attempts: &mut QueryAttempts<'a>,
+        (number, index, result): FinishedUpstreamAttempt,
+    ) -> Option<ForwardAnswer> {
+        let is_newest = attempts
+            .newest
+            .take_if(|newest| newest.number == number)
+            .is_some();
+        let exclusive = attempts
+            .exclusive
+            .filter(|exclusive| exclusive.index == index);
+        match result {
+            Ok(message) => {
+                let answer = self.answer(index, message);
+                let stands =
+                    exclusive.is_some() && !self.config.asks_for_failover(answer.message.rcode());
+                if stands || is_final(&self.config.failover, &answer.message) {
+                    return Some(answer);
+                }
+                attempts.plan.settle(index);
+                attempts.fallback.response = Some(answer);
+            }
+            Err(error) => {
+                let is_kept =
+                    exclusive.is_some_and(|exclusive| exclusive.keeps_query_after(&error));
+                attempts.fallback.error = Some(error);
+                if is_kept {
+                    return None;
+                }
+                attempts.plan.failed(!is_newest);
+            }
+        }
+        if exclusive.is_some() {
+            (attempts.exclusive, attempts.newest) = (None, None);
+        }
+        None
+    }
+
+    /// Probes the upstream of an attempt that is overdue, or moves on from one that is slow.
+    fn on_timer(&self, attempts: &mut QueryAttempts<'a>) {
+        let Some(newest) = &mut attempts.newest else {
+            return;
+        };
+        if newest.timer.handle_timeout(self.hedging.can_spend()) {
+            return self.on_slow(attempts);
+        }
+        newest.upstream.on_overdue();
+        // Several silent upstreams in a row must not cost the time of a probe each.
+        if let Some(exclusive) = attempts.exclusive {
+            let between = self
+                .upstreams
+                .get(exclusive.index + 1..self.upstreams.len() - 1);
+            between.into_iter().flatten().for_each(Upstream::on_overdue);
+        }
+    }
+
+    /// Moves on from an upstream that has exited or gone silent.
+    fn on_gone(&self, attempts: &mut QueryAttempts<'a>) {
+        attempts.exclusive = None;
+        self.on_slow(attempts);
+    }
+
+    /// Lets the next attempt start, while the newest one keeps running.
+    fn on_slow(&self, attempts: &mut QueryAttempts<'a>) {
+        let Some(NewestUpstreamAttempt { upstream, .. }) = attempts.newest.take() else {
+            return;
+        };
+        upstream.failed();
+        if attempts.exclusive.is_some() {
+            return;
+        }
+        attempts.plan.slow();
+        if attempts.plan.has_next() {
+            upstream.hedged();
+            self.hedging.spend();
+            attempts.hedges += 1;
         }
     }
 
     /// Returns the deadline of an attempt that started `at` the given time.
     fn until(&self, at: Instant) -> ExchangeDeadline {
-        let response = at + self.read_timeout;
+        let response = at + self.config.read_timeout;
         if self.late.is_some() && !self.may_fall_through && response >= self.deadline {
             return ExchangeDeadline::fixed(self.deadline + LATE_ANSWER_TIMEOUT);
         }
@@ -279,7 +370,7 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
         let Some(permit) = self.background() else {
             return;
         };
-        let failover = self.failover.to_vec();
+        let failover = self.config.failover.clone();
         self.context.spawn(async move {
             let _permit = permit;
             let mut is_answered = false;
@@ -328,7 +419,7 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
         let Some(permit) = self.background() else {
             return;
         };
-        let failover = self.failover.to_vec();
+        let failover = self.config.failover.clone();
         let (upstreams, question) = (self.upstreams.to_vec(), Arc::clone(self.question));
         let late = self.late.clone();
         self.context.spawn(async move {
@@ -399,55 +490,6 @@ impl RunningUpstreamAttempts {
     }
 }
 
-impl NewestUpstreamAttempt<'_> {
-    /// Handles the timer, and returns whether to query the next upstream now. `can_spend` is
-    /// whether the hedge budget allows that; otherwise the upstream is only probed.
-    fn handle_timeout(&mut self, can_spend: bool) -> bool {
-        let timer = &mut self.timer;
-        let is_overdue = timer.probe_at.take().is_some();
-        let is_slow = !is_overdue && (can_spend || timer.hedge_at >= timer.hedge_by);
-        if !is_slow {
-            self.upstream.on_overdue();
-        }
-        if !is_overdue {
-            timer.hedge_at = timer.hedge_by;
-        }
-        is_slow
-    }
-}
-
-impl HedgeTimer {
-    /// Creates the timer for a query sent to `upstream` `at` the given time. `is_repeat` is set if
-    /// every upstream has been tried before.
-    pub(crate) fn new(
-        upstream: &Upstream,
-        transport: Transport,
-        round: u32,
-        is_repeat: bool,
-        at: Instant,
-    ) -> Self {
-        let round_trip = upstream.transports.round_trip(transport);
-        let mut delay = HedgeDelay::new(round_trip, round, is_repeat);
-        if is_repeat && transport == Transport::Tcp {
-            delay = delay.at_least(MIN_TCP_REPEAT_DELAY);
-        }
-        Self {
-            probe_at: round_trip
-                .filter(|_| transport == Transport::Udp)
-                .map(overdue)
-                .filter(|&overdue| overdue < delay.usual)
-                .map(|overdue| at + overdue),
-            hedge_at: at + delay.usual,
-            hedge_by: at + delay.longest,
-        }
-    }
-
-    /// Returns the next deadline.
-    pub(crate) fn due(&self) -> Instant {
-        self.probe_at.unwrap_or(self.hedge_at)
-    }
-}
-
 impl UpstreamFallbackResult {
     /// Returns the result of a query whose upstream attempts are used up without a usable answer.
     fn end(self) -> Result<ForwardAnswer, ForwardError> {
@@ -474,26 +516,16 @@ pub(crate) fn triggers_failover(failover: &[Rcode], rcode: Rcode) -> bool {
     !is_usable_rcode(rcode) || failover.contains(&rcode)
 }
 
-/// Returns whether every upstream has been tried by the attempt with this `number`, so that the
-/// next one is a repeat.
-pub(crate) fn is_repeat(number: u32, upstreams: usize) -> bool {
-    usize::try_from(number).is_ok_and(|number| number >= upstreams)
-}
-
 /// Completes when the upstream refuses any datagram (ICMP), or immediately if it already has. A
 /// refusal shows that the upstream process has exited, which a query that it accepted just before
 /// exiting would never reveal.
-async fn refusal(upstream: Option<&Arc<Upstream>>, is_refused: bool) {
-    match upstream {
-        Some(_) if is_refused => {}
-        Some(upstream) => upstream.refusal().await,
+async fn refusal(newest: Option<&NewestUpstreamAttempt<'_>>) {
+    match newest {
+        Some(newest) if newest.is_refused => {}
+        Some(newest) => newest.upstream.refusal().await,
         None => std::future::pending().await,
     }
 }
-
-/// The minimum delay before a query is repeated over a connection. TCP retransmits lost data, so
-/// only a dead connection justifies a repeat.
-const MIN_TCP_REPEAT_DELAY: Duration = crate::upstream::stream::connection::SILENCE_TIMEOUT;
 
 /// The error text for a query that has no healthy upstream.
 pub(crate) const NO_HEALTHY: &str = "no healthy proxies";

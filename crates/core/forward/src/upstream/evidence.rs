@@ -231,6 +231,15 @@ impl UpstreamFailureHistory {
         (streak.is_confirmed || streak.is_broad()).then(|| (streak.cause.clone(), streak.count))
     }
 
+    /// Like [`Self::verdict`], but error responses count only once control queries have confirmed
+    /// them, because a filter may refuse many names in a row.
+    pub(crate) fn resolves_nothing(&self, now: Instant) -> bool {
+        self.streak.as_ref().is_some_and(|streak| {
+            let is_unanswered = !matches!(streak.cause, ExchangeErrorKind::ServerFailure(_));
+            streak.is_confirmed || is_unanswered && streak.is_broad() && streak.is_live(now)
+        })
+    }
+
     /// Returns whether a loop was found. That holds until a usable answer arrives at least
     /// [`FAILURE_LIFETIME`] later, and for at most [`LOOP_LIFETIME`].
     pub(crate) fn is_looping(&self, now: Instant) -> bool {

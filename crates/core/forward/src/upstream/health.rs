@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A failed query makes an upstream suspect immediately, so that the next query tries the others
-//! first. With a fixed order, a probe has to fail as well, or [`FAILING_THRESHOLD`] queries in a row.
+//! first. With a fixed order, a probe has to fail as well.
 //!
 //! The first probe follows a failure without delay. However many queries fail, the next probe
 //! waits: for the interval after a failed probe, and for a short gap after a successful one, so
@@ -39,9 +39,6 @@ const SUSPECT_HOLD: Duration = Duration::from_secs(1);
 /// from `MIN_INTERVAL`.
 const MAX_DOUBLINGS: u32 = 8;
 
-/// The number of consecutive failed queries that count as much as a failed probe.
-const FAILING_THRESHOLD: u32 = 3;
-
 /// The health of an upstream, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum UpstreamHealthState {
@@ -64,8 +61,8 @@ pub(crate) struct UpstreamHealthTracker {
     interval: Duration,
     /// The number of consecutive failed probes.
     fails: u32,
-    /// The number of failed queries since the last response.
-    misses: u32,
+    /// The number of responses that have arrived while the upstream was in doubt.
+    signs_of_life: u64,
     /// Whether the upstream is suspect, and until when.
     suspect: UpstreamSuspectStatus,
     /// The time of the next probe, or `None` if none is scheduled.
@@ -103,7 +100,7 @@ impl UpstreamHealthTracker {
             max_fails,
             interval: interval.max(MIN_INTERVAL),
             fails: 0,
-            misses: 0,
+            signs_of_life: 0,
             suspect: UpstreamSuspectStatus::None,
             next_probe: None,
             last_probe: None,
@@ -118,9 +115,7 @@ impl UpstreamHealthTracker {
         match self.suspect {
             UpstreamSuspectStatus::None => UpstreamHealthState::Good,
             UpstreamSuspectStatus::Until(until) if now >= until => UpstreamHealthState::Good,
-            UpstreamSuspectStatus::Probed if self.fails > 0 || self.misses >= FAILING_THRESHOLD => {
-                UpstreamHealthState::Failing
-            }
+            UpstreamSuspectStatus::Probed if self.fails > 0 => UpstreamHealthState::Failing,
             UpstreamSuspectStatus::Until(_) | UpstreamSuspectStatus::Probed => {
                 UpstreamHealthState::Suspect
             }
@@ -130,7 +125,6 @@ impl UpstreamHealthTracker {
     /// Records a failed query. Returns `true` if a task has to be started to wait for
     /// [`Self::poll_timeout`].
     pub(crate) fn failed(&mut self, now: Instant) -> bool {
-        self.misses = self.misses.saturating_add(1);
         if self.max_fails == 0 {
             self.suspect = UpstreamSuspectStatus::Until(now + SUSPECT_HOLD);
             return false;
@@ -161,7 +155,7 @@ impl UpstreamHealthTracker {
     /// Records a response to a query.
     pub(crate) fn answered(&mut self) {
         self.fails = 0;
-        self.misses = 0;
+        self.signs_of_life += 1;
         self.suspect = UpstreamSuspectStatus::None;
         self.next_probe = None;
     }
@@ -197,16 +191,14 @@ impl UpstreamHealthTracker {
         // Queries that failed during the probe scheduled the next one after the short gap; enforce
         // the full interval.
         if let Some((next, last)) = self.next_probe.zip(self.last_probe) {
+            self.suspect = UpstreamSuspectStatus::Probed;
             self.next_probe = Some(next.max(last + self.interval));
         }
     }
 
     /// Returns whether the upstream is fully healthy, so that a response would change nothing.
     fn is_healthy(&self) -> bool {
-        self.fails == 0
-            && self.misses == 0
-            && self.suspect == UpstreamSuspectStatus::None
-            && self.next_probe.is_none()
+        self.fails == 0 && self.suspect == UpstreamSuspectStatus::None && self.next_probe.is_none()
     }
 
     fn is_down(&self) -> bool {
@@ -261,6 +253,11 @@ impl SharedUpstreamHealth {
         if !self.is_healthy.load(Ordering::Acquire) {
             self.change(UpstreamHealthTracker::answered);
         }
+    }
+
+    /// Returns a number that grows with each response after a query was overdue or has failed.
+    pub(crate) fn signs_of_life(&self) -> u64 {
+        self.health.lock().signs_of_life
     }
 
     /// Runs `change` on the tracker under the lock, and updates the lock-free flag.
@@ -356,16 +353,14 @@ mod tests {
     }
 
     #[test]
-    fn failures_in_a_row_count_as_a_failed_probe() {
+    fn only_a_failed_probe_makes_an_upstream_failing() {
         let (mut health, now) = health(2);
-        for expected in [
-            UpstreamHealthState::Suspect,
-            UpstreamHealthState::Suspect,
-            UpstreamHealthState::Failing,
-        ] {
+        for _ in 0..10 {
             health.failed(now);
-            assert_eq!(health.health_state(now), expected);
         }
+        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
+        health.probed(false);
+        assert_eq!(health.health_state(now), UpstreamHealthState::Failing);
         health.answered();
         health.failed(now);
         assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);

@@ -8,7 +8,7 @@ use portolan_forward::{
 use portolan_proto::{ExtendedDnsError, Rcode};
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 
-use crate::support::{ResolverFixture, config, eventually, question, sleep_ms};
+use crate::support::{ResolverFixture, config, eventually, question, round_robin, sleep_ms};
 
 #[tokio::test(start_paused = true)]
 async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
@@ -22,7 +22,11 @@ async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
         for code in [0, 5, 6, 7, 8, 9, 10, 11, 12, 13, 22] {
             let first = FakeUpstream::start(move |query| servfail(query, code));
             let (first, lax) = (first.await.unwrap(), answering().await);
-            let setup = ResolverFixture::new(&[&first, &lax], change).await;
+            let setup = ResolverFixture::new(&[&first, &lax], |config| {
+                round_robin(config);
+                change(config);
+            })
+            .await;
             let answer = setup.query(&question("a.example")).await.unwrap();
             let expected = match code {
                 6..=12 => (Rcode::SERVFAIL, Some(ExtendedDnsError(code)), 0),
@@ -48,7 +52,11 @@ async fn next_does_not_pass_a_verdict_on() {
 #[tokio::test(start_paused = true)]
 async fn a_verdict_wins_over_a_hedged_query_that_is_answered_later() {
     let (validator, lax) = (slow(400, bogus).await, slow(600, address).await);
-    let setup = with_cache(&[&validator, &lax], |_| {}).await;
+    let setup = ResolverFixture::with_stanzas(
+        Some(CacheConfig::default()),
+        &[config(&[&validator, &lax], round_robin)],
+    )
+    .await;
     assert_eq!(rcode(&setup).await, Rcode::SERVFAIL);
     assert!(lax.count() > 0);
     sleep_ms(1000).await;
@@ -59,7 +67,10 @@ async fn a_verdict_wins_over_a_hedged_query_that_is_answered_later() {
 async fn a_late_verdict_replaces_the_answer_to_a_hedged_query() {
     for next in [vec![], vec![Rcode::NXDOMAIN]] {
         let (validator, lax) = (slow(400, bogus).await, answering().await);
-        let stanzas = [config(&[&validator, &lax], |config| config.next = next)];
+        let stanzas = [config(&[&validator, &lax], |config| {
+            round_robin(config);
+            config.next = next;
+        })];
         let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &stanzas).await;
         assert_eq!(rcode(&setup).await, Rcode::NOERROR);
         sleep_ms(300).await;

@@ -11,7 +11,9 @@ use tokio::time::Instant;
 
 use crate::encrypted::TlsFixture;
 use crate::hedging::{assert_slowest, handler_with_mute, latencies_at_50_qps};
-use crate::support::{ResolverFixture, eventually, question, question_with_type, sleep_ms};
+use crate::support::{
+    ResolverFixture, eventually, question, question_with_type, round_robin, sleep_ms,
+};
 
 /// The longest latency in milliseconds: the hedge delay for an upstream that has never answered,
 /// and the time to connect to the next one.
@@ -22,7 +24,11 @@ async fn incomplete_responses_over_tcp_cost_one_hedge_delay() {
     for (way, script) in INCOMPLETE_RESPONSES {
         let broken = FakeUpstream::start(script).await.unwrap();
         let good = FakeUpstream::answering().await.unwrap();
-        let setup = ResolverFixture::new(&[&broken, &good], |config| config.force_tcp = true).await;
+        let setup = ResolverFixture::new(&[&broken, &good], |config| {
+            round_robin(config);
+            config.force_tcp = true;
+        })
+        .await;
         assert_slowest(&latencies_at_50_qps(&setup, 60).await, FAILOVER, way);
     }
 }
@@ -38,7 +44,7 @@ async fn incomplete_responses_over_tls_cost_one_hedge_delay() {
             trust.front_of(good.addr()).await,
         ];
         let setup = trust
-            .setup(&[fronts[0].addr(), fronts[1].addr()], |_| {})
+            .setup(&[fronts[0].addr(), fronts[1].addr()], round_robin)
             .await;
         assert_slowest(&latencies_at_50_qps(&setup, 60).await, FAILOVER, way);
     }
@@ -66,7 +72,7 @@ async fn an_upstream_over_tls_that_falls_silent_costs_one_hedge_delay() {
         trust.front_of(good.addr()).await,
     ];
     let setup = trust
-        .setup(&[fronts[0].addr(), fronts[1].addr()], |_| {})
+        .setup(&[fronts[0].addr(), fronts[1].addr()], round_robin)
         .await;
     latencies_at_50_qps(&setup, 25).await;
     mute.store(true, Ordering::Relaxed);

@@ -334,10 +334,9 @@ async fn a_wrong_answer_on_a_connection_is_a_failure() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_that_refuses_tcp_is_not_flooded() {
-    let upstream =
-        FakeUpstream::start_udp_only(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
-            .await
-            .unwrap();
+    let upstream = FakeUpstream::start_udp_only(|query| ReplyBuilder::to(query).truncated().send())
+        .await
+        .unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let started = Instant::now();
     let mut sent = 0;

@@ -13,7 +13,8 @@ use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
 use crate::support::{
-    CLIENT, ResolverFixture, config, context, eventually, question, question_with_type, sleep_ms,
+    CLIENT, ResolverFixture, config, context, eventually, question, question_with_type,
+    round_robin, sleep_ms,
 };
 
 #[tokio::test(start_paused = true)]
@@ -75,7 +76,7 @@ async fn a_refused_port_causes_no_delay() {
 async fn two_black_holes_end_in_servfail_within_the_budget() {
     let a = FakeUpstream::black_hole().await.unwrap();
     let b = FakeUpstream::black_hole().await.unwrap();
-    let setup = ResolverFixture::new(&[&a, &b], |_| {}).await;
+    let setup = ResolverFixture::new(&[&a, &b], round_robin).await;
     let started = Instant::now();
     let failure = setup.query(&question("a.example")).await.unwrap_err();
     let elapsed = started.elapsed();
@@ -100,7 +101,7 @@ async fn a_slow_answer_is_accepted_after_hedging_to_another_upstream() {
     .await
     .unwrap();
     let dead = FakeUpstream::black_hole().await.unwrap();
-    let setup = ResolverFixture::new(&[&slow, &dead], |_| {}).await;
+    let setup = ResolverFixture::new(&[&slow, &dead], round_robin).await;
     let started = Instant::now();
     let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.upstream.as_deref(), Some(&*slow.addr().to_string()));
@@ -228,7 +229,7 @@ async fn the_last_error_response_is_returned_when_all_upstreams_fail() {
     let fails = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
         .await
         .unwrap();
-    let setup = ResolverFixture::new(&[&refuses, &fails], |_| {}).await;
+    let setup = ResolverFixture::new(&[&refuses, &fails], round_robin).await;
     let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
     assert_eq!((refuses.count(), fails.count()), (1, 1));

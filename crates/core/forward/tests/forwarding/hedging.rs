@@ -84,7 +84,7 @@ async fn an_upstream_that_never_responded_delays_few_queries() {
     let good = FakeUpstream::answering().await.unwrap();
     for policy in [
         UpstreamSelectionPolicy::Random,
-        UpstreamSelectionPolicy::Sequential,
+        UpstreamSelectionPolicy::RoundRobin,
         UpstreamSelectionPolicy::Fastest,
     ] {
         let setup = ResolverFixture::new(&[&dead, &good], |config| config.policy = policy).await;
@@ -250,6 +250,26 @@ async fn the_fastest_upstream_gets_the_queries() {
     }
     let asked = slow.count_without_probes();
     assert!((1..=8).contains(&asked), "{asked} of 100 to the slow one");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_client_waits_while_a_slow_upstream_is_measured_again() {
+    let slow = FakeUpstream::start(delayed_handler(200, &Arc::default()))
+        .await
+        .unwrap();
+    let fast = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&slow, &fast], |config| {
+        config.policy = UpstreamSelectionPolicy::Fastest;
+    })
+    .await;
+    measure_latency(&setup, "first.example").await;
+    while slow.count() < 3 {
+        assert_slowest(
+            &[measure_latency(&setup, "a.example").await],
+            20,
+            "measured",
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,7 +17,9 @@ use portolan_proto::Rcode;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::{CLIENT, InlineTask, ResolverFixture, config, eventually, question};
+use crate::support::{
+    CLIENT, InlineTask, ResolverFixture, config, eventually, question, round_robin,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_simple_udp_query_is_answered_inline() {
@@ -354,7 +356,7 @@ async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
         }
     });
     let (failing, old) = (failing.await.unwrap(), old.await.unwrap());
-    let setup = ResolverFixture::new(&[&failing, &old], |_| {}).await;
+    let setup = ResolverFixture::new(&[&failing, &old], round_robin).await;
     let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     assert_eq!(answered_inline(&setup), 0);

@@ -298,6 +298,11 @@ pub(crate) fn config(
     config
 }
 
+/// Selects a policy under which no upstream is a mere backup, and the first query still tries them in order.
+pub(crate) fn round_robin(config: &mut ForwardConfig) {
+    config.policy = portolan_forward::UpstreamSelectionPolicy::RoundRobin;
+}
+
 /// Returns a question of type A.
 pub(crate) fn question(name: &str) -> Question {
     question_with_type(name, Rtype::A)
