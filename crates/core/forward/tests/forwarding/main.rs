@@ -18,5 +18,7 @@ mod hedging;
 mod https;
 mod inline;
 mod next;
+mod sequential;
+mod silent_connections;
 mod special_use;
 mod support;

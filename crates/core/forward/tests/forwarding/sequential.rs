@@ -1,0 +1,148 @@
+//! Tests of `policy sequential`: when the backup sees a name, and how long clients wait for it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_forward::Transport;
+use portolan_proto::Rcode;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
+
+use crate::hedging::{assert_slowest, handler_with_mute, latencies_at_50_qps};
+use crate::support::{ResolverFixture, eventually, question, sleep_ms};
+
+#[tokio::test(start_paused = true)]
+async fn the_backup_sees_no_name_that_the_first_upstream_is_slow_for() {
+    for (millis, force_tcp) in [(300, false), (1_800, false), (600, true)] {
+        let first = FakeUpstream::start(move |query| {
+            let is_rare = query.qname.to_string().starts_with("rare");
+            UpstreamAction::After(
+                Duration::from_millis(u64::from(is_rare) * millis),
+                Box::new(answer(query)),
+            )
+        })
+        .await
+        .unwrap();
+        let backup = FakeUpstream::answering().await.unwrap();
+        let setup =
+            &ResolverFixture::new(&[&first, &backup], |config| config.force_tcp = force_tcp).await;
+        latencies_at_50_qps(setup, 25).await;
+        let rare = (0..3).map(|number| async move {
+            setup
+                .query(&question(&format!("rare{number}.example")))
+                .await
+                .unwrap()
+        });
+        tokio::join!(join_all(rare), latencies_at_50_qps(setup, 25));
+        assert_eq!(backup.count(), 0, "{millis} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_datagram_is_repeated_to_the_first_upstream() {
+    let script = |query: &ReceivedQuery| {
+        if query.index < 2 {
+            UpstreamAction::Drop
+        } else {
+            answer(query)
+        }
+    };
+    let first = FakeUpstream::start(script).await.unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &backup], |_| {}).await;
+    assert_slowest(&latencies_at_50_qps(&setup, 1).await, 550, "repeated");
+    // The lost probe times out meanwhile.
+    latencies_at_50_qps(&setup, 60).await;
+    assert_eq!(backup.count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_backup_sees_no_name_that_the_first_upstream_refuses_or_drops() {
+    let first = FakeUpstream::start(|query| match &*query.qname.to_string() {
+        "refused.example." => ReplyBuilder::to(query).rcode(Rcode::REFUSED).send(),
+        "dropped.example." => UpstreamAction::Drop,
+        _ => answer(query),
+    })
+    .await
+    .unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &backup], |_| {}).await;
+    let refused = setup.query(&question("refused.example")).await.unwrap();
+    assert_eq!(refused.message.rcode(), Rcode::REFUSED);
+    setup.query(&question("dropped.example")).await.unwrap_err();
+    assert_eq!(backup.count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_backup_replaces_an_upstream_that_fails_every_query() {
+    let first = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
+        .await
+        .unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &backup], |_| {}).await;
+    setup.query(&question("a.example")).await.unwrap();
+    sleep_ms(500).await;
+    assert_slowest(&latencies_at_50_qps(&setup, 10).await, 20, "replaced");
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_upstreams_cost_the_first_clients_a_second_and_later_ones_nothing() {
+    for (count, longest) in [(1, 1_100), (3, 1_600)] {
+        let mute = Arc::new(AtomicBool::new(false));
+        let mut upstreams = Vec::new();
+        for _ in 0..count {
+            upstreams.push(FakeUpstream::start(handler_with_mute(&mute)).await.unwrap());
+        }
+        upstreams.push(FakeUpstream::answering().await.unwrap());
+        let setup = ResolverFixture::new(&Vec::from_iter(&upstreams), |_| {}).await;
+        latencies_at_50_qps(&setup, 5).await;
+        mute.store(true, Ordering::Relaxed);
+        let took = latencies_at_50_qps(&setup, 80).await;
+        assert_slowest(&took, longest, "the first clients");
+        assert_slowest(&took[55..], 20, "later clients");
+
+        mute.store(false, Ordering::Relaxed);
+        eventually("it is back", || {
+            !setup.resolver.stanzas()[0].states()[0].fails()
+        })
+        .await;
+        let answer = setup.query(&question("a.example")).await.unwrap();
+        assert_eq!(
+            answer.upstream.as_deref(),
+            Some(&*upstreams[0].addr().to_string())
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_probes_the_backup_is_asked_after_the_read_timeout() {
+    let first = FakeUpstream::black_hole().await.unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &backup], |config| {
+        config.max_fails = 0;
+        config.read_timeout = Duration::from_millis(700);
+    })
+    .await;
+    let took = latencies_at_50_qps(&setup, 1).await[0];
+    assert!((700..750).contains(&took.as_millis()), "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_with_a_connection_is_answered_by_a_router_without_tcp() {
+    let router = FakeUpstream::start_udp_only(answer).await.unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let mut question = question("laptop.lan");
+    question.transport = Transport::Tcp;
+    for upstreams in [&[&router][..], &[&router, &backup]] {
+        let setup = ResolverFixture::new(upstreams, |_| {}).await;
+        for _ in 0..5 {
+            setup.query(&question).await.unwrap();
+        }
+    }
+    assert_eq!((router.count_without_probes(), backup.count()), (10, 0));
+}
+
+fn answer(query: &ReceivedQuery) -> UpstreamAction {
+    ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+}
