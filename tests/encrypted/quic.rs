@@ -41,6 +41,26 @@ fn protocol_errors_close_the_connection_with_code_2() -> anyhow::Result<()> {
 }
 
 #[test]
+fn max_connections_closes_the_longest_idle() -> anyhow::Result<()> {
+    let (fixture, runtime) = (
+        EncryptedFixture::start("quic {\n max_connections 1\n}")?,
+        Runtime::new()?,
+    );
+    let open = || {
+        let connection = runtime.block_on(connect(&fixture, fixture.tls))?;
+        runtime.block_on(exchange(&connection, &framed(&query(WEB))?))?;
+        anyhow::Ok(connection)
+    };
+    let (first, _second) = (open()?, open()?);
+    let reason = runtime.block_on(first.closed());
+    ensure!(
+        matches!(&reason, ConnectionError::ApplicationClosed(close) if close.error_code == 4_u8.into()),
+        "{reason}"
+    );
+    Ok(())
+}
+
+#[test]
 fn a_connection_outlives_a_dropped_query_and_a_reload() -> anyhow::Result<()> {
     let (mut fixture, runtime) = (
         EncryptedFixture::start("quic {\n max_streams 2\n}")?,

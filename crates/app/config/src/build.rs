@@ -135,13 +135,18 @@ fn apply_environment(
     }
 }
 
-/// Reports an error for each unsupported directive, once per name.
+/// Reports an error for each unsupported directive, once per name, and warns of the ignored ones.
 pub(crate) fn refuse_unknown(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
     let mut uses: BTreeMap<&str, Vec<(&RawDirective, &[RawDirective])>> = BTreeMap::new();
     for RawServerBlock { directives, .. } in blocks {
         for (index, directive) in directives.iter().enumerate() {
             let name = directive.name.text.as_str();
-            if !catalog::is_supported(name) {
+            if let Some(reason) = catalog::reason_to_ignore(name) {
+                sink.warn(
+                    &directive.name.position,
+                    format!("'{name}' has no effect and can be removed: {reason}"),
+                );
+            } else if !catalog::is_supported(name) {
                 let before = directives.get(..index).unwrap_or_default();
                 uses.entry(name).or_default().push((directive, before));
             }

@@ -31,6 +31,17 @@ pub(crate) fn coredns_alternative(name: &str) -> Option<&'static str> {
     Some(instead)
 }
 
+/// Returns why a CoreDNS directive is accepted without effect, or `None` for any other name. None of
+/// them changes an answer.
+pub(crate) fn reason_to_ignore(name: &str) -> Option<&'static str> {
+    match name {
+        "pprof" => Some("it profiles Go programs only"),
+        "shed" => Some("the number of waiting queries is always limited"),
+        "trace" => Some("no traces are sent, but 'log' shows how long each query took"),
+        _ => None,
+    }
+}
+
 /// Returns the directive to use for a third-party plugin or a commonly mistaken name.
 pub(crate) fn equivalent_directive(name: &str) -> Option<&'static str> {
     let (_, instead) = EQUIVALENTS.iter().find(|(other, _)| *other == name)?;
@@ -76,7 +87,7 @@ pub(crate) fn docker_replacement(written: &RawDirective) -> String {
 
 /// Returns whether `name` is a directive of this server or of CoreDNS.
 pub(crate) fn is_directive(name: &str) -> bool {
-    is_supported(name) || coredns_alternative(name).is_some()
+    is_supported(name) || coredns_alternative(name).is_some() || reason_to_ignore(name).is_some()
 }
 
 /// Third-party and commonly mistaken directive names, each with its equivalent in this server.
@@ -148,14 +159,9 @@ const UNSUPPORTED_COREDNS: &[(&str, &str)] = &[
         "on",
         "run the command from the service manager, for example with ExecStartPost in systemd",
     ),
-    ("pprof", "remove it: it profiles Go programs only"),
     (
         "route53",
         "write 'forward ZONE ADDRESS' with an authoritative server of the zone",
-    ),
-    (
-        "shed",
-        "remove it: the number of waiting queries is always limited",
     ),
     (
         "shutdown",
@@ -168,10 +174,6 @@ const UNSUPPORTED_COREDNS: &[(&str, &str)] = &[
     (
         "startup",
         "run the command from the service manager, for example with ExecStartPre in systemd",
-    ),
-    (
-        "trace",
-        "write 'log', whose lines show how long each query took",
     ),
 ];
 

@@ -139,15 +139,18 @@ fn settings(scheme: ServerBlockScheme, blocks: &[&ServerBlock]) -> ListenerSetti
     let https = first(blocks, |block| &block.https)
         .map(|it| it.value)
         .unwrap_or_default();
+    let quic = first(blocks, |block| &block.quic);
     ListenerSettings {
         timeouts: timeouts.map(|it| it.value).unwrap_or_default(),
         tls: None,
         rate_limiter: None,
         proxies: first(blocks, |block| &block.proxyproto).map(|it| it.value.clone()),
-        max_connections: https
-            .max_connections
-            .filter(|_| scheme == ServerBlockScheme::Https),
-        max_streams: first(blocks, |block| &block.quic).and_then(|it| it.max_streams),
+        max_connections: match scheme {
+            ServerBlockScheme::Https => https.max_connections,
+            ServerBlockScheme::Quic => quic.and_then(|quic| quic.max_connections),
+            _ => None,
+        },
+        max_streams: quic.and_then(|quic| quic.max_streams),
     }
 }
 

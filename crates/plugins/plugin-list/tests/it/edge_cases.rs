@@ -304,7 +304,7 @@ fn every_edge_case_has_its_outcome() {
 #[test]
 fn every_directive_name_of_coredns_is_known() {
     let names = "root metadata geoip cancel proxyproto quic grpc_server https https3 timeouts \
-        nsid bufsize trace pprof shed dnstap local dns64 chaos tsig autopath \
+        nsid bufsize dnstap local dns64 chaos tsig autopath \
         header dnssec tls minimal transfer route53 azure clouddns k8s_external \
         kubernetes file auto secondary etcd grpc erratic on sign view nomad";
     portolan_cli::register(portolan_plugin_list::PLUGINS);

@@ -292,19 +292,33 @@ fn unusual_quotes_and_spaces_are_pointed_out() {
 
 #[test]
 fn an_unsupported_coredns_directive_is_reported_once_with_a_remedy() {
-    let text = ". {\n pprof :6053\n geoip a b\n geoip c d\n}\na.org {\n geoip e f\n}";
+    let text = ". {\n federation\n geoip a b\n geoip c d\n}\na.org {\n geoip e f\n}";
     let errors = load(text).expect_err("refused");
     let errors: Vec<&str> = errors.lines().collect();
     assert_eq!(
         errors,
         [
-            "Corefile:2:2 - Error during parsing: directive 'pprof' is a CoreDNS plugin this \
-             server does not support: remove it: it profiles Go programs only",
+            "Corefile:2:2 - Error during parsing: directive 'federation' is a CoreDNS plugin this \
+             server does not support: remove it: Kubernetes no longer has these names",
             "Corefile:3:2 - Error during parsing: directive 'geoip' is a CoreDNS plugin this \
              server does not support: write 'view' with the address ranges of the clients; also \
              at Corefile:4:2, Corefile:7:2",
         ]
     );
+}
+
+#[test]
+fn what_only_coredns_needs_is_accepted_with_a_warning() {
+    for line in [
+        "pprof :6053 {\n block 1\n}",
+        "trace zipkin 192.0.2.1:9411 {\n every 100\n}",
+        "shed",
+        "https {\n max_streams 250\n}",
+    ] {
+        let loaded = load(&format!(". {{\n {line}\n whoami\n}}")).expect(line);
+        let warnings = format!("{:?}", loaded.warnings);
+        assert!(warnings.contains("has no effect"), "{line}: {warnings}");
+    }
 }
 
 #[test]

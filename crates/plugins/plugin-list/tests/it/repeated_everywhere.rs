@@ -104,6 +104,7 @@ const VALUES: &[[&str; 2]] = &[
 /// The properties that cannot have two different values.
 const WITHOUT_CHOICE: &[(&str, &str)] = &[
     ("cache", "serve_stale_policy"),
+    ("https", "max_streams"),
     ("quic", "worker_pool_size"),
 ];
 

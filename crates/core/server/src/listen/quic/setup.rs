@@ -10,6 +10,7 @@ use portolan_corefile::token::RawDirective;
 /// The syntax of the `quic` directive.
 pub const FORM: DirectiveSyntax = DirectiveSyntax::new("quic").properties(&[
     PropertySyntax::word("max_streams NUMBER"),
+    PropertySyntax::word("max_connections NUMBER"),
     PropertySyntax::word("worker_pool_size NUMBER"),
 ]);
 
@@ -20,6 +21,8 @@ pub struct QuicLimits {
     /// The maximum number of concurrent queries per connection, at most 4,096. `None` uses the
     /// server's default.
     pub max_streams: Option<NonZeroU32>,
+    /// The maximum number of connections, or `None` for only the server-wide limit.
+    pub max_connections: Option<NonZeroU32>,
 }
 
 /// Parses the `quic` directive of a server block.
@@ -36,6 +39,9 @@ pub fn setup(
                 let streams = words.count("max_streams")?;
                 let streams = scope.clamp(words.current(), streams, 0..=MAX_STREAMS);
                 quic.max_streams = NonZeroU32::new(streams);
+            }
+            "max_connections" => {
+                quic.max_connections = NonZeroU32::new(words.count("max_connections")?);
             }
             // There is no pool: each stream is a task.
             "worker_pool_size" => _ = words.count::<u32>("worker_pool_size")?,
