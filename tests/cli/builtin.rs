@@ -184,7 +184,7 @@ fn a_remedy_leads_to_a_corefile_that_a_reload_finds() -> anyhow::Result<()> {
     ensure!(server.command("reload", 0)?.contains("no Corefile"));
 
     let corefile = server.command("corefile -dns.port 5354", 0)?;
-    fs::write(&path, corefile.replace("cache 300", "querylog"))?;
+    fs::write(&path, corefile.replace("cache 300", "querylog\ncache 300"))?;
     server.command("reload", 0)?;
     server.command("queries", 0)?;
     ensure!(

@@ -122,6 +122,8 @@ fn each_form_of_an_upstream_gives_a_valid_corefile_or_a_note() -> anyhow::Result
         '[2001:db8::2]:5353', https://c.example.org/profile, sdns://AQ, '192.0.2.1 {$HOME}', '[/a b/]192.0.2.1']";
     let import = run_with_input(&["import", "adguard-home", "-"], &[], text)?;
     let expected = "forward . {$UPSTREAMS:https://a.example.org tls://b.example.org tls://2001:db8::1 [2001:db8::2]:5353 https://c.example.org/profile} {
+        policy fastest
+        expire 2m
         resolver 192.0.2.53 2001:db8::53";
     ensure!(import.stdout.contains(expected), "{import:?}");
     ensure!(
@@ -132,6 +134,31 @@ fn each_form_of_an_upstream_gives_a_valid_corefile_or_a_note() -> anyhow::Result
     let check = run(&["check", "Corefile"], &[("Corefile", &import.stdout)])?;
     ensure!(!check.stderr.contains("Warning"), "{check:?}");
     check.ensure_code(0)
+}
+
+#[test]
+fn quad9_and_stale_answers_are_added_only_where_the_file_leaves_room() -> anyhow::Result<()> {
+    for (settings, has_quad9, has_stale) in [
+        ("", true, true),
+        ("bootstrap_dns: [192.0.2.53]", false, true),
+        ("cache_optimistic: false", true, false),
+    ] {
+        let text = format!(
+            "schema_version: 34\ndns:\n upstream_dns: ['tls://dns.example.org']\n {settings}"
+        );
+        let output = ImportRun::new("adguard-home", &text)?.output;
+        ensure!(output.stdout.contains("except pool.ntp.org"), "{output:?}");
+        ensure!(
+            output.stdout.contains("} 9.9.9.9 {") == has_quad9,
+            "{output:?}"
+        );
+        ensure!(output.stderr.contains("Quad9") == has_quad9, "{output:?}");
+        ensure!(
+            output.stdout.contains("serve_stale 24h") == has_stale,
+            "{output:?}"
+        );
+    }
+    Ok(())
 }
 
 #[test]
@@ -151,7 +178,7 @@ querylog: {file_enabled: false, interval: 1d, ignored: ['||clinic.example^', '|.
 filtering: {filters_update_interval: 12}
 clients: {persistent: [{name: Phone, ids: [192.168.1.7], use_global_settings: true, ignore_querylog: true}]}";
     let import = ImportRun::new("adguard-home", text)?;
-    import.ensure_notes("Differs: fallback tls://192.0.2.54\nDiffers: defaults of AdGuard Home\nDiffers: dns.allowed_clients")?;
+    import.ensure_notes("Differs: defaults of AdGuard Home\nDiffers: dns.allowed_clients")?;
     let lines = Vec::from_iter(import.output.stdout.lines().map(str::trim));
     for line in [
         "forward . {$UPSTREAMS:192.0.2.53 tls://192.0.2.54} {",
@@ -164,6 +191,8 @@ clients: {persistent: [{name: Phone, ids: [192.168.1.7], use_global_settings: tr
         "success 9984 7200 7200",
         "max_size 8192KiB",
         "serve_stale 12h immediate 30s",
+        "immediate_addresses 1h",
+        "forward . {$UPSTREAMS:192.0.2.53 tls://192.0.2.54} 192.0.2.53 {",
         "dns64 64:ff9b::/96",
         "any",
         "store off",

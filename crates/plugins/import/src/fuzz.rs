@@ -12,7 +12,7 @@ use super::{ImportedSetup, adguard_home, pi_hole};
 
 /// The first words of the lines that an import may add to the Corefile.
 const ADDED_WORDS: &str = "# } acl allow allow_from any bind block block_response cache console custom-records denial dns64 except \
-    except_clients filter force_tcp forward health local_zones localise_queries max_age max_size policy querylog \
+    except_clients expire filter force_tcp forward health local_zones localise_queries max_age max_size policy querylog \
     rebind_protection refresh resolver serve_stale store success";
 
 /// Fuzzes the import of `AdGuardHome.yaml`. Returns whether the file is accepted.

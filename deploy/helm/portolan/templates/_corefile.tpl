@@ -17,8 +17,14 @@
         {{- include "portolan.properties" (merge (dict) ($gateway.properties | default dict) (dict "apex" $apex)) }}
     }
     {{- with $gateway.upstreams }}
-    forward .{{ include "portolan.arguments" . }}
-    cache 300
+    forward .{{ include "portolan.arguments" . }} {
+        policy fastest
+        expire 2m
+    }
+    cache 300 {
+        serve_stale 24h
+        immediate_addresses 1h
+    }
     {{- end }}
     errors
     health :8080 {

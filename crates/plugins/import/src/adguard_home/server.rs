@@ -171,5 +171,7 @@ fn import_cache(dns: ConfigNode<'_>, draft: &mut SetupDraft) {
         };
         cache.stale_for = interval("cache_optimistic_max_age").or(Some(DEFAULT_STALE_TIME));
         cache.stale_ttl = interval("cache_optimistic_answer_ttl");
+    } else if dns.get("cache_optimistic").is_off() {
+        cache.stale_for = Some(Duration::ZERO);
     }
 }

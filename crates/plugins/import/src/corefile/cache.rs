@@ -13,7 +13,7 @@ pub(crate) struct CacheDraft {
     max_bytes: Option<u32>,
     pub(crate) min_ttl: Option<u32>,
     pub(crate) max_ttl: Option<u32>,
-    /// The time for which an expired answer is still served.
+    /// The time for which an expired answer is still served. Zero turns that off.
     pub(crate) stale_for: Option<Duration>,
     /// The TTL of such an answer.
     pub(crate) stale_ttl: Option<Duration>,
@@ -23,6 +23,15 @@ pub(crate) struct CacheDraft {
 const DEFAULT_CAPACITY: u32 = 9_984;
 const DEFAULT_MAX_TTL: u32 = 3_600;
 const DEFAULT_MAX_DENIAL_TTL: u32 = 1_800;
+
+/// The stale answers of the ready set-up.
+const STALE_ANSWERS: [&str; 4] = [
+    "# Answer at once with an address that expired within the last hour, and refresh it.",
+    "# Other expired answers are used only while the upstreams fail, for up to a day.",
+    "serve_stale 24h",
+    IMMEDIATE_ADDRESSES,
+];
+const IMMEDIATE_ADDRESSES: &str = "immediate_addresses 1h";
 
 /// The limits that leave room for lists within the 256 MiB of the ready set-up.
 const MAX_CAPACITY: u32 = 50_000;
@@ -101,6 +110,9 @@ impl CacheDraft {
                 duration_text(duration),
                 ttl.unwrap_or_default()
             ));
+            properties.push(IMMEDIATE_ADDRESSES.to_owned());
+        } else if self.stale_for.is_none() {
+            properties.extend(STALE_ANSWERS.map(str::to_owned));
         }
         file.directive("cache", properties);
     }

@@ -29,8 +29,8 @@ pub(crate) struct ForwardDraft {
     local_zones: BTreeSet<ForwardedZone>,
     /// The clients that may use the upstreams although their addresses are public.
     public_clients: BTreeSet<IpNet>,
-    /// The order in which upstreams are tried, unless it is random.
-    pub(crate) policy: Option<&'static str>,
+    /// Whether the upstreams are tried in their order, instead of the fastest first.
+    pub(crate) is_sequential: bool,
 }
 
 /// The upstream that stands for the default ones in both programs.
@@ -146,14 +146,12 @@ impl ForwardDraft {
             "forward takes {MAX_UPSTREAMS} upstreams; choose them in the Corefile"
         );
         self.fallbacks.push(upstream);
-        let outage = difference.filter(|(importance, _)| *importance == Importance::Outage);
-        let advice = "it is also queried when the other upstreams are slow or fail a query; to prevent that, remove it from the Corefile";
-        Ok(outage.or(Some((Importance::Exposure, advice))))
+        Ok(difference)
     }
 
     /// Takes over the setting `key`, with which the old server queried all upstreams at once.
     pub(crate) fn race_upstreams(&mut self, key: &str, notes: &mut ImportNotes) {
-        self.policy = Some("fastest");
+        self.is_sequential = false;
         let advice = "one upstream is queried first, and the next one if it is slow; policy in forward sets the order";
         notes.differs(Importance::Minor, key, advice);
     }
@@ -243,6 +241,9 @@ impl ForwardDraft {
     pub(crate) fn report(&self, notes: &mut ImportNotes) {
         if self.upstreams.is_empty() {
             let advice = "none could be imported, so the Corefile forwards to Quad9; set UPSTREAMS to change that";
+            notes.differs(Importance::Exposure, "upstreams", advice);
+        } else if self.plain_server().is_none() {
+            let advice = "if the upstreams cannot be reached, Quad9 is asked for their host names and for time servers, unencrypted; the last forward line sets that address";
             notes.differs(Importance::Exposure, "upstreams", advice);
         }
         let default = [&self.upstreams[..], &self.fallbacks].concat();

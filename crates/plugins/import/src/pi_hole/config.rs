@@ -145,11 +145,12 @@ fn import_cache(cache: ConfigNode<'_>, draft: &mut SetupDraft) {
     let seconds = cache
         .get("optimizer")
         .parse("dns.cache.optimizer", &mut draft.notes);
-    // A negative number turns stale answers off.
-    let seconds = u64::try_from(seconds.unwrap_or(DEFAULT_STALE_TIME)).ok();
-    draft.corefile.cache.stale_for = seconds.map(|seconds| match seconds {
-        0 => LONGEST_STALE_TIME,
-        _ => Duration::from_secs(seconds),
+    let seconds = seconds.filter(|seconds| *seconds != DEFAULT_STALE_TIME);
+    draft.corefile.cache.stale_for = seconds.map(|seconds: i32| match u64::try_from(seconds) {
+        // A negative number turns stale answers off.
+        Err(_) => Duration::ZERO,
+        Ok(0) => LONGEST_STALE_TIME,
+        Ok(seconds) => Duration::from_secs(seconds),
     });
 }
 

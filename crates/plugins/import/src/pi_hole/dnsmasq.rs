@@ -67,7 +67,7 @@ fn import_option(line: &str, draft: &mut SetupDraft) -> anyhow::Result<()> {
     let ttl = parts.last().and_then(|last| last.parse().ok());
     parts.pop_if(|_| ttl.is_some());
     match (option, parts.as_slice()) {
-        ("strict-order", []) => draft.corefile.forward.policy = Some("sequential"),
+        ("strict-order", []) => draft.corefile.forward.is_sequential = true,
         ("all-servers", []) => draft
             .corefile
             .forward

@@ -3,19 +3,27 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use portolan_forward::MAX_UPSTREAMS;
+
 use super::{ForwardDraft, needs_tcp};
-use crate::corefile::upstream::Upstream;
+use crate::corefile::upstream::{Upstream, UpstreamTransport};
 use crate::corefile::writer::{CorefileWriter, joined, word_lines};
 
 const QUAD9: &str = "tls://9.9.9.9%dns.quad9.net tls://149.112.112.112%dns.quad9.net";
 
 /// The domains of RFC 6762, appendix G, and the default of many routers.
 const PRIVATE_ZONES: [&str; 2] = [
-    "# No public server knows these domains.",
-    "private_zones internal intranet private corp home lan localdomain",
+    "# No public server knows these domains, or the names without a dot.",
+    "private_zones internal intranet private corp home lan localdomain fritz.box single-label",
 ];
 
 const TIME_SERVERS: &str = "pool.ntp.org ntp.ubuntu.com ntp-bootstrap.ubuntu.com time.cloudflare.com time.google.com time1.google.com";
+
+const TIME_SERVER_COMMENT: [&str; 3] = [
+    "# Only the time servers above get here. TLS fails while the date is wrong, so their names",
+    "# may go to the last upstream unencrypted, and the host can set its clock.",
+    "# That upstream also resolves the host names in UPSTREAMS if this host cannot.",
+];
 
 const ROUTER_EXAMPLE: [&str; 4] = [
     "# If the router knows the names of its DHCP clients, forward those names to it.",
@@ -48,31 +56,73 @@ impl ForwardDraft {
         let mut zones = Vec::from_iter(&self.zones);
         zones.sort_by_key(|(zone, _)| Reverse(zone.specificity()));
         for (zone, upstreams) in zones {
+            let selection = self.selection(upstreams);
             let (upstreams, properties) = self.directive_parts(upstreams);
             file.directive(
                 format_args!("forward {} {upstreams}", zone.text()),
-                [properties, local_lines(Some(zone))].concat(),
+                [selection, properties, local_lines(Some(zone))].concat(),
             );
         }
         let (upstreams, common) = self.directive_parts(&[]);
         let mut properties = [
+            self.selection(&[]),
             common.clone(),
             local_lines(None),
             PRIVATE_ZONES.map(str::to_owned).to_vec(),
         ]
         .concat();
-        // With imported upstreams, the way to the time servers would add one that the old server lacks.
-        if !self.upstreams.is_empty() {
+        // The time servers need room for one more upstream.
+        if self.upstreams.len() + self.fallbacks.len() >= MAX_UPSTREAMS {
             return file.directive(format_args!("forward . {upstreams}"), properties);
         }
         properties.push(format!("except {TIME_SERVERS}"));
         file.directive(format_args!("forward . {upstreams}"), properties);
-        file.line("# Only the time servers above get here. TLS fails while the date is wrong, so their names");
-        file.line("# may go to the last upstream unencrypted, and the host can set its clock.");
+        TIME_SERVER_COMMENT.iter().for_each(|line| file.line(line));
+        let last = self.plain_server().unwrap_or("9.9.9.9");
+        let order = ["policy sequential", "failover SERVFAIL REFUSED"].map(str::to_owned);
         file.directive(
-            format_args!("forward . {upstreams} 9.9.9.9"),
-            [common, vec!["policy sequential".to_owned()]].concat(),
+            format_args!("forward . {upstreams} {last}"),
+            order.into_iter().chain(common),
         );
+    }
+
+    /// Returns one of the imported servers that needs neither the date nor a lookup.
+    pub(super) fn plain_server(&self) -> Option<&str> {
+        let plain = self
+            .upstreams
+            .iter()
+            .chain(&self.fallbacks)
+            .filter(|upstream| {
+                upstream.address.is_some() && upstream.transport != UpstreamTransport::Encrypted
+            });
+        let mut servers = plain
+            .map(|upstream| &upstream.text)
+            .chain(&self.bootstrap_servers);
+        servers.next().map(String::as_str)
+    }
+
+    /// Returns the properties that choose an upstream and keep its connections open. `own` are the
+    /// upstreams of a zone, or empty for the default ones.
+    fn selection(&self, own: &[Upstream]) -> Vec<String> {
+        let is_sequential = self.is_sequential || own.is_empty() && !self.fallbacks.is_empty();
+        let policy = if is_sequential {
+            "policy sequential"
+        } else {
+            "policy fastest"
+        };
+        let may_connect = own.is_empty()
+            || own
+                .iter()
+                .any(|upstream| upstream.transport != UpstreamTransport::Udp);
+        let properties = [
+            (own.len() != 1).then_some(policy),
+            may_connect.then_some("expire 2m"),
+        ];
+        properties
+            .into_iter()
+            .flatten()
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns the arguments and properties for the upstreams of a zone, or else for the default ones.
@@ -93,11 +143,6 @@ impl ForwardDraft {
             && upstreams.iter().any(|upstream| upstream.address.is_none())
         {
             properties.push(format!("resolver {}", self.bootstrap_servers.join(" ")));
-        }
-        if own.is_empty() && !upstreams.is_empty() && !self.fallbacks.is_empty() {
-            properties.push("policy sequential".to_owned());
-        } else if upstreams.len() > 1 {
-            properties.extend(self.policy.map(|policy| format!("policy {policy}")));
         }
         properties.extend(needs_tcp(&upstreams).then(|| "force_tcp".to_owned()));
         properties.extend(word_lines("allow_from local", &self.public_clients));
