@@ -215,6 +215,11 @@ bench-profile := "--config profile.dev.package.portolan.opt-level=2 --config pro
 bench *arguments:
     @cargo test --workspace --locked {{ bench-profile }} --bench scenarios -- "$@"
 
+# Measure how long a household waits, beside Unbound and dnsmasq. Needs root and `scripts/setup peers`.
+[group('benchmarks'), positional-arguments]
+bench-latency *arguments:
+    PYTHONPATH=target/tools/python python3 -B benches/latency "$@"
+
 # Install the other DNS servers, measure beside them and write target/peers/peers.md. Needs root.
 [group('benchmarks')]
 bench-peers *arguments: dist

@@ -47,6 +47,8 @@ pub(crate) enum QueryPart {
     Clients,
     /// Cached names in a full household.
     Household,
+    /// Forwarded names in a full household.
+    HouseholdMiss,
     /// Cached names over TLS.
     Tls,
     /// Cached names over HTTPS.
@@ -60,7 +62,7 @@ pub(crate) enum QueryPart {
 }
 
 impl QueryPart {
-    pub(crate) const ALL: [Self; 23] = [
+    pub(crate) const ALL: [Self; 24] = [
         Self::Many,
         Self::Few,
         Self::Edns,
@@ -79,6 +81,7 @@ impl QueryPart {
         Self::QueryHistory,
         Self::Clients,
         Self::Household,
+        Self::HouseholdMiss,
         Self::Tls,
         Self::Https,
         Self::Handshake,
@@ -107,6 +110,7 @@ impl QueryPart {
             Self::QueryHistory => "querylog",
             Self::Clients => "clients",
             Self::Household => "household",
+            Self::HouseholdMiss => "household-miss",
             Self::Tls => "tls",
             Self::Https => "https",
             Self::Handshake => "handshake",
@@ -136,6 +140,7 @@ impl QueryPart {
             Self::QueryHistory => "cache hits, each recorded in the query history",
             Self::Clients => "cache hits, with a rule that depends on the name of the client",
             Self::Household => "cache hits in a full household, with 500,000 listed names",
+            Self::HouseholdMiss => "forwarded names in a full household, no cache",
             Self::Tls => "names in the cache over TLS, 10 connections",
             Self::Https => "names in the cache over HTTPS, 10 connections",
             Self::Handshake => "full TLS handshakes with P-256, in place of queries",
@@ -169,6 +174,7 @@ impl QueryPart {
                 | Self::QueryHistory
                 | Self::Clients
                 | Self::Household
+                | Self::HouseholdMiss
         )
     }
 
@@ -227,7 +233,7 @@ impl QueryPart {
     /// Returns the names to query in `round`.
     pub(crate) fn selection(self, names: &NameSet, round: u32) -> NameSelection {
         match self {
-            Self::CacheMiss => NameSelection::Unknown(round),
+            Self::CacheMiss | Self::HouseholdMiss => NameSelection::Unknown(round),
             Self::Nxdomain => NameSelection::Absent(names.count()),
             _ => NameSelection::Known(names.count()),
         }
@@ -236,7 +242,9 @@ impl QueryPart {
     /// Returns a name that the servers resolve, and its address.
     pub(crate) fn sample(self, names: &NameSet) -> (String, Ipv4Addr) {
         match self {
-            Self::CacheMiss => (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS),
+            Self::CacheMiss | Self::HouseholdMiss => {
+                (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS)
+            }
             _ => names.sample(),
         }
     }

@@ -239,7 +239,11 @@ fn warm_up(
     names: &NameSet,
     client: CpuAffinity,
 ) -> anyhow::Result<f64> {
-    let is_short = part.is_timed() || matches!(part, QueryPart::Tcp | QueryPart::CacheMiss);
+    let is_short = part.is_timed()
+        || matches!(
+            part,
+            QueryPart::Tcp | QueryPart::CacheMiss | QueryPart::HouseholdMiss
+        );
     let run = LoadSpec {
         server: server.address,
         shape: match part {

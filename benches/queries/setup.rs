@@ -37,7 +37,7 @@ impl QueryPart {
         let cache_size = match self {
             // Disable the cache. Otherwise a cache full of unused names would be measured, and
             // dnsmasq's becomes slow.
-            Self::CacheMiss => 0,
+            Self::CacheMiss | Self::HouseholdMiss => 0,
             _ => names.count() * 4,
         };
         let role = ServerRole::Forwarder(upstream.address.port(), cache_size);
@@ -98,7 +98,7 @@ impl QueryPart {
                 (DNSMASQ, Some(ForwardLines(FORWARDED_ZONES))),
             ],
             Self::QueryHistory => vec![(PORTOLAN, Some(QueryHistory)), (DNSMASQ, Some(Log))],
-            Self::Household => vec![
+            Self::Household | Self::HouseholdMiss => vec![
                 (PORTOLAN, Some(Household)),
                 (DNSMASQ, Some(Blocklist(HOUSEHOLD_NAMES))),
                 (UNBOUND, Some(Blocklist(HOUSEHOLD_NAMES))),

@@ -4,8 +4,8 @@ use super::QueryLimit::{Cost, Memory, P50, P99, Responses};
 use super::ResourceLimit::{AtLeastPeer, AtMost, Ratio};
 use super::{QueryTargets, ResourceLimit, ResourceTargets};
 use crate::queries::part::QueryPart::{
-    Blocklist, CacheHit, CacheMiss, Churn, Clients, Few, Forwards, Household, Https, Large,
-    Latency, Log, Many, Nxdomain, QueryHistory, Rules, Tls, Zone,
+    Blocklist, CacheHit, CacheMiss, Churn, Clients, Few, Forwards, Household, HouseholdMiss, Https,
+    Large, Latency, Log, Many, Nxdomain, QueryHistory, Rules, Tls, Zone,
 };
 use crate::queries::resources::{
     ANSWER_COST, BYTES_PER_NAME, BYTES_PER_ZONE, DISK_PER_QUERY, LIST_MIB, MEMORY_PER_QUERY,
@@ -66,6 +66,7 @@ pub(super) const TARGETS: &[QueryTargets] = &[
     (Household, "cache hit, full household", "portolan, household", &[
         Cost(1.15, PORTOLAN), Cost(1.0, "dnsmasq, list"), Cost(1.0, "unbound, list"),
     ]),
+    (HouseholdMiss, "cache miss, full household", "portolan, household", &[Cost(1.15, PORTOLAN)]),
     (Household, "memory, full household", "portolan, household", &[Memory(MAX_RESIDENT_MIB)]),
     (Tls, "over TLS", PORTOLAN, &[Cost(1.0, DNSDIST), Cost(1.0, UNBOUND)]),
     (Https, "over HTTPS", PORTOLAN, &[Cost(1.0, DNSDIST), Cost(1.0, UNBOUND)]),
