@@ -223,6 +223,18 @@ impl ForwardConfig {
 }
 
 impl UpstreamConfig {
+    /// Returns the name that has to be resolved to reach the upstream, if any.
+    pub(crate) fn host_name(&self) -> Option<Name> {
+        match self {
+            Self::Hostname { host, .. } | Self::Encrypted { host, .. }
+                if host.parse::<IpAddr>().is_err() =>
+            {
+                host.parse().ok()
+            }
+            _ => None,
+        }
+    }
+
     /// Returns whether the upstream is queried over TLS or HTTPS.
     pub fn is_encrypted(&self) -> bool {
         matches!(self, Self::Encrypted { .. })

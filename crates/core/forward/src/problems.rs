@@ -121,7 +121,8 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
             "In this zone, only local and cached names resolve.",
         ),
     };
-    let sentences: Vec<String> = outages.iter().map(UpstreamOutage::sentence).collect();
+    let mut sentences: Vec<String> = outages.iter().map(UpstreamOutage::sentence).collect();
+    sentences.dedup();
     let mut remedies: Vec<&str> = outages.iter().map(|outage| &*outage.remedy).collect();
     remedies.dedup();
     let problem = new(NO_UPSTREAM, &zone.to_string(), title)

@@ -191,7 +191,7 @@ impl Resolver {
             stale_entry.end_refresh(is_better, clock::now(), fetcher.recheck());
             result.ok().filter(|_| is_better)
         });
-        match tokio::time::timeout(self.fetcher.verify_timeout(), attempt).await {
+        match tokio::time::timeout(self.fetcher.verify_timeout(question), attempt).await {
             Ok(Ok(Some(answer))) => return Ok(answer),
             Ok(_) => {}
             Err(_) => entry.postpone_refresh(clock::now(), self.fetcher.recheck()),

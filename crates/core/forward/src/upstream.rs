@@ -119,7 +119,7 @@ impl Upstream {
         self.health.health_state(now.into_std())
     }
 
-    /// Returns whether the upstream has neither failed its last probe nor fails every query.
+    /// Returns `false` if the upstream has failed its last probe, or fails every query.
     pub(crate) fn is_alive(&self) -> bool {
         let now = Instant::now();
         self.health_state(now) < UpstreamHealthState::Failing

@@ -23,6 +23,9 @@ use crate::{
 /// response timer).
 const VERIFY_TIMEOUT: Duration = Duration::from_millis(1800);
 
+/// The longest such wait while all upstreams are failing. It is enough for one that is just back.
+const OUTAGE_VERIFY_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// The shared part of a resolver, which queries the upstreams on a cache miss and caches the
 /// result.
 #[derive(Debug)]
@@ -123,14 +126,18 @@ impl UpstreamFetcher {
     }
 
     /// Returns the time to wait for upstreams before a stale answer is served.
-    pub(super) fn verify_timeout(&self) -> Duration {
+    pub(super) fn verify_timeout(&self, question: &Question) -> Duration {
         let stale = self
             .cache
             .as_ref()
             .and_then(|cache| cache.config().serve_stale.as_ref());
-        match stale.map(|stale| stale.mode) {
+        let timeout = match stale.map(|stale| stale.mode) {
             Some(ServeStaleMode::Verify { timeout }) if !timeout.is_zero() => timeout,
             _ => VERIFY_TIMEOUT,
+        };
+        match self.usable_stanzas(question).any(|stanza| stanza.works()) {
+            true => timeout,
+            false => timeout.min(OUTAGE_VERIFY_TIMEOUT),
         }
     }
 
@@ -216,6 +223,15 @@ impl UpstreamFetcher {
         generation: Option<u64>,
         message: &mut Message,
     ) {
+        // If the host uses this server for DNS, a stale answer would hide that an upstream has moved.
+        if self
+            .stanzas
+            .upstream_names
+            .contains(question.qname.as_wire())
+        {
+            return;
+        }
+
         self.update_cache(question, generation, |cache| {
             let kind = cache.store_response(question, message, clock::now(), wrapping_seconds());
             if kind == Some(CachedResponseKind::Failure) {

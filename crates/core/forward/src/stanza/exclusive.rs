@@ -14,7 +14,7 @@ pub(super) struct ExclusiveUpstream<'a> {
     /// The index of the upstream in its stanza.
     pub(super) index: usize,
     upstream: &'a Upstream,
-    /// The upstream's count when it got the query.
+    /// The value of [`Upstream::signs_of_life`] when the upstream got the query.
     signs_of_life: u64,
 }
 
@@ -32,7 +32,7 @@ impl<'a> ExclusiveUpstream<'a> {
     pub(super) fn keeps_query_after(&self, error: &ExchangeError) -> bool {
         let may_lack_tcp = error.network == "tcp" && self.upstream.transports.allows_udp();
         let has_responded = self.upstream.signs_of_life() > self.signs_of_life;
-        may_lack_tcp || error.is_timeout() && has_responded
+        error.is_local() || may_lack_tcp || error.is_timeout() && has_responded
     }
 }
 

@@ -13,7 +13,7 @@ use crate::upstream::hedge_delay::{HedgeDelay, overdue};
 pub(crate) struct HedgeTimer {
     /// The time at which the response is overdue and the upstream is probed.
     probe_at: Option<Instant>,
-    /// The time at which the next upstream is queried too, if [`HedgeBudget`] has enough credit.
+    /// The time at which the next upstream is queried too, if the hedge budget has enough credit.
     hedge_at: Instant,
     /// The time at which the next upstream is queried regardless of the budget.
     hedge_by: Instant,

@@ -225,8 +225,8 @@ fn inherit(
 
 /// Returns the upstreams that a client's query for `name` would reach, by stanza. Upstreams that
 /// are given by name are left out, so that none decides on its own address. A name with a single
-/// label is local, and is not sent to public addresses. If that leaves none for `forward .`, the
-/// next directive is used.
+/// label is local, and is not sent to public addresses. The directives after `forward .` follow,
+/// because its own upstreams may all have names, or be down.
 fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
     let qname = Qname::from(name);
     let mut found = Vec::new();
@@ -245,11 +245,9 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
                 && (name.label_count() > 1 || special_use::is_private(addr.ip()))
         };
         let upstreams = stanza.upstreams_for(&qname, Rtype::A);
-        let usable: Vec<_> = upstreams.iter().filter(is_usable).cloned().collect();
-        // A later directive may be public, so it does not stand in for that of a single zone.
-        let needs_next = usable.is_empty() && stanza.config.from.is_root();
-        found.push(usable);
-        if !needs_next && !stanza.may_fall_through() {
+        found.push(upstreams.iter().filter(is_usable).cloned().collect());
+        // A zone's names may be private, so they do not go to a later directive.
+        if !stanza.config.from.is_root() && !stanza.may_fall_through() {
             break;
         }
     }

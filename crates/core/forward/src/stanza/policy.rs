@@ -17,7 +17,7 @@ use crate::{MAX_UPSTREAMS, UpstreamSelectionPolicy};
 /// §3.1).
 pub(crate) const MAX_SENDS: u8 = 3;
 
-/// The number of passes over the upstreams: `MAX_SENDS`, plus one over TCP. With 28 % of round
+/// The number of attempts at each upstream: `MAX_SENDS`, plus one over TCP. With 28 % of round
 /// trips lost, all six datagrams to two upstreams are lost once in 2,190 queries, whereas TCP
 /// retransmits.
 const ROUNDS: u8 = MAX_SENDS + 1;

@@ -285,9 +285,9 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         match result {
             Ok(message) => {
                 let answer = self.answer(index, message);
-                let stands =
+                let is_accepted =
                     exclusive.is_some() && !self.config.asks_for_failover(answer.message.rcode());
-                if stands || is_final(&self.config.failover, &answer.message) {
+                if is_accepted || is_final(&self.config.failover, &answer.message) {
                     return Some(answer);
                 }
                 attempts.plan.settle(index);

@@ -1,12 +1,13 @@
 //! The `forward` directives of a server block, indexed by zone.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use portolan_proto::{Qname, Rtype, SuffixMap};
 use smallvec::SmallVec;
 
 use crate::special_use::WithheldZones;
-use crate::{ForwardStanza, single_label};
+use crate::{ForwardStanza, UpstreamConfig, single_label};
 
 /// The stanzas of a server block. Finding the one for a name does not get slower with their number.
 #[derive(Debug)]
@@ -17,6 +18,8 @@ pub(crate) struct StanzaTable {
     positions: SuffixMap<SmallVec<[usize; 2]>>,
     /// The zones that any of the stanzas withholds.
     pub(crate) withheld_zones: WithheldZones,
+    /// The host names of the upstreams, in wire form.
+    pub(crate) upstream_names: HashSet<Box<[u8]>>,
 }
 
 impl StanzaTable {
@@ -31,7 +34,10 @@ impl StanzaTable {
                     .push(position);
             }
         }
+        let upstreams = stanzas.iter().flat_map(|stanza| &stanza.config.upstreams);
+        let names = upstreams.filter_map(UpstreamConfig::host_name);
         Self {
+            upstream_names: names.map(|name| name.as_wire().into()).collect(),
             stanzas,
             positions,
             withheld_zones,

@@ -92,12 +92,13 @@ struct UpstreamFailureStreak {
     domains: BTreeSet<Name>,
     /// Failures that cannot be the fault of the name, such as a refused connection.
     transport_errors: usize,
+    has_error_response: bool,
     is_unchecked: bool,
     is_confirmed: bool,
 }
 
 impl UpstreamFailureHistory {
-    /// Records a failed query. `name` is `None` if another upstream has failed it before, because
+    /// Records a failed query. `name` is `None` for all but its first attempt, because
     /// a fallback upstream gets nothing but the queries for broken domains.
     pub(crate) fn failed(
         &mut self,
@@ -117,6 +118,7 @@ impl UpstreamFailureHistory {
             count: 0,
             domains: BTreeSet::new(),
             transport_errors: 0,
+            has_error_response: false,
             is_unchecked: false,
             is_confirmed: false,
         });
@@ -126,6 +128,7 @@ impl UpstreamFailureHistory {
             cause,
             ExchangeErrorKind::ServerFailure(_) | ExchangeErrorKind::HopRcode(_)
         );
+        streak.has_error_response |= streak.is_unchecked;
         if !cause.can_depend_on_name() {
             streak.transport_errors = streak.transport_errors.saturating_add(1);
         } else if streak.domains.len() < MANY_DOMAINS {
@@ -232,11 +235,11 @@ impl UpstreamFailureHistory {
     }
 
     /// Like [`Self::verdict`], but error responses count only once control queries have confirmed
-    /// them, because a filter may refuse many names in a row.
+    /// them, because a filter may refuse many names in a row. Failed connections are left to probes.
     pub(crate) fn resolves_nothing(&self, now: Instant) -> bool {
         self.streak.as_ref().is_some_and(|streak| {
-            let is_unanswered = !matches!(streak.cause, ExchangeErrorKind::ServerFailure(_));
-            streak.is_confirmed || is_unanswered && streak.is_broad() && streak.is_live(now)
+            let is_unanswered = !streak.has_error_response && streak.domains.len() >= MANY_DOMAINS;
+            streak.is_confirmed || is_unanswered && streak.is_live(now)
         })
     }
 

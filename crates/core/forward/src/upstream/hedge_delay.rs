@@ -17,7 +17,7 @@ pub(crate) struct HedgeDelay {
 }
 
 impl HedgeDelay {
-    /// Computes the hedge delays for an attempt in pass number `round` over the upstreams.
+    /// Computes the hedge delays for an upstream that has had `round` earlier attempts.
     /// `is_repeat` is set if every upstream has been tried.
     pub(crate) fn new(round_trip: Option<RttEstimate>, round: u32, is_repeat: bool) -> Self {
         let limit = if is_repeat {
@@ -67,7 +67,7 @@ fn retransmission_timeout(round_trip: RttEstimate) -> Duration {
     round_trip.smoothed + 4 * round_trip.variation
 }
 
-/// The pass over the upstreams, counted from 0, from which the hedge delays are doubled.
+/// The attempt at one upstream, counted from 0, from which the hedge delays are doubled.
 const LAST_ROUND: u32 = 2;
 
 /// Minimum hedge delay, which is too short for a client to notice.

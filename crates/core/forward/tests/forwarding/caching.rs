@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use portolan_forward::{
     CacheConfig, CacheFlushSelector, PrefetchConfig, Question, Resolver, ResponseCache,
-    ServeStaleConfig, ServeStaleMode, TOTAL_BUDGET,
+    ServeStaleConfig, ServeStaleMode, TOTAL_BUDGET, UpstreamConfig,
 };
 use portolan_proto::{ExtendedDnsError, Flags, Name, Rcode, Rtype};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
+use crate::hedging::{assert_slowest, handler_with_mute};
 use crate::support::{
     CLIENT, ResolverFixture, config, eventually, question, question_with_type, sleep_ms,
 };
@@ -163,6 +164,44 @@ async fn only_recent_addresses_are_immediate_but_all_answers_outlast_an_outage()
             answer.upstream.is_none() && answer.ede.is_some(),
             "{name} {qtype}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_first_client_of_an_outage_waits_long_for_a_stale_answer() {
+    let mute = Arc::new(AtomicBool::new(false));
+    let upstream = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let setup = with_cache(&upstream, |config| {
+        config.serve_stale = Some(verify(Duration::ZERO));
+    })
+    .await;
+    setup.query(&question("a.example")).await.unwrap();
+    mute.store(true, Ordering::Relaxed);
+    tokio::time::advance(Duration::from_secs(61)).await;
+    for longest in [1_850, 300] {
+        let started = tokio::time::Instant::now();
+        setup.query(&question("a.example")).await.unwrap();
+        assert_slowest(&[started.elapsed()], longest, "stale");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_name_of_an_upstream_is_not_cached() {
+    let upstream =
+        FakeUpstream::start(|query| ReplyBuilder::to(query).a([127, 0, 0, 1], 60).send())
+            .await
+            .unwrap();
+    let by_name = config(&[], |config| {
+        config.upstreams = vec![UpstreamConfig::Hostname {
+            host: "DNS.example".into(),
+            port: upstream.addr().port(),
+        }];
+        config.resolver = vec![upstream.addr()];
+    });
+    let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &[by_name]).await;
+    for (name, entries) in [("dns.example", 0.0), ("www.dns.example", 1.0)] {
+        setup.query(&question(name)).await.unwrap();
+        assert_eq!(setup.cached_entries(), entries, "{name}");
     }
 }
 

@@ -132,15 +132,19 @@ async fn without_probes_the_backup_is_asked_after_the_read_timeout() {
 async fn a_client_with_a_connection_is_answered_by_a_router_without_tcp() {
     let router = FakeUpstream::start_udp_only(answer).await.unwrap();
     let backup = FakeUpstream::answering().await.unwrap();
-    let mut question = question("laptop.lan");
-    question.transport = Transport::Tcp;
+    let questions = (0..8).map(|number| {
+        let mut question = question(&format!("laptop{number}.lan"));
+        question.transport = Transport::Tcp;
+        question
+    });
+    let questions = Vec::from_iter(questions);
     for upstreams in [&[&router][..], &[&router, &backup]] {
         let setup = ResolverFixture::new(upstreams, |_| {}).await;
-        for _ in 0..5 {
-            setup.query(&question).await.unwrap();
+        for result in join_all(questions.iter().map(|question| setup.query(question))).await {
+            result.unwrap();
         }
     }
-    assert_eq!((router.count_without_probes(), backup.count()), (10, 0));
+    assert_eq!((router.count_without_probes(), backup.count()), (16, 0));
 }
 
 fn answer(query: &ReceivedQuery) -> UpstreamAction {

@@ -45,11 +45,13 @@ impl UpstreamDialer {
         &self,
         step_timeout: Duration,
     ) -> Result<DialedStream, ExchangeStepError> {
-        let stream = limit(step_timeout, self.tcp()).await?.map_err(dial_error)?;
+        let stream = with_timeout(step_timeout, self.tcp())
+            .await?
+            .map_err(dial_error)?;
         let local = stream.local_addr().ok();
         let stream: Box<dyn ByteStream> = match &self.handshake {
             None => Box::new(stream),
-            Some(handshake) => Box::new(limit(step_timeout, handshake.run(stream)).await??),
+            Some(handshake) => Box::new(with_timeout(step_timeout, handshake.run(stream)).await??),
         };
         Ok(DialedStream { stream, local })
     }
@@ -59,14 +61,16 @@ impl UpstreamDialer {
         &self,
         step_timeout: Duration,
     ) -> Result<TlsStream<TcpStream>, ExchangeStepError> {
-        let stream = limit(step_timeout, self.tcp()).await?.map_err(dial_error)?;
+        let stream = with_timeout(step_timeout, self.tcp())
+            .await?
+            .map_err(dial_error)?;
         let Some(handshake) = &self.handshake else {
             return Err(ExchangeStepError::new(
                 UpstreamExchangeStep::Dial,
                 ExchangeErrorKind::Http("no TLS".into()),
             ));
         };
-        let stream = limit(step_timeout, handshake.run(stream)).await??;
+        let stream = with_timeout(step_timeout, handshake.run(stream)).await??;
         if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
             let cause = ExchangeErrorKind::Http("upstream does not support HTTP/2".into());
             return Err(ExchangeStepError::new(UpstreamExchangeStep::Dial, cause));
@@ -105,7 +109,10 @@ impl TlsHandshaker {
     }
 }
 
-async fn limit<T>(time: Duration, step: impl Future<Output = T>) -> Result<T, ExchangeStepError> {
+async fn with_timeout<T>(
+    time: Duration,
+    step: impl Future<Output = T>,
+) -> Result<T, ExchangeStepError> {
     let timed_out =
         |_| ExchangeStepError::new(UpstreamExchangeStep::Dial, ExchangeErrorKind::Timeout);
     timeout(time, step).await.map_err(timed_out)

@@ -172,7 +172,7 @@ impl HttpsTransport {
         loop {
             let (connection, reused) = self.choose(Instant::now());
             let pending = self.query_or_replace(&connection, question, edns, round_trip);
-            let result = connection.progress.limit(deadline, pending).await;
+            let result = connection.progress.run_until(deadline, pending).await;
             let result = result.and_then(|DohResponse { octets, age }| {
                 let mut message = read(octets, question, ID, edns)?;
                 // RFC 8484 §5.1: subtract the time spent in HTTP caches.
@@ -207,7 +207,7 @@ impl HttpsTransport {
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
         let pending = self.query(&connection, question, false);
-        let result = connection.progress.limit(deadline, pending).await;
+        let result = connection.progress.run_until(deadline, pending).await;
         let rcode = result
             .and_then(|response| read_rcode(&response.octets, ID))
             .map_err(|error| self.error(error))?;

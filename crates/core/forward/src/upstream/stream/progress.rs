@@ -57,7 +57,7 @@ impl ConnectionProgress {
     }
 
     /// Runs `exchange` until `deadline`, which is postponed by the wait for the handshake.
-    pub(super) async fn limit<T>(
+    pub(super) async fn run_until<T>(
         &self,
         deadline: ExchangeDeadline,
         exchange: impl Future<Output = Result<T, ExchangeStepError>>,

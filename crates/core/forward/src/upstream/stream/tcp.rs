@@ -70,7 +70,7 @@ impl TcpTransport {
             let frame = |id| self.frame(question, id, edns);
             let progress = chosen.connection.progress();
             let result = progress
-                .limit(deadline, self.query(&mut chosen, frame, round_trip))
+                .run_until(deadline, self.query(&mut chosen, frame, round_trip))
                 .await;
             let result = result.and_then(|(id, octets)| read(octets, question, id, edns));
             let ChosenConnection { connection, reused } = chosen;
@@ -168,7 +168,7 @@ impl TcpTransport {
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
         let pending = connection.query(|id| self.frame(question, id, false));
-        let result = connection.progress().limit(deadline, pending).await;
+        let result = connection.progress().run_until(deadline, pending).await;
         let result = result.and_then(|(id, octets)| read_rcode(&octets, id));
         match result {
             Ok(rcode) => {
