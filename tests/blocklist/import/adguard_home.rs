@@ -10,6 +10,7 @@ const SAFE_SEARCH: &str = "forcesafesearch.google.com. 192.0.2.1";
 /// The starts of the notes for the main configuration.
 const NOTES: &str = "Differs: upstream 127.0.0.1:
     Differs: safe search for annas-tablet-old
+    Differs: upstreams: Quad9
     Not imported: ID anna of the client annas-tablet-old
     Not imported: list /opt/own.txt
     Not imported: parental control for annas-tablet-old
@@ -81,6 +82,7 @@ fn partly_selected_clients_and_loopback_upstreams_are_named() -> anyhow::Result<
         "Differs: upstream 127.0.0.11: Docker's resolver
         Differs: upstream 127.0.0.1:5335: this server must keep running
         Differs: upstream 127.0.0.1:53: in the host network
+        Differs: upstreams: Quad9
         Differs: client tv: a rule that excludes clients
         Differs: rule @@||b.test^$client=192.168.2.0/24: ||c.b.test^$client=tv may now win
         Differs: defaults of AdGuard Home",
@@ -98,6 +100,7 @@ fn an_old_schema_with_crlf_and_a_byte_order_mark_is_read() -> anyhow::Result<()>
     import.ensure_notes(
         "Differs: upstream 127.0.0.1:
         Differs: safe search for all clients
+        Differs: upstreams: Quad9
         Not imported: dns.edns_client_subnet
         Differs: defaults of AdGuard Home",
     )?;

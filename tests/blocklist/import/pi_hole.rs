@@ -14,6 +14,7 @@ const ROWS: &str = include_str!("gravity.sql");
 const NOTES: &str = r"Differs: upstream 127.0.0.1#
     Not imported: dhcp.active
     Differs: dns.listeningMode
+    Differs: upstreams: Quad9
     Not imported: ID :wg0 of the client vpn
     Not imported: list file:///etc/pihole/own.list
     Not imported: list http://...@lists.example.org/paid.txt

@@ -27,7 +27,7 @@ const DEFAULT_MAX_DENIAL_TTL: u32 = 1_800;
 /// The stale answers of the ready set-up.
 const STALE_ANSWERS: [&str; 4] = [
     "# Answer at once with an address that expired within the last hour, and refresh it.",
-    "# Other expired answers are used only while the upstreams fail, for up to a day.",
+    "# Other expired answers are used if the upstreams fail or are very slow, for up to a day.",
     "serve_stale 24h",
     IMMEDIATE_ADDRESSES,
 ];

@@ -142,7 +142,7 @@ impl ForwardDraft {
             return Ok(None);
         }
         ensure!(
-            self.upstreams.len() + self.fallbacks.len() < MAX_UPSTREAMS,
+            self.has_room(),
             "forward takes {MAX_UPSTREAMS} upstreams; choose them in the Corefile"
         );
         self.fallbacks.push(upstream);
@@ -152,7 +152,7 @@ impl ForwardDraft {
     /// Takes over the setting `key`, with which the old server queried all upstreams at once.
     pub(crate) fn race_upstreams(&mut self, key: &str, notes: &mut ImportNotes) {
         self.is_sequential = false;
-        let advice = "one upstream is queried first, and the next one if it is slow; policy in forward sets the order";
+        let advice = "the upstreams are not queried all at once; policy in forward sets the order";
         notes.differs(Importance::Minor, key, advice);
     }
 
@@ -221,6 +221,11 @@ impl ForwardDraft {
         }
     }
 
+    /// Returns whether `forward .` can take another upstream.
+    fn has_room(&self) -> bool {
+        self.upstreams.len() + self.fallbacks.len() < MAX_UPSTREAMS
+    }
+
     /// Returns whether no more zones can be forwarded.
     fn is_full(&self) -> bool {
         self.zone_upstream_count > MAX_ZONE_UPSTREAMS
@@ -242,8 +247,8 @@ impl ForwardDraft {
         if self.upstreams.is_empty() {
             let advice = "none could be imported, so the Corefile forwards to Quad9; set UPSTREAMS to change that";
             notes.differs(Importance::Exposure, "upstreams", advice);
-        } else if self.plain_server().is_none() {
-            let advice = "if the upstreams cannot be reached, Quad9 is asked for their host names and for time servers, unencrypted; the last forward line sets that address";
+        } else if self.plain_server().is_none() && self.has_room() {
+            let advice = "Quad9 is asked, unencrypted, for time servers if the upstreams fail, and for the upstreams' names if this host cannot resolve them; the last forward line sets that address";
             notes.differs(Importance::Exposure, "upstreams", advice);
         }
         let default = [&self.upstreams[..], &self.fallbacks].concat();

@@ -3,8 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use portolan_forward::MAX_UPSTREAMS;
-
 use super::{ForwardDraft, needs_tcp};
 use crate::corefile::upstream::{Upstream, UpstreamTransport};
 use crate::corefile::writer::{CorefileWriter, joined, word_lines};
@@ -56,23 +54,23 @@ impl ForwardDraft {
         let mut zones = Vec::from_iter(&self.zones);
         zones.sort_by_key(|(zone, _)| Reverse(zone.specificity()));
         for (zone, upstreams) in zones {
-            let selection = self.selection(upstreams);
+            let policy_and_expiry = self.policy_and_expiry(upstreams);
             let (upstreams, properties) = self.directive_parts(upstreams);
             file.directive(
                 format_args!("forward {} {upstreams}", zone.text()),
-                [selection, properties, local_lines(Some(zone))].concat(),
+                [policy_and_expiry, properties, local_lines(Some(zone))].concat(),
             );
         }
         let (upstreams, common) = self.directive_parts(&[]);
         let mut properties = [
-            self.selection(&[]),
+            self.policy_and_expiry(&[]),
             common.clone(),
             local_lines(None),
             PRIVATE_ZONES.map(str::to_owned).to_vec(),
         ]
         .concat();
         // The time servers need room for one more upstream.
-        if self.upstreams.len() + self.fallbacks.len() >= MAX_UPSTREAMS {
+        if !self.has_room() {
             return file.directive(format_args!("forward . {upstreams}"), properties);
         }
         properties.push(format!("except {TIME_SERVERS}"));
@@ -86,14 +84,18 @@ impl ForwardDraft {
         );
     }
 
-    /// Returns one of the imported servers that needs neither the date nor a lookup.
+    /// Returns one of the imported servers that needs neither the date nor a lookup. One on this host
+    /// may validate, and has the same clock.
     pub(super) fn plain_server(&self) -> Option<&str> {
         let plain = self
             .upstreams
             .iter()
             .chain(&self.fallbacks)
             .filter(|upstream| {
-                upstream.address.is_some() && upstream.transport != UpstreamTransport::Encrypted
+                upstream
+                    .address
+                    .is_some_and(|address| !address.is_loopback())
+                    && upstream.transport != UpstreamTransport::Encrypted
             });
         let mut servers = plain
             .map(|upstream| &upstream.text)
@@ -103,7 +105,7 @@ impl ForwardDraft {
 
     /// Returns the properties that choose an upstream and keep its connections open. `own` are the
     /// upstreams of a zone, or empty for the default ones.
-    fn selection(&self, own: &[Upstream]) -> Vec<String> {
+    fn policy_and_expiry(&self, own: &[Upstream]) -> Vec<String> {
         let is_sequential = self.is_sequential || own.is_empty() && !self.fallbacks.is_empty();
         let policy = if is_sequential {
             "policy sequential"
