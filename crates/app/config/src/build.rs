@@ -136,7 +136,7 @@ fn apply_environment(
 }
 
 /// Reports an error for each unsupported directive, once per name, and warns of the ignored ones.
-pub(crate) fn refuse_unknown(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
+pub(crate) fn report_unsupported(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
     let mut uses: BTreeMap<&str, Vec<(&RawDirective, &[RawDirective])>> = BTreeMap::new();
     for RawServerBlock { directives, .. } in blocks {
         for (index, directive) in directives.iter().enumerate() {

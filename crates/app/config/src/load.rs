@@ -13,7 +13,7 @@ use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::secrets::{ConfigSecrets, SecretScanningEnv};
 use portolan_corefile::token::RawServerBlock;
 
-use crate::build::{build, refuse_unknown};
+use crate::build::{build, report_unsupported};
 use crate::config::{ValidatedConfig, VersionEndpoint};
 use crate::digest::digest;
 use crate::directive::{ServerBlock, catalog};
@@ -133,7 +133,7 @@ fn build_and_validate(
         raw.clear();
     }
     proxy::translate_to_forward(&mut raw, &mut sink);
-    refuse_unknown(&raw, &mut sink);
+    report_unsupported(&raw, &mut sink);
     lint::lint_blocks(&mut raw, &mut sink);
     let raw = forward_blocks::merge(raw);
     budget::count_written_zones(&raw, &mut sink);
