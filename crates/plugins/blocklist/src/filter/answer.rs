@@ -37,7 +37,7 @@ impl<'a> ClientFilter<'a> {
                 listed = self.check_alias(name, response, &record);
             }
             for address in addresses(record.rtype, record.rdata()) {
-                if listed.is_none() {
+                if listed.is_none() && self.has_address_rules() {
                     let rule = self.blocking_in_answer(name, &self.check_address(address));
                     listed = rule.map(|rule| AnswerFinding::Address(address, rule));
                 }

@@ -126,6 +126,14 @@ impl<'a> ClientFilter<'a> {
         found
     }
 
+    /// Returns whether any of the client's lists has a rule for an address, which is rare.
+    #[inline]
+    pub(super) fn has_address_rules(&self) -> bool {
+        let mut has_rules = false;
+        self.for_each_list(|used| has_rules |= used.list.has_addresses());
+        has_rules
+    }
+
     /// Finds the rules for an address in canonical form.
     #[inline]
     pub(super) fn check_address(&self, address: IpAddr) -> StrongestRules<'a> {
