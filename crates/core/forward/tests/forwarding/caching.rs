@@ -179,7 +179,7 @@ async fn only_the_first_client_of_an_outage_waits_long_for_a_stale_answer() {
     mute.store(true, Ordering::Relaxed);
     tokio::time::advance(Duration::from_secs(61)).await;
     for longest in [1_850, 300] {
-        let started = tokio::time::Instant::now();
+        let started = Instant::now();
         setup.query(&question("a.example")).await.unwrap();
         assert_slowest(&[started.elapsed()], longest, "stale");
     }
@@ -220,7 +220,7 @@ async fn verify_mode_prefers_a_fresh_upstream_answer() {
     .await;
     let question = question("a.example");
     setup.query(&question).await.unwrap();
-    crate::support::sleep_ms(1100).await;
+    sleep_ms(1100).await;
     let answer = setup.query(&question).await.unwrap();
     assert!(answer.upstream.is_some());
     assert_eq!(answer.message.records().next().unwrap().rdata()[3], 1);
@@ -255,7 +255,7 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
         let question = question("a.example");
         setup.query(&question).await.unwrap();
         broken.store(true, Ordering::Relaxed);
-        crate::support::sleep_ms(1100).await;
+        sleep_ms(1100).await;
         let started = Instant::now();
         let answer = setup.query(&question).await.unwrap();
         assert_eq!(answer.ede, Some(ExtendedDnsError::STALE_ANSWER), "{what}");
@@ -290,7 +290,7 @@ async fn popular_entries_are_fetched_again_before_they_expire() {
     }
     eventually("one background fetch", || upstream.count() == 2).await;
     assert_eq!(setup.counter("coredns_cache_prefetch_total"), 1.0);
-    crate::support::sleep_ms(50).await;
+    sleep_ms(50).await;
     assert_eq!(upstream.count(), 2);
 }
 

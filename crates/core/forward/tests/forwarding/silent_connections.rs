@@ -40,7 +40,7 @@ async fn a_handshake_counts_against_neither_the_read_timeout_nor_a_probe() {
     line.delay_millis.store(750, Relaxed);
     let setup = trust
         .setup(&[addr, fronts[1].addr()], |config| {
-            config.read_timeout = Duration::from_secs(1)
+            config.read_timeout = Duration::from_secs(1);
         })
         .await;
     let took = latencies_at_50_qps(&setup, 1).await[0];
