@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import functools
+import logging
 import shutil
 import signal
 import statistics
@@ -98,6 +99,8 @@ def percentile(values, rank: int) -> float:
 
 def main() -> None:
     options = parse_options()
+    # It would warn of each response for a connection that a forwarder has given up.
+    logging.getLogger("asyncio").setLevel(logging.ERROR)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="portolan-latency-") as directory:
         root, line = Path(directory), Line(options.seed)
