@@ -1,5 +1,6 @@
 //! Queries upstreams and stores their answers in the cache.
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -151,7 +152,7 @@ impl UpstreamFetcher {
         let (fetcher, shared_question) = (Arc::clone(self), Arc::clone(question));
         let start = |timer: Arc<LoopCheckTimer>| async move {
             let generation = fetcher.generation();
-            let answered = fetcher.query_stanzas(&shared_question, generation);
+            let answered = pin!(fetcher.query_stanzas(&shared_question, generation));
             fetcher
                 .await_and_cache(&shared_question, &timer, generation, answered)
                 .await
@@ -191,13 +192,14 @@ impl UpstreamFetcher {
     }
 
     /// Awaits `query` and caches its result, unless the cache has been flushed since `generation`.
-    /// Checks for a forwarding loop once `timer` fires.
+    /// Checks for a forwarding loop once `timer` fires. The caller pins `query`, because it would
+    /// otherwise be stored twice.
     pub(super) async fn await_and_cache(
         &self,
         question: &Question,
         timer: &LoopCheckTimer,
         generation: Option<u64>,
-        query: impl Future<Output = UpstreamFetchResult>,
+        query: Pin<&mut impl Future<Output = UpstreamFetchResult>>,
     ) -> UpstreamFetchResult {
         let mut outcome = tokio::select! {
             biased;

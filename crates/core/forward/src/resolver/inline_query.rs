@@ -1,5 +1,6 @@
 //! The resolver's state for a query in an inline forwarder, from sending to the answer.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -132,11 +133,11 @@ impl UnfinishedQuery {
         } = inline_query;
         let shared_question = Arc::clone(&question);
         let start = |timer: Arc<LoopCheckTimer>| async move {
-            let answered = async {
+            let answered = pin!(async {
                 let _permit = fetcher.permit()?;
                 let late = LateAnswerCacher::new(&fetcher, &shared_question, generation);
                 ForwardStanza::resume(&shared_question, first, exchange, late).await
-            };
+            });
             fetcher
                 .await_and_cache(&shared_question, &timer, generation, answered)
                 .await

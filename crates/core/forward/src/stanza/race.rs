@@ -217,9 +217,14 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         {
             attempts.exclusive = ExclusiveUpstream::new(index, upstream);
         }
+        // A datagram between attempts over TCP keeps their pace, so that they do not pile up.
+        let pace = match options.transport {
+            Transport::Udp => upstream.transports.transport(self.question),
+            Transport::Tcp => Transport::Tcp,
+        };
         let timer = match attempts.exclusive {
-            Some(_) => HedgeTimer::exclusive(upstream, options.transport, round, at),
-            None => HedgeTimer::new(upstream, options.transport, round, is_repeat, at),
+            Some(_) => HedgeTimer::exclusive(upstream, pace, round, at),
+            None => HedgeTimer::new(upstream, pace, round, is_repeat, at),
         };
         let is_refused = resumed
             .as_ref()

@@ -66,7 +66,7 @@ async fn a_failed_query_is_not_repeated_within_a_second() {
     let addr = dead.addr();
     dead.stop().await;
     let config = config(&[], |config| {
-        config.upstreams = vec![portolan_forward::UpstreamConfig::Addr(addr)];
+        config.upstreams = vec![UpstreamConfig::Addr(addr)];
     });
     let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &[config]).await;
     setup.query(&question("a.example")).await.unwrap_err();

@@ -8,6 +8,7 @@
 mod message;
 
 use std::error::Error;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -171,7 +172,7 @@ impl HttpsTransport {
         let mut declined = 0;
         loop {
             let (connection, reused) = self.choose(Instant::now());
-            let pending = self.query_or_replace(&connection, question, edns, round_trip);
+            let pending = pin!(self.query_or_replace(&connection, question, edns, round_trip));
             let result = connection.progress.run_until(deadline, pending).await;
             let result = result.and_then(|DohResponse { octets, age }| {
                 let mut message = read(octets, question, ID, edns)?;
@@ -206,12 +207,12 @@ impl HttpsTransport {
         deadline: ExchangeDeadline,
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
-        let pending = self.query(&connection, question, false);
+        let pending = pin!(self.query(&connection, question, false));
         let result = connection.progress.run_until(deadline, pending).await;
         let rcode = result
             .and_then(|response| read_rcode(&response.octets, ID))
             .map_err(|error| self.error(error))?;
-        *self.current.lock() = Some(connection);
+        *self.current.lock() = Some(connection.clone());
         Ok(rcode)
     }
 
@@ -230,7 +231,7 @@ impl HttpsTransport {
             self.retire(connection);
             is_retired = true;
             let (other, _) = self.choose(Instant::now());
-            self.query(&other, question, edns).await
+            Box::pin(self.query(&other, question, edns)).await
         };
         let response = tokio::select! {
             biased;

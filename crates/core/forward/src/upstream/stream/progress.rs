@@ -1,6 +1,7 @@
 //! The timeouts that depend on a connection's handshake and on its last response.
 
 use std::future::pending;
+use std::pin::Pin;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -56,21 +57,25 @@ impl ConnectionProgress {
             .is_some_and(|last| last + timeout <= now)
     }
 
-    /// Runs `exchange` until `deadline`, which is postponed by the wait for the handshake.
+    /// Runs `exchange` until `deadline`, which is postponed by the wait for the handshake. A future that
+    /// is passed by value would be stored twice for each waiting query.
     pub(super) async fn run_until<T>(
         &self,
         deadline: ExchangeDeadline,
-        exchange: impl Future<Output = Result<T, ExchangeStepError>>,
+        exchange: Pin<&mut impl Future<Output = Result<T, ExchangeStepError>>>,
     ) -> Result<T, ExchangeStepError> {
         let started = Instant::now();
-        let read_timeout = async {
-            let handshake = self.opened.wait().await.saturating_duration_since(started);
-            sleep_until(deadline.response + handshake).await;
+        let expiry = async {
+            let Ok(opened) = timeout_at(deadline.latest, self.opened.wait()).await else {
+                return;
+            };
+            let handshake = opened.saturating_duration_since(started);
+            sleep_until(deadline.latest.min(deadline.response + handshake)).await;
         };
         tokio::select! {
             biased;
             result = exchange => return result,
-            _ = timeout_at(deadline.latest, read_timeout) => {}
+            () = expiry => {}
         }
         let step = match self.opened.get() {
             Some(_) => UpstreamExchangeStep::Read,

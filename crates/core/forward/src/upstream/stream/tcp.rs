@@ -5,6 +5,7 @@
 //! (contrary to RFC 7766 §6.2.1.1), so a query that is stuck behind another is also sent on a
 //! separate connection.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use portolan_proto::{Message, Rcode};
@@ -70,7 +71,7 @@ impl TcpTransport {
             let frame = |id| self.frame(question, id, edns);
             let progress = chosen.connection.progress();
             let result = progress
-                .run_until(deadline, self.query(&mut chosen, frame, round_trip))
+                .run_until(deadline, pin!(self.query(&mut chosen, frame, round_trip)))
                 .await;
             let result = result.and_then(|(id, octets)| read(octets, question, id, edns));
             let ChosenConnection { connection, reused } = chosen;
@@ -167,12 +168,12 @@ impl TcpTransport {
         deadline: ExchangeDeadline,
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
-        let pending = connection.query(|id| self.frame(question, id, false));
+        let pending = pin!(connection.query(|id| self.frame(question, id, false)));
         let result = connection.progress().run_until(deadline, pending).await;
         let result = result.and_then(|(id, octets)| read_rcode(&octets, id));
         match result {
             Ok(rcode) => {
-                self.connections.add(connection);
+                self.connections.add(connection.clone());
                 self.connections.drop_surplus(Instant::now());
                 Ok(rcode)
             }
