@@ -158,7 +158,9 @@ fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<(
     foreign.ensure_all_correct(100)?;
     ensure_unaffected("local names meanwhile", &local.wait(), PROMPT)?;
     assert!(hostile.count() > 0, "nobody asked it");
-    assert!(server.process.resident_kib()? < 100_000);
+    // The resident size would include as much of the debug binary as the kernel chooses to map.
+    let memory = server.process.anonymous_kib()?;
+    assert!(memory < 30_000, "{memory} KiB");
     Ok(())
 }
 

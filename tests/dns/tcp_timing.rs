@@ -176,6 +176,6 @@ fn timing_client_that_does_not_read_is_disconnected() -> anyhow::Result<()> {
         assert_eq!(rcode(&response), ResponseCode::NoError);
         assert!(begun.elapsed() < time_limit(Duration::from_millis(500)));
     }
-    assert!(server.process.resident_kib()? < 200_000);
+    assert!(server.process.anonymous_kib()? < 120_000);
     Ok(())
 }
