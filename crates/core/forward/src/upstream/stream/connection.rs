@@ -24,10 +24,10 @@ use tokio::io::{
     AsyncWriteExt as _, BufReader,
 };
 use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
-use crate::upstream::stream::dial::DialedStream;
+use crate::upstream::stream::dial::{DialedStream, with_timeout};
 use crate::upstream::stream::large_responses::{
     LARGE_RESPONSES, LARGE_THRESHOLD, MemoryReservation, ResponseMemoryBudget,
 };
@@ -417,15 +417,9 @@ async fn drive(
     frames: mpsc::Receiver<Vec<u8>>,
     changed: Arc<Notify>,
 ) {
-    let dialed = match timeout(DIAL_TIMEOUT, dial).await {
+    let dialed = match with_timeout(DIAL_TIMEOUT, dial).await {
         Ok(Ok(dialed)) => dialed,
-        Ok(Err(error)) => return state.lock().close(&error),
-        Err(_) => {
-            return state.lock().close(&ExchangeStepError::new(
-                UpstreamExchangeStep::Dial,
-                ExchangeErrorKind::Timeout,
-            ));
-        }
+        Ok(Err(error)) | Err(error) => return state.lock().close(&error),
     };
     state.lock().open(dialed.local, Instant::now());
     let (reader, writer) = tokio::io::split(dialed.stream);
@@ -528,6 +522,7 @@ mod tests {
     use std::pin::pin;
 
     use tokio::io::DuplexStream;
+    use tokio::time::timeout;
     use tokio_util::task::TaskTracker;
 
     use super::*;

@@ -109,7 +109,8 @@ impl TlsHandshaker {
     }
 }
 
-async fn with_timeout<T>(
+/// Runs a step of establishing a connection for at most `time`.
+pub(super) async fn with_timeout<T>(
     time: Duration,
     step: impl Future<Output = T>,
 ) -> Result<T, ExchangeStepError> {

@@ -36,7 +36,7 @@ use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UDP_PAYLOAD}
 use crate::upstream::round_trip::RttEstimate;
 use crate::upstream::stream::connection::{DIAL_TIMEOUT, SILENCE_TIMEOUT};
 use crate::upstream::stream::connections::ConnectionLimits;
-use crate::upstream::stream::dial::UpstreamDialer;
+use crate::upstream::stream::dial::{UpstreamDialer, with_timeout};
 use crate::upstream::stream::https::message::{
     MEDIA_TYPE, age, base64url, check, http_error, read_body, uri,
 };
@@ -464,7 +464,7 @@ async fn drive(
                 )
             })
     };
-    let error = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
+    let error = match with_timeout(DIAL_TIMEOUT, connecting).await {
         Ok(Ok((sender, connection))) => {
             let now = Instant::now();
             progress.on_open(now);
@@ -482,8 +482,7 @@ async fn drive(
                 () = phase.closed() => return,
             }
         }
-        Ok(Err(error)) => error,
-        Err(_) => ExchangeStepError::new(UpstreamExchangeStep::Dial, ExchangeErrorKind::Timeout),
+        Ok(Err(error)) | Err(error) => error,
     };
     phase.send_replace(HttpConnectionPhase::Closed(error));
 }
