@@ -79,10 +79,12 @@ impl UnstartedForwardStanza {
             let (done, look_up) = oneshot::channel();
             look_ups.extend(is_waiting.then_some(look_up));
             let wakeup = Arc::clone(&forward.settings.monitor_wakeup);
+            // In a long list, the directive that takes the rest is at the end.
             let has_next = forward.may_fall_through()
                 && stanzas
                     .iter()
                     .skip(index + 1)
+                    .rev()
                     .any(|next| forward.scope.iter().all(|zone| next.config.covers(zone)));
             let monitor = monitor::run(
                 Arc::downgrade(&forward),
