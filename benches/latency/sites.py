@@ -24,7 +24,6 @@ class Site:
     def __init__(self, number: int):
         rng = random.Random(number)
         aliases = rng.choices([0, 1, 2], [45, 35, 20])[0] if number < KNOWN_SITES else 0
-        self.number = number
         self.zones = [f"site{number}.com", f"edge{number}.net", f"cdn{number}.net"][: aliases + 1]
         self.chain = [wire_name(f"n{number}.{zone}") for zone in self.zones]
         self.alias_ttls = [rng.choice([300, 300, 3600, 21600]) for _ in range(aliases)]
