@@ -30,7 +30,8 @@ const OPTIONS: [&str; 6] = [
     "-oClearAllForwardings=yes",
     // A caller that waits five seconds for a response gets the error of `ssh` first.
     "-oConnectTimeout=4",
-    "-oServerAliveInterval=15",
+    // `ssh` gives up one interval after its last probe, so after 40 s, as a TCP connection does.
+    "-oServerAliveInterval=10",
     "-oServerAliveCountMax=3",
 ];
 

@@ -20,7 +20,17 @@ pub(crate) struct Prepared<T>(pub(crate) Option<T>);
 /// The least time that one address gets, which lets the kernel repeat a lost SYN.
 const MIN_TIME_PER_ADDRESS: Duration = Duration::from_secs(2);
 
-/// Connects to one of `addresses`, and turns Nagle's algorithm off.
+/// The time without a sign of the peer after which a connection fails. A peer that loses power does
+/// not close its connections, so a reader of events would otherwise wait forever.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
+
+/// The idle time before the first keepalive probe (RFC 9293 §3.8.4).
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(20);
+
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Connects to one of `addresses`, and turns Nagle's algorithm off. The connection fails once the
+/// peer has been silent for [`SILENCE_TIMEOUT`].
 ///
 /// IPv6 is tried first, and IPv4 joins the race 300 ms later (RFC 8305). The addresses of one
 /// family are tried in order, and share `time_limit`. Many addresses can take longer than that, so
@@ -39,6 +49,10 @@ pub async fn connect_tcp(
     let mut connector = HttpConnector::new_with_resolver(Prepared(Some(addresses.into_iter())));
     connector.set_connect_timeout(Some(time_limit.max(MIN_TIME_PER_ADDRESS * turns)));
     connector.set_nodelay(true);
+    connector.set_keepalive(Some(KEEPALIVE_IDLE));
+    connector.set_keepalive_interval(Some(KEEPALIVE_INTERVAL));
+    // This limits the probes too, in place of their count.
+    connector.set_tcp_user_timeout(Some(SILENCE_TIMEOUT));
     // Without a port in the URI, the connector uses the ports of the addresses.
     let error = match connector.call(Uri::from_static("http://server")).await {
         Ok(stream) => return Ok(stream.into_inner()),
@@ -75,6 +89,20 @@ mod tests {
     use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
+
+    #[tokio::test]
+    async fn an_idle_connection_is_probed_and_fails_within_45_seconds() {
+        use rustix::net::sockopt;
+
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = connect_tcp(vec![listener.local_addr().unwrap()], Duration::from_mins(1))
+            .await
+            .unwrap();
+        let limit = Duration::from_millis(sockopt::tcp_user_timeout(&stream).unwrap().into());
+        assert!(sockopt::socket_keepalive(&stream).unwrap());
+        assert!(sockopt::tcp_keepidle(&stream).unwrap() < limit);
+        assert!(limit + sockopt::tcp_keepintvl(&stream).unwrap() <= Duration::from_secs(45));
+    }
 
     #[tokio::test]
     async fn a_silent_address_leaves_time_for_the_next() {

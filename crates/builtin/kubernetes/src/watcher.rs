@@ -45,8 +45,9 @@ pub(crate) struct ResourceKindWatcher {
 /// The time after which the objects of a kind that has been uninstalled are dropped.
 const UNINSTALLED_GRACE: Duration = Duration::from_mins(1);
 
-/// The range from which the server-side timeout of each watch is chosen, in seconds.
-const WATCH_SECONDS: Range<u64> = 240..480;
+/// The range from which the server-side timeout of each watch is chosen, in seconds. It is short,
+/// because a proxy in front of a dead API server still answers keepalive probes.
+const WATCH_SECONDS: Range<u64> = 30..36;
 
 /// The time beyond the server-side timeout after which a silent watch is considered dead.
 const WATCH_TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
