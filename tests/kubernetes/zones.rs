@@ -177,7 +177,6 @@ fn timing_the_root_zone_fails_for_a_few_seconds_only() -> anyhow::Result<()> {
     ensure!(first_other.as_deref() == Some(UPSTREAM), "{first_other:?}");
     let failed_for = began.elapsed();
     ensure!(failed_for.as_secs() >= 5, "{failed_for:?}");
-    // Other zones fail until the server reports that it is ready, which takes a minute.
     ensure!(!server.is_ready());
     server.ensure_answer("a.example.net.", A1)
 }
@@ -198,5 +197,37 @@ fn several_directives_apply_in_order_after_hosts() -> anyhow::Result<()> {
     server.ensure_answer("nas", "192.0.2.9")?;
     server.ensure_answer("a.example.net.", A1)?;
     ensure!(api.requests("ingresses?limit").len() == 1);
+    Ok(())
+}
+
+#[test]
+fn the_automatic_name_of_a_service_hides_no_wildcard() -> anyhow::Result<()> {
+    let api = api(&[
+        ingress("all", "*.example.org app.example.org", A1),
+        service("gitea/ssh", A2),
+        service("notes/ssh", A2),
+        dns_endpoint("notes", "TXT", &["text"]),
+    ])?;
+    let hosts = "hosts /dev/null {; 192.0.2.1 *.example.org app.example.org; fallthrough; }";
+    for directives in [
+        directive(ALL),
+        directive("resources Service DNSEndpoint") + hosts,
+    ] {
+        let server = KubernetesFixture::ready(&api, &directives)?;
+        server.await_answer("notes TXT", "text")?;
+        for (question, answer) in [
+            ("ssh.gitea", A2),
+            ("gitea", A1),
+            ("www.gitea", A1),
+            ("gitea AAAA", "NODATA"),
+            ("www.gitea AAAA", "NODATA"),
+            ("www.notes", "NXDOMAIN"),
+            ("www.app", "NXDOMAIN"),
+            ("example.org.", "NODATA"),
+        ] {
+            server.ensure_answer(question, answer)?;
+        }
+        ensure!(server.query("www.gitea")?.answers[0].name.to_ascii() == "www.gitea.example.org.");
+    }
     Ok(())
 }

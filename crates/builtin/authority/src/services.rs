@@ -12,8 +12,9 @@ use portolan_runtime::Tasks;
 use portolan_server::bind::BindDirective;
 use portolan_server::view::ViewDirective;
 use portolan_server::{
-    ListenAddr, LocalRecordLayer, NotifyHandler, QueryStage, ResponseFilter, ServedZones,
-    ServerBlockId, SourceStartupProgress, TransferHandler, ZoneFeed, ZoneQueryStage, bind,
+    ImpliedNames, ListenAddr, LocalRecordLayer, NotifyHandler, QueryStage, ResponseFilter,
+    ServedZones, ServerBlockId, SourceStartupProgress, TransferHandler, ZoneFeed, ZoneQueryStage,
+    bind,
 };
 use portolan_state::StateDirectory;
 use portolan_table::RecordTable;
@@ -258,10 +259,19 @@ impl ZoneServices {
         );
         let serving = updater::serve(assembly, secondaries.servers, &self.builder, tasks);
         active.other_sources = Some(serving.await);
+        let gateways = local
+            .layers
+            .iter()
+            .filter(|layer| layer.plugin == portolan_kubernetes::PLUGIN);
+        let implied = ImpliedNames {
+            table: self.table(),
+            layers: gateways.map(|gateway| gateway.layer).collect(),
+        };
         let stage = Arc::new(
             ZoneQueryStage::new(plugin, served.clone(), fallthrough)
                 .with_name_servers(has_file_or_secondary)
                 .with_selector(pools)
+                .with_implied_names(implied)
                 .with_signing(signing),
         );
         let transfers =

@@ -84,6 +84,7 @@ pub use zones::feed::{
     OtherZoneSources, SerialRequest, SharedSerials, ZoneFeed, ZoneFeedContent, ZoneFeedKind,
     ZoneFeedObserver,
 };
+pub use zones::implied::ImpliedNames;
 pub use zones::served::ServedZones;
 pub use zones::signing::{SigningJob, SigningQueue};
 pub use zones::transfer::{TransferHandler, TransferHistory, TransferLimiter};

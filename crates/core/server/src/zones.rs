@@ -1,6 +1,7 @@
 //! The stage that answers from zones.
 
 pub(crate) mod feed;
+pub(crate) mod implied;
 pub(crate) mod served;
 pub(crate) mod signing;
 mod simple;
@@ -16,6 +17,7 @@ use portolan_zone::dnssec::{UnsignedRrset, add_signatures};
 use portolan_zone::{LookupOutcome, SimpleZoneLookup, ZoneAnswer};
 use prometheus::IntCounter;
 
+use self::implied::{ImpliedNames, has_no_records};
 use self::simple::{AuthorityRrset, GUARANTEED_SPACE, may_have_name_servers};
 use crate::clock::signature_time;
 use crate::local::is_covered;
@@ -39,6 +41,7 @@ pub struct ZoneQueryStage {
     signing: Option<ZoneSigningContext>,
     /// Whether answers come with the NS records of their zone.
     adds_name_servers: bool,
+    implied: Option<ImpliedNames>,
 }
 
 /// The queue, settings and metrics that a zone stage needs for online DNSSEC signing.
@@ -71,6 +74,7 @@ impl ZoneQueryStage {
             fallthrough,
             signing: None,
             adds_name_servers: false,
+            implied: None,
         }
     }
 
@@ -79,6 +83,15 @@ impl ZoneQueryStage {
     pub fn with_name_servers(self, adds_name_servers: bool) -> Self {
         Self {
             adds_name_servers,
+            ..self
+        }
+    }
+
+    /// Sets the names that do not block a wildcard.
+    #[must_use]
+    pub fn with_implied_names(self, implied: ImpliedNames) -> Self {
+        Self {
+            implied: (!implied.layers.is_empty()).then_some(implied),
             ..self
         }
     }
@@ -144,7 +157,7 @@ impl QueryStage for ZoneQueryStage {
                 soa: set,
                 ttl,
                 passes,
-            } if !(passes && self.falls_through_from(apex, qname)) => {
+            } if !(passes && (self.implied.is_some() || self.falls_through_from(apex, qname))) => {
                 simple::write_denial(simple, rcode, AuthorityRrset { apex, set, ttl }, out)
             }
             _ => SimpleStageResult::Fallback,
@@ -172,6 +185,13 @@ impl QueryStage for ZoneQueryStage {
         let zones = self.zones.current();
         let qname = query.qname.to_name();
         let mut answer = zones.answer(&qname, query.qtype, query.dnssec_ok());
+        if let Some(implied) = &self.implied
+            && answer.as_ref().is_some_and(has_no_records)
+        {
+            answer = implied
+                .wildcard_answer(&zones, &qname, query.qtype)
+                .or(answer);
+        }
         if let (Some(selector), Some(answer)) = (&self.selector, &mut answer) {
             // In a signed zone, select only among the addresses that the client may get.
             if let Some(networks) = self.signing.as_ref().and_then(|it| it.networks.as_ref()) {

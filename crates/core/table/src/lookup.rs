@@ -38,6 +38,11 @@ impl NameEntries<'_> {
         let mut entries = self.0.entries();
         entries.any(|entry| entry.layer == layer && entry.kind == ShardEntryKind::Own)
     }
+
+    /// Returns whether a table layer has the name, or names below it.
+    pub fn exists_in(&self, layer: TableLayerId) -> bool {
+        self.0.entries().any(|entry| entry.layer == layer)
+    }
 }
 
 impl TableSnapshot {
